@@ -7,7 +7,7 @@ level: info
 # levels:
 #   zk_server::net: debug
 #   broker::controller: debug
-#   driver::zk_client: warn
+#   service_common::zk_client: warn
 
 # what goes to the console (zookeeper-USER-server-HOST.out or kafkaServer.out of a server in the
 # background; the log file is zookeeper-USER-server-HOST.log in ZOO_LOG_DIR or server.log in LOG_DIR):

@@ -10,12 +10,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::kafka_client::{Connection, Options, Security};
-use driver::names;
-use driver::wrong_port::{self, ZOOKEEPERS_PORT};
-use driver::zk_client::ZkClient;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
+use service_common::kafka_client::{Connection, Options, Security};
+use service_common::names;
+use service_common::wrong_port::{self, ZOOKEEPERS_PORT};
+use service_common::zk_client::ZkClient;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::warn;
@@ -241,7 +241,7 @@ pub(crate) async fn dial_advertised(
         };
         let (key, place) = advertised_key(&config);
         warn!(
-            target: driver::logging::STARTUP,
+            target: service_common::logging::STARTUP,
             "{place}: {key}={point}: clients get this address, and when this broker tried to connect: {why}. Unless \
              they have another way to it, name an address of this host that they reach"
         );

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use driver::logging::{self, LogConfig};
+use service_common::logging::{self, LogConfig};
 use tracing::Level;
 
 /// The logger of all that has no level of its own.
@@ -13,7 +13,7 @@ pub const ROOT: &str = "root";
 
 /// Modules and the class of Kafka that logs the same things; the longest beginning counts.
 const CLASSES: &[(&str, &str)] = &[
-    (driver::logging::STARTUP, "kafka.server.KafkaServer"),
+    (service_common::logging::STARTUP, "kafka.server.KafkaServer"),
     ("broker::start", "kafka.server.KafkaServer"),
     ("broker::config", "kafka.server.KafkaConfig"),
     ("broker::net", "kafka.network.SocketServer"),
@@ -65,7 +65,10 @@ const CLASSES: &[(&str, &str)] = &[
         "broker::membership::configs",
         "kafka.server.DynamicConfigManager",
     ),
-    ("driver::zk_client", "org.apache.zookeeper.ClientCnxn"),
+    (
+        "service_common::zk_client",
+        "org.apache.zookeeper.ClientCnxn",
+    ),
 ];
 
 /// The logger of a `tracing` target.

@@ -106,14 +106,14 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
     let point = controller.and_then(|node| node.on(&config.inter_broker_listener));
     let point = point.ok_or("there is no controller")?;
     let port = u16::try_from(point.port).map_err(|e| e.to_string())?;
-    let options = driver::kafka_client::Options {
+    let options = service_common::kafka_client::Options {
         client_id: broker.id.to_string().as_str().into(),
         connect_timeout: timeouts.connect,
         request_timeout: timeouts.answer,
         security: config.peer_security.clone(),
         ..Default::default()
     };
-    let connection = driver::kafka_client::Connection::connect(&point.host, port, options);
+    let connection = service_common::kafka_client::Connection::connect(&point.host, port, options);
     let connection = connection.await.map_err(|e| e.to_string())?;
     let request = ControlledShutdownRequest {
         broker_id: broker.id,

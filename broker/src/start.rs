@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driver::folders::is_tmpfs;
-use driver::signals::StopSignals;
-use driver::thread_dump::ThreadDump;
-use driver::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto::properties::Properties;
 use proto::text::trim;
+use service_common::folders::is_tmpfs;
+use service_common::signals::StopSignals;
+use service_common::thread_dump::ThreadDump;
+use service_common::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -78,13 +78,13 @@ fn warn_of(config: &KafkaConfig) {
         warn!("{warning}");
     }
     for warning in of_folders {
-        warn!(target: driver::logging::STARTUP, "{warning}");
+        warn!(target: service_common::logging::STARTUP, "{warning}");
     }
 }
 
 /// The second part is about the log directories.
 fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
-    let variable = |name: &'static str| Some((name, driver::console::variable(name)?));
+    let variable = |name: &'static str| Some((name, service_common::console::variable(name)?));
     let mut others = config.settings.warnings();
     others.extend(config.chroot_warning());
     others.extend(config.selector_warning());
@@ -232,7 +232,7 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
         info!("Terminating process due to signal {signal}");
     }
     shut_down(&broker, &stop, &net_stop, membership).await;
-    info!(target: driver::logging::STARTUP, "[KafkaServer id={}] shut down completed", broker.id);
+    info!(target: service_common::logging::STARTUP, "[KafkaServer id={}] shut down completed", broker.id);
     end.map(drop)
 }
 
@@ -376,10 +376,10 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
     broker.set_all_topic_overrides(overrides);
     users::set_users(&broker, &quotas);
     if let Some(line) = open_secrets(&broker.config(), &client).await {
-        warn!(target: driver::logging::STARTUP, "{line}");
+        warn!(target: service_common::logging::STARTUP, "{line}");
     }
     if let Some(line) = users::unknown_own_user(&broker) {
-        warn!(target: driver::logging::STARTUP, "{line}");
+        warn!(target: service_common::logging::STARTUP, "{line}");
     }
     for (entity, config) in &quotas {
         configs::set_quotas(&broker, entity, config).await;
@@ -438,7 +438,7 @@ async fn started(
         Err(_) => return Err(StartError("the session with ZooKeeper was lost".into())),
     }
     broker.metrics.state.set(BrokerState::Running);
-    info!(target: driver::logging::STARTUP, "[KafkaServer id={id}] started");
+    info!(target: service_common::logging::STARTUP, "[KafkaServer id={id}] started");
     monitor::serve::start(broker).await;
     if let Some(ids) = broker.producer_ids.get() {
         ids.prepare().await;
@@ -562,7 +562,7 @@ async fn identify(
         })?;
     } else if former >= 0 && is_new {
         warn!(
-            target: driver::logging::STARTUP,
+            target: service_common::logging::STARTUP,
             "{}: broker.id.former={former} has no effect: log.dirs hold nothing of broker {former}. To keep what it has, \
              stop this broker, and name the folders of that one",
             config.settings.place("broker.id.former")
@@ -633,7 +633,7 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
     let needed = usize::try_from(factor / 2 + 1).unwrap_or(1);
     if needed > live.len() {
         warn!(
-            target: driver::logging::STARTUP,
+            target: service_common::logging::STARTUP,
             "{place}: offsets.topic.replication.factor={factor}, but brokers that live: {}; until there \
              are {needed}, consumer groups wait (COORDINATOR_NOT_AVAILABLE): start more, or set it to 1",
             live.len()

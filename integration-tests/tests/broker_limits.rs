@@ -24,7 +24,7 @@ fn record() -> Bytes {
 #[test]
 fn a_group_of_two_thousand_members_becomes_stable() {
     const MEMBERS: usize = 2000;
-    driver::limits::raise_open_files().unwrap();
+    service_common::limits::raise_open_files().unwrap();
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let settings = ["group.initial.rebalance.delay.ms=3000"];

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use driver::zk_client::{ClientConfig, Login, ZkClient};
 use integration_tests::broker::{BrokerConfig, RawKafka};
 use integration_tests::certificates::Authority;
 use integration_tests::java_or_skip;
 use integration_tests::peers::JavaBroker;
 use integration_tests::proc::{Port, binary, run};
 use integration_tests::zk::{ZkConfig, ZkServer};
+use service_common::zk_client::{ClientConfig, Login, ZkClient};
 
 const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use driver::tls::{
-    Acceptor, ClientAuth, Password, Settings, StoreSettings, Summary, name, subject,
-};
 use integration_tests::certificates::{Authority, openssl};
 use integration_tests::java_or_skip;
 use integration_tests::proc::{repo_root, run};
+use service_common::tls::{
+    Acceptor, ClientAuth, Password, Settings, StoreSettings, Summary, name, subject,
+};
 
 const PASSWORD: &str = "changeit";
 

@@ -257,7 +257,7 @@ fn max_cnxns_limits_all_connections() {
 #[test]
 fn ten_thousand_idle_connections_are_fine() {
     const WANTED: usize = 10_000;
-    let files = driver::limits::raise_open_files().unwrap();
+    let files = service_common::limits::raise_open_files().unwrap();
     // This process holds one end of each, the server the other.
     if files.soft < WANTED as u64 + 200 {
         return integration_tests::proc::skipped("fewer than 10,200 open files are allowed here");

@@ -4,15 +4,15 @@
 
 use std::time::Duration;
 
-use driver::zk_client::{
-    ClientConfig, CreateMode, Error, Op, OpResult, OwnedAcl, SessionState, ZkClient, ZkEvent,
-    ZkEvents,
-};
 use integration_tests::java_or_skip;
 use integration_tests::peers::Java;
 use integration_tests::zk::{ZkConfig, ZkServer};
 use proto::zk::ErrorCode;
 use proto::zk::watch::EventType;
+use service_common::zk_client::{
+    ClientConfig, CreateMode, Error, Op, OpResult, OwnedAcl, SessionState, ZkClient, ZkEvent,
+    ZkEvents,
+};
 
 const OPEN: &[OwnedAcl] = &[OwnedAcl::OPEN];
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);

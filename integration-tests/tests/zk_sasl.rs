@@ -9,7 +9,6 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use driver::zk_client::{ClientConfig, CreateMode, Login, OwnedAcl, States, ZkClient};
 use integration_tests::java_or_skip;
 use integration_tests::proc::{Finished, TEST_TIMEOUT, binary, run, wait_until};
 use integration_tests::zk::{RawConn, Received, ZkConfig, ZkServer, frame, plain_connect};
@@ -19,6 +18,7 @@ use proto::sasl::digest_md5::{DigestClient, Service};
 use proto::zk::request::ConnectRequest;
 use proto::zk::response::ReplyHeader;
 use proto::zk::{ErrorCode, OpCode};
+use service_common::zk_client::{ClientConfig, CreateMode, Login, OwnedAcl, States, ZkClient};
 
 const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";

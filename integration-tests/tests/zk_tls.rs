@@ -11,13 +11,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::tls::{Connector, Password, Settings, StoreSettings};
-use driver::zk_client::{ClientConfig, CreateMode, OwnedAcl, ZkClient};
 use integration_tests::certificates::Authority;
 use integration_tests::java_or_skip;
 use integration_tests::proc::{Port, TEST_TIMEOUT, binary, run, wait_until};
 use integration_tests::zk::{ZkConfig, four_letter};
 use proto::zk::ErrorCode;
+use service_common::tls::{Connector, Password, Settings, StoreSettings};
+use service_common::zk_client::{ClientConfig, CreateMode, OwnedAcl, ZkClient};
 
 /// A server with TLS, its authority, and the certificates `server`, `client` and `other`.
 struct Secure {

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use driver::logging;
+use service_common::logging;
 
 /// Lines of the audit log.
 pub const AUDIT: &str = "zk_server::audit";
@@ -57,7 +57,7 @@ mod tests {
             ("zk_server", "QuorumPeerMain"),
             ("zk_server::net::listener", "NIOServerCnxnFactory"),
             ("zk_server::net::quorum::talk", "LearnerHandler"),
-            ("driver::port_holder", "PortHolder"),
+            ("service_common::port_holder", "PortHolder"),
             ("startup", "Startup"),
         ] {
             assert_eq!(class(target), expected);

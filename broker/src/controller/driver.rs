@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
-use driver::zk_client::{Error, ZkClient};
 use proto::kafka::{ErrorCode, Str, Uuid};
+use service_common::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
 use super::machine::Rules;

@@ -13,8 +13,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use driver::pause::pause;
-use driver::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
+use service_common::pause::pause;
+use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use tracing::{info, warn};
 
 use super::driver::Lost;

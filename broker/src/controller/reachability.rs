@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use driver::kafka_client::Security;
-use driver::resolver;
+use service_common::kafka_client::Security;
+use service_common::resolver;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

@@ -7,14 +7,14 @@
 
 use std::time::{Duration, Instant};
 
-use driver::kafka_client::{CallError, Connection, Options, Security};
-use driver::silence::DARK_AFTER;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionV0, StopReplicaRequest, StopReplicaTopicV1,
 };
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{ErrorCode, Request};
+use service_common::kafka_client::{CallError, Connection, Options, Security};
+use service_common::silence::DARK_AFTER;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 

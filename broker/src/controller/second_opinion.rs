@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use driver::kafka_client::{CallError, Connection, Options, Security};
 use proto::kafka::Str;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::types::{TaggedField, Tags};
+use service_common::kafka_client::{CallError, Connection, Options, Security};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -84,7 +84,7 @@ pub(crate) async fn answer(peers: &impl Peers, id: i32) -> Tags {
 async fn reaches(peers: &impl Peers, id: i32) -> Option<bool> {
     let _dial = DIAL_PERMITS.try_acquire().ok()?;
     let (host, port) = peers.address_of(id)?;
-    let addresses = driver::resolver::look_up(&host, port).await.ok()?;
+    let addresses = service_common::resolver::look_up(&host, port).await.ok()?;
     let dialled = timeout(DIAL_TIMEOUT, TcpStream::connect(&addresses[..])).await;
     Some(match dialled {
         Ok(Ok(_)) => true,

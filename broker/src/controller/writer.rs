@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use driver::pause::pause;
-use driver::zk_client::{Error, Op, ZkClient};
 use proto::zk::ErrorCode as ZkCode;
+use service_common::pause::pause;
+use service_common::zk_client::{Error, Op, ZkClient};
 use tracing::{info, warn};
 
 use super::driver::Lost;

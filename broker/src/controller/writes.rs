@@ -1,7 +1,7 @@
 //! Which writes go to ZooKeeper in one multi: pure, from what the controller wants written to operations within the
 //! limits of ZooKeeper's servers. Mirrors the encoding half of kafka.zk.KafkaZkClient.
 
-use driver::zk_client::Op;
+use service_common::zk_client::Op;
 
 use super::event::Write;
 use crate::zk::access::{MOST_AT_ONCE, create_op};
@@ -24,8 +24,8 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
             let above = Op::Create {
                 path: paths::partition(&tp.topic, tp.partition),
                 data: None,
-                acl: vec![driver::zk_client::OwnedAcl::OPEN],
-                mode: driver::zk_client::CreateMode::Persistent,
+                acl: vec![service_common::zk_client::OwnedAcl::OPEN],
+                mode: service_common::zk_client::CreateMode::Persistent,
                 ttl: -1,
             };
             let path = paths::partition_state(&tp.topic, tp.partition);

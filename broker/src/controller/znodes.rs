@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use driver::zk_client::{Error, ZkClient};
+use service_common::zk_client::{Error, ZkClient};
 use tracing::error;
 
 use super::{LiveBroker, Loaded, Reassignments};

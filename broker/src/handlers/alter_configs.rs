@@ -253,7 +253,7 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
         ));
     }
     check_node(call, change.name)?;
-    let known = loggers::all(&driver::logging::levels());
+    let known = loggers::all(&service_common::logging::levels());
     let mut levels = Vec::with_capacity(change.steps.len());
     for step in &change.steps {
         let (name, value) = (step.name, step.value.unwrap_or_default());

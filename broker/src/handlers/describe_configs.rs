@@ -99,7 +99,7 @@ fn describe(
 /// KIP-412
 fn describe_loggers() -> Vec<Described> {
     const DYNAMIC_BROKER_LOGGER_CONFIG: i8 = 6;
-    let levels = driver::logging::levels();
+    let levels = service_common::logging::levels();
     let logger = |(name, level): (&str, tracing::Level)| Described {
         name: name.to_owned(),
         value: Some(level.to_string()),

@@ -52,7 +52,7 @@ async fn find(
     let mut entities: Vec<String> = named
         .map(|user| format!("users/{}", text::encode(&user.name)))
         .collect();
-    let failed = |e: driver::zk_client::Error| topics::zk_failed(&e.into());
+    let failed = |e: service_common::zk_client::Error| topics::zk_failed(&e.into());
     if users.is_empty() {
         let all = quotas::of_one(&zk, "users", &Names::All).await;
         entities = all.map_err(failed)?;

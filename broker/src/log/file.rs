@@ -449,7 +449,7 @@ pub(super) fn sync_path(path: &Path) -> io::Result<()> {
 
 /// Makes creations, renames and removals in a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
-    driver::folders::sync(dir).map_err(|e| named(dir, "fsync", e))
+    service_common::folders::sync(dir).map_err(|e| named(dir, "fsync", e))
 }
 
 /// Replaces a small file as a whole: temporary file, fsync, rename, fsync of the directory.

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use driver::metrics::Latency;
 use proto::records::BatchHeader;
+use service_common::metrics::Latency;
 
 use super::EpochEntry;
 use super::config::LogConfig;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use driver::zk_client::{Error, ZkClient};
+use service_common::zk_client::{Error, ZkClient};
 use tracing::{error, info, warn};
 
 use super::configs::purge;
@@ -42,7 +42,7 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
         "Add it to super.users of all brokers, with a semicolon between several".to_owned()
     };
     warn!(
-        target: driver::logging::STARTUP,
+        target: service_common::logging::STARTUP,
         "{}: {own}, as other brokers know this one, is not in super.users, and no ACL allows it ClusterAction: brokers \
          refuse each other's requests{}. {advice}",
         broker.config().settings.place("super.users"),

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use driver::zk_client::{Error, ZkClient};
+use service_common::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
 use super::users::{set_user, set_users};

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use driver::zk_client::{Error, ZkClient};
+use service_common::zk_client::{Error, ZkClient};
 use tracing::warn;
 
 use crate::controller::{Dialer, Neighbours, Sign, Timeouts};

@@ -1,8 +1,8 @@
 //! The election of the controller in ZooKeeper: whoever creates /controller and counts up /controller_epoch in one
 //! step. Mirrors KafkaController.elect and KafkaZkClient.registerControllerAndIncrementControllerEpoch.
 
-use driver::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use tracing::info;
 
 use super::controller_watch::DeadController;

@@ -12,8 +12,8 @@ use std::collections::HashSet;
 use std::io;
 use std::time::Duration;
 
-use driver::zk_client::{Error, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
 use crate::config::EndPoint;
@@ -142,7 +142,7 @@ pub(super) async fn answers_elsewhere(points: &[EndPoint], own: &BrokerInfo) -> 
     };
     let mut lives = false;
     for point in points.iter().filter(|point| !is_own(point)) {
-        let Ok(addresses) = driver::resolver::look_up(&point.host, point.port).await else {
+        let Ok(addresses) = service_common::resolver::look_up(&point.host, point.port).await else {
             continue;
         };
         let connect = tokio::net::TcpStream::connect(&addresses[..]);

@@ -1,8 +1,8 @@
 //! The registration of a broker in ZooKeeper. Mirrors KafkaZkClient.registerBroker.
 
 use bytes::Bytes;
-use driver::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 
 use crate::zk::json::BrokerInfo;
 use crate::zk::{access, paths};

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use driver::zk_client::{Credentials, Reach, SessionState, ZkEvent, ZkEvents};
 use indexmap::IndexMap;
+use service_common::zk_client::{Credentials, Reach, SessionState, ZkEvent, ZkEvents};
 use tokio::sync::Notify;
 use tracing::{info, warn};
 

@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driver::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
+use service_common::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Interval;
 use tracing::{error, info, warn};

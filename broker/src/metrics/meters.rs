@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
 use std::time::Duration;
 
-use driver::metrics::{Counter, Latency};
+use service_common::metrics::{Counter, Latency};
 
 /// Events of the ZooKeeper session (kafka.server:type=SessionExpireListener).
 #[derive(Debug, Default)]

@@ -12,7 +12,7 @@ mod topics;
 
 use std::sync::{Arc, OnceLock};
 
-use driver::metrics::Latency;
+use service_common::metrics::Latency;
 
 pub use listeners::{ListenerMeters, Listeners};
 pub use meters::{

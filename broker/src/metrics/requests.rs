@@ -11,9 +11,9 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use driver::metrics::{Counter, Recent, Summary};
 use proto::kafka::encode::ErrorTally;
 use proto::kafka::{ApiKey, ErrorCode};
+use service_common::metrics::{Counter, Recent, Summary};
 
 /// One more than the largest number of an API that is counted.
 const APIS: usize = 76;

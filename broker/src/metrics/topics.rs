@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use driver::metrics::Counter;
 use proto::records::Fault;
+use service_common::metrics::Counter;
 
 /// The meters of one topic, or of all.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::http::{Limits, Request, Response, serve};
+use service_common::http::{Limits, Request, Response, serve};
 use tracing::{info, warn};
 
 use super::export;
@@ -21,10 +21,10 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     let port = u16::try_from(port).unwrap_or(0);
     let host = config.metrics_http_host.as_str();
     let place = config.settings.place("metrics.http.port");
-    let listener = match driver::listen::on(host, port).await {
+    let listener = match service_common::listen::on(host, port).await {
         Ok(listener) => listener,
         Err(error) => {
-            let who = driver::port_holder::of_port(port)
+            let who = service_common::port_holder::of_port(port)
                 .map_or_else(String::new, |who| format!(", held by {who}"));
             warn!(
                 "The broker runs without metrics for Prometheus: {place}: metrics.http.port={port} \

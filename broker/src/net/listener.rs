@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use driver::limits::Descriptors;
-use driver::listen;
+use service_common::limits::Descriptors;
+use service_common::listen;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tracing::{debug, error, info, warn};
@@ -135,7 +135,7 @@ const MOST_REFUSED: usize = 256;
 const KEPT_DESCRIPTORS: u64 = 4096;
 
 fn descriptors() -> Descriptors {
-    match driver::limits::raise_open_files() {
+    match service_common::limits::raise_open_files() {
         Ok(files) => Descriptors::new(files.soft, KEPT_DESCRIPTORS),
         Err(_) => Descriptors::default(),
     }
@@ -146,7 +146,7 @@ impl Net {
     pub fn bind(config: &KafkaConfig) -> Result<Self, BindError> {
         let entrances = entrances(config).map_err(BindError::Entrance)?;
         for line in entrances.values().flat_map(|one| one.warnings(config)) {
-            warn!(target: driver::logging::STARTUP, "{line}");
+            warn!(target: service_common::logging::STARTUP, "{line}");
         }
         let settings = NetSettings::new(config);
         let mut bound = Vec::new();
@@ -159,7 +159,7 @@ impl Net {
                     place: place(),
                     listener: point.to_string(),
                     port: point.port,
-                    by: driver::port_holder::of_port(point.port)
+                    by: service_common::port_holder::of_port(point.port)
                         .unwrap_or_else(|| "a process of another user".into()),
                 },
                 io::ErrorKind::AddrNotAvailable => BindError::Elsewhere {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use driver::complaints::Complaints;
-use driver::tls::finish;
 use proto::sasl::Mechanism;
+use service_common::complaints::Complaints;
+use service_common::tls::finish;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};

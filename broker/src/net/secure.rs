@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use driver::names::canonical_host_name;
-use driver::tls::{Accepted, Acceptor, Refusal, Summary, ending, finish};
+use service_common::names::canonical_host_name;
+use service_common::tls::{Accepted, Acceptor, Refusal, Summary, ending, finish};
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
 

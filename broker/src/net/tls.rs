@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::io;
 
-use driver::tls::{Progress, Records};
+use service_common::tls::{Progress, Records};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 

@@ -13,11 +13,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::kafka_client::{CallError, Connection, Options};
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use proto::kafka::{ErrorCode, Uuid};
+use service_common::kafka_client::{CallError, Connection, Options};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};

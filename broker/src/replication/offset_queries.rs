@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use driver::kafka_client::{CallError, Connection};
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -13,6 +12,7 @@ use proto::kafka::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::{CallError, Connection};
 
 use super::apply::Work;
 use crate::names::TopicPartition;

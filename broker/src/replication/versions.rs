@@ -4,12 +4,12 @@
 //! Different from Java on purpose: Java's brokers send in the versions of their configuration, whoever listens, so
 //! that one of 3.9 beside one of 2.7 has to be set to 2.7. That setting works here too, and is not needed.
 
-use driver::kafka_client::{CallError, Connection};
 use proto::kafka::Request;
 use proto::kafka::messages::fetch::FetchRequest;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use proto::kafka::messages::write_txn_markers::WriteTxnMarkersRequest;
+use service_common::kafka_client::{CallError, Connection};
 
 use crate::config::KafkaConfig;
 

@@ -6,7 +6,7 @@ use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, Guard};
-use driver::zk_client::{Error, ZkClient};
+use service_common::zk_client::{Error, ZkClient};
 use tracing::info;
 
 use crate::config::AccessRules;

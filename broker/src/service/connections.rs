@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-use driver::kafka_client::{CallError, Connection, Options};
+use service_common::kafka_client::{CallError, Connection, Options};
 
 use super::Broker;
 use crate::controller::Timeouts;

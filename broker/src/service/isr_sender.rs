@@ -10,13 +10,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::kafka_client::{CallError, Connection, Options};
-use driver::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto::kafka::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, RequestPartitionData,
     RequestTopicData,
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
+use service_common::kafka_client::{CallError, Connection, Options};
+use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};

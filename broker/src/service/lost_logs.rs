@@ -63,7 +63,7 @@ impl Broker {
         if !lost_now.is_empty() {
             let id = self.id;
             error!(
-                target: driver::logging::STARTUP,
+                target: service_common::logging::STARTUP,
                 "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on broker {id} are not there ({}). This broker does \
                  not lead them, as it would serve them empty. Is the disk mounted, does log.dirs name the folder that had them, and \
                  is broker.id={id} not that of another machine? Put that right and restart. Partitions with other replicas \
@@ -81,7 +81,7 @@ impl Broker {
         let begun: Vec<_> = begun.map(|one| &one.partition).collect();
         if !begun.is_empty() {
             warn!(
-                target: driver::logging::STARTUP,
+                target: service_common::logging::STARTUP,
                 "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on this broker are not there, and start empty ({}): is the \
                  disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
                  written, and put that right",

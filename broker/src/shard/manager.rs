@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 
-use driver::metrics::Latency;
+use service_common::metrics::Latency;
 use tokio::sync::{oneshot, watch};
 
 use super::boot;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, mpsc as std_mpsc};
 
-use driver::metrics::Latency;
+use service_common::metrics::Latency;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 

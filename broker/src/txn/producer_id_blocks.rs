@@ -6,8 +6,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use driver::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use tracing::{info, warn};
 
 use super::producer_ids::{BLOCK_SIZE, Block, BlockSource};

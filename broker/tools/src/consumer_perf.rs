@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use broker_common::clock::now_ms;
 use broker_common::flags::{flag, may_take, options, takes};
-use driver::kafka_client::consumer::{Consumer, Reset, Subscription};
-use driver::kafka_client::fetcher::Delivered;
-use driver::signals::Interrupt;
+use service_common::kafka_client::consumer::{Consumer, Reset, Subscription};
+use service_common::kafka_client::fetcher::Delivered;
+use service_common::signals::Interrupt;
 
 use super::Failure;
 use super::consuming::{connect, consumer_options};

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use driver::kafka_client::cluster::parse_addresses;
-use driver::kafka_client::consumer::{Consumer, ConsumerOptions, Reset, Subscription};
-use driver::kafka_client::fetcher::FetchOptions;
-use driver::kafka_client::membership::{GroupOptions, Membership};
-use driver::kafka_client::reports::REPORT_AFTER;
-use driver::kafka_client::{Cluster, Options as ClientOptions};
 use proto::kafka::Str;
+use service_common::kafka_client::cluster::parse_addresses;
+use service_common::kafka_client::consumer::{Consumer, ConsumerOptions, Reset, Subscription};
+use service_common::kafka_client::fetcher::FetchOptions;
+use service_common::kafka_client::membership::{GroupOptions, Membership};
+use service_common::kafka_client::reports::REPORT_AFTER;
+use service_common::kafka_client::{Cluster, Options as ClientOptions};
 
 use super::Failure;
 use super::settings::Settings;

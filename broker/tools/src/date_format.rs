@@ -1,6 +1,6 @@
 //! Times in a pattern that the user gives (Java: `SimpleDateFormat`).
 
-use driver::local_time::LocalTime;
+use service_common::local_time::LocalTime;
 
 use super::Failure;
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use broker_common::flags::{options, takes};
 use broker_common::names::TopicPartition;
-use driver::kafka_client::offsets::delete_records;
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::offsets::delete_records;
 
 use super::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 use super::{Failure, errors, json_file};

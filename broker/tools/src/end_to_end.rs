@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use broker_common::clock::now_ms;
 use bytes::Bytes;
-use driver::kafka_client::cluster::parse_addresses;
-use driver::kafka_client::fetcher::{FetchOptions, Fetcher};
-use driver::kafka_client::offsets::{LATEST, list_offsets};
-use driver::kafka_client::producer::{Producer, ProducerRecord};
-use driver::kafka_client::{Cluster, Options as ClientOptions};
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::cluster::parse_addresses;
+use service_common::kafka_client::fetcher::{FetchOptions, Fetcher};
+use service_common::kafka_client::offsets::{LATEST, list_offsets};
+use service_common::kafka_client::producer::{Producer, ProducerRecord};
+use service_common::kafka_client::{Cluster, Options as ClientOptions};
 use tokio::time::timeout;
 
 use super::Failure;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use broker_common::flags::{flag, options, takes};
-use driver::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
+use service_common::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
 use super::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, items, on_standard_error, parse,

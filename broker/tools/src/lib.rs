@@ -40,9 +40,9 @@ pub mod znodes;
 use std::fmt;
 use std::io;
 
-use driver::kafka_client::CallError;
-use driver::kafka_client::cluster::AddressError;
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::CallError;
+use service_common::kafka_client::cluster::AddressError;
 
 /// Error that ends a tool early: a message for the user, and exit code 1.
 #[derive(Debug)]
@@ -225,7 +225,7 @@ pub fn run(tool: &str, args: Vec<String>) -> i32 {
 }
 
 async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
-    if let Err(error) = driver::logging::init_for_tool() {
+    if let Err(error) = service_common::logging::init_for_tool() {
         eprintln!("{error}");
     }
     let mut tools = TOOLS.iter();

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use broker_common::flags::{flag, options, takes};
-use driver::kafka_client::Cluster;
 use proto::kafka::messages::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use serde_json::{Value, json};
+use service_common::kafka_client::Cluster;
 
 use super::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, items, run_tool};
 use super::{Failure, errors};

@@ -4,8 +4,8 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    driver::console::end_with_the_reader();
-    let mut args = driver::console::arguments().into_iter();
+    service_common::console::end_with_the_reader();
+    let mut args = service_common::console::arguments().into_iter();
     let Some(tool) = args.next() else {
         eprintln!("usage: kafka-tools NAME ARGUMENTS (the scripts kafka-*.sh call it)");
         return ExitCode::FAILURE;

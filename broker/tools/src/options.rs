@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use broker_common::flags::{Flag, Table, takes, usage};
 use broker_common::java_regex::JavaRegex;
-use driver::kafka_client::cluster::parse_addresses;
-use driver::kafka_client::{Cluster, Options as ClientOptions};
 use proto::kafka::Str;
 use proto::text::trim;
+use service_common::kafka_client::cluster::parse_addresses;
+use service_common::kafka_client::{Cluster, Options as ClientOptions};
 
 pub use broker_common::arguments::{Tool, on_standard_error, parse, parse_with_words};
 

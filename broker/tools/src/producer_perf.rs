@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use broker_common::clock::now_ms;
 use broker_common::flags::{flag, options, takes, takes_many};
 use bytes::Bytes;
-use driver::kafka_client::producer::{Acked, ProducerRecord};
+use service_common::kafka_client::producer::{Acked, ProducerRecord};
 
 use super::Failure;
 use super::options::{ALWAYS, Parser, run_tool};

@@ -8,15 +8,15 @@
 use std::time::{Duration, Instant};
 
 use broker_common::clock::now_ms;
-use driver::kafka_client::cluster::parse_addresses;
-use driver::kafka_client::producer::{
-    Acked, Producer, ProducerOptions, ProducerRecord, Undelivered,
-};
-use driver::kafka_client::reports::REPORT_AFTER;
-use driver::kafka_client::transactions::TransactionOptions;
-use driver::kafka_client::{Cluster, Options as ClientOptions, Security};
 use proto::kafka::Str;
 use proto::records::Compression;
+use service_common::kafka_client::cluster::parse_addresses;
+use service_common::kafka_client::producer::{
+    Acked, Producer, ProducerOptions, ProducerRecord, Undelivered,
+};
+use service_common::kafka_client::reports::REPORT_AFTER;
+use service_common::kafka_client::transactions::TransactionOptions;
+use service_common::kafka_client::{Cluster, Options as ClientOptions, Security};
 use tokio::sync::mpsc;
 
 use super::Failure;

@@ -4,8 +4,8 @@
 use broker_common::flags::{flag, options, takes};
 use broker_common::join_bounded::try_join_bounded;
 use broker_common::zk::protection::acl_of;
-use driver::zk_client::{OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{OwnedAcl, ZkClient};
 
 use super::options::{ALWAYS, Parser, ZK_TLS_CONFIG_FILE, run_tool};
 use super::{Failure, znodes};

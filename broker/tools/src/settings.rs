@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::config::providers::{self, Providers};
-use driver::kafka_client::{Login, Security, jaas, ssl};
-use driver::tls::Connector;
 use proto::config_lint::{Shape, Stray, misread};
 use proto::jaas::parse_value;
 use proto::properties::Properties;
 use proto::sasl::Mechanism;
 use proto::text::{is_word, trim};
+use service_common::kafka_client::{Login, Security, jaas, ssl};
+use service_common::tls::Connector;
 
 use super::Failure;
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use broker_common::clock::now_ms;
 use broker_common::flags::{Table, options, takes, usage};
 use broker_common::names::TopicPartition;
-use driver::kafka_client::{CallError, Cluster};
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
 };
@@ -20,6 +19,7 @@ use proto::kafka::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::{CallError, Cluster};
 
 use super::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,

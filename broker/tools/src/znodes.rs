@@ -6,10 +6,10 @@ use std::time::Duration;
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::paths;
 use broker_common::zk::protection::protect;
-use driver::wrong_port;
-use driver::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto::zk::ErrorCode;
 use proto::zk::client::Error;
+use service_common::wrong_port;
+use service_common::zk_client::{ClientConfig, ZkClient, ZkEvents};
 
 use super::Failure;
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
-use driver::local_time::LocalTime;
+use service_common::local_time::LocalTime;
 
 /// The rows at the top: section, load and figure of a table below; how it reads there, and its unit.
 const HEADLINES: &[(&str, &str, &str, &str, &str)] = &[

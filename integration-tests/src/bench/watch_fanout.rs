@@ -37,7 +37,7 @@ pub fn run(plan: &Plan, ours: &Ensemble, java: &Ensemble, table: &mut Table) -> 
     if !plan.wants(&load) {
         return Ok(());
     }
-    driver::limits::raise_open_files()?;
+    service_common::limits::raise_open_files()?;
     let rounds = plan.rounds.max(3);
     // One after the other: both at once are more files than many systems let a process have.
     let (java, ours) = (measure(java, rounds)?, measure(ours, rounds)?);

@@ -54,7 +54,7 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
 
 const MEMBERS: [&str; 4] = ["proto", "zk-server", "broker", "integration-tests"];
 /// Crates below them.
-const INNER_MEMBERS: [&str; 3] = ["proto/driver", "broker/common", "broker/tools"];
+const INNER_MEMBERS: [&str; 3] = ["proto/service-common", "broker/common", "broker/tools"];
 
 fn sources(folder: &str) -> Vec<(String, String)> {
     files(folder, &["rs"])
@@ -179,7 +179,7 @@ fn the_broker_knows_nothing_of_zk_server() {
         "broker/common",
         "broker/tools",
         "proto",
-        "proto/driver",
+        "proto/service-common",
     ] {
         let manifest = root().join(member).join("Cargo.toml");
         let manifest = fs::read_to_string(manifest).expect("a manifest");

@@ -1,8 +1,8 @@
 //! Commands on access: getAcl, setAcl, addauth, whoami (Java: `GetAclCommand`, `SetAclCommand`,
 //! `AclParser`, `AddAuthCommand`, `WhoAmICommand`).
 
-use driver::zk_client::{OwnedAcl, ZkClient};
 use proto::zk::acl::perms;
+use service_common::zk_client::{OwnedAcl, ZkClient};
 
 use crate::auth::acl::permissions;
 

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use driver::zk_client::LoginProperties;
 use proto::config_lint::Stray;
 use proto::properties::Properties;
 use proto::text::trim;
+use service_common::zk_client::LoginProperties;
 
 use super::tls::TlsProperties;
 
@@ -105,7 +105,7 @@ impl Settings {
     pub(super) fn collect(file: Option<&str>) -> Result<Self, String> {
         let mut settings = Self::default();
         for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS"] {
-            let flags = driver::console::variable(variable).unwrap_or_default();
+            let flags = service_common::console::variable(variable).unwrap_or_default();
             // docker --env-file leaves quotes around a value
             let flags = flags.split_ascii_whitespace();
             let definitions = flags

@@ -1,8 +1,8 @@
 //! Commands on the ensemble: config, reconfig, version (Java: `GetConfigCommand`,
 //! `ReconfigCommand`, `VersionCommand`, `ConfigUtils.getClientConfigStr`).
 
-use driver::zk_client::ZkClient;
 use proto::properties::Properties;
+use service_common::zk_client::ZkClient;
 
 use crate::net::environment::full_version;
 

@@ -1,7 +1,7 @@
 //! Why a command failed (Java: `CliException` and its kinds, `CliWrapperException.getMessage`).
 
-use driver::zk_client::Error;
 use proto::zk::ErrorCode;
+use service_common::zk_client::Error;
 
 /// Message of a failed command, with the exit code if it was the last one.
 #[derive(Debug, Clone, PartialEq, Eq)]

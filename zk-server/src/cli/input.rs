@@ -4,8 +4,6 @@
 use std::io::{BufRead, BufReader, ErrorKind, IsTerminal, Stdin, Write};
 use std::os::fd::AsFd;
 
-use driver::console::Piped;
-use driver::zk_client::ZkClient;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
@@ -14,6 +12,8 @@ use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
+use service_common::console::Piped;
+use service_common::zk_client::ZkClient;
 use tokio::runtime::Handle;
 
 use super::table::COMMANDS;

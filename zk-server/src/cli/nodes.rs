@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use driver::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use proto::config_lint::Unit;
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 
 use super::access::parse_acl;
 use super::fail::Failure;

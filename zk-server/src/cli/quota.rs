@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use driver::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use proto::config_lint::Unit;
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 
 use super::fail::Failure;
 use super::options::Parsed;

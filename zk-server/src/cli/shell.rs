@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use driver::zk_client::{ClientConfig, States, ZkClient, ZkEvent, ZkEvents};
 use proto::config_lint::Stray;
+use service_common::zk_client::{ClientConfig, States, ZkClient, ZkEvent, ZkEvents};
 use tokio::runtime::Runtime;
 
 use crate::net::environment::full_version;

@@ -3,11 +3,11 @@
 
 use std::fmt::Write;
 
-use driver::local_time::LocalTime;
-use driver::zk_client::ZkEvent;
 use proto::config_lint::{Unit, number_meant};
 use proto::zk::stat::Stat;
 use proto::zk::watch::EventType;
+use service_common::local_time::LocalTime;
+use service_common::zk_client::ZkEvent;
 
 /// The lines of a Stat.
 pub(super) fn stat(stat: &Stat) -> String {

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use driver::tls::{Connector, Password, Settings, StoreSettings};
 use proto::text::{is_word, trim};
+use service_common::tls::{Connector, Password, Settings, StoreSettings};
 
 /// The properties `zookeeper.client.secure` and `zookeeper.ssl.*`.
 #[derive(Debug, Default, PartialEq, Eq)]

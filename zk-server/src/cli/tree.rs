@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use driver::zk_client::{Error, Op, ZkClient};
 use proto::zk::ErrorCode;
 use proto::zk::path::validate;
+use service_common::zk_client::{Error, Op, ZkClient};
 
 fn child_path(parent: &str, child: &str) -> String {
     match parent {

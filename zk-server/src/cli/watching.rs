@@ -1,7 +1,7 @@
 //! Commands on watches: addWatch, removewatches (Java: `AddWatchCommand`,
 //! `RemoveWatchesCommand`).
 
-use driver::zk_client::{WatcherType, ZkClient};
+use service_common::zk_client::{WatcherType, ZkClient};
 
 use super::fail::Failure;
 use super::options::Parsed;

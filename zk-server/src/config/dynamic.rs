@@ -129,7 +129,7 @@ fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
     file.sync_all()?;
     std::fs::rename(&tmp, path)?;
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    driver::folders::sync(dir.unwrap_or(Path::new(".")))
+    service_common::folders::sync(dir.unwrap_or(Path::new(".")))
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 
 use std::path::PathBuf;
 
-use driver::tls::{ClientAuth, Password, Settings as TlsSettings, StoreSettings};
 use proto::text::{is_word, trim};
+use service_common::tls::{ClientAuth, Password, Settings as TlsSettings, StoreSettings};
 
 use super::error::ConfigError;
 use super::resolve::Settings;

@@ -3,7 +3,7 @@
 use hashbrown::HashMap;
 use hashbrown::hash_map::EntryRef;
 
-use driver::metrics::Summary;
+use service_common::metrics::Summary;
 
 /// Namespaces that are counted; more get no figures of their own.
 const MAX_NAMESPACES: usize = 500;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use driver::metrics::Counter;
+use service_common::metrics::Counter;
 
 #[derive(Debug)]
 pub struct Admission {

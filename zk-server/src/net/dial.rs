@@ -5,9 +5,9 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use driver::resolver;
-use driver::tls::Duplex;
 use proto::quorum::Address;
+use service_common::resolver;
+use service_common::tls::Duplex;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

@@ -4,8 +4,8 @@
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
-use driver::names;
 use nix::unistd::{Uid, User};
+use service_common::names;
 
 /// The ZooKeeper whose behaviour this server has.
 pub const ZOOKEEPER: &str = "3.9.5";

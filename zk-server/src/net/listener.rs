@@ -7,8 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use driver::listen::{self, Options};
-use driver::resolver;
+use service_common::listen::{self, Options};
+use service_common::resolver;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -32,7 +32,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
         let what = match (error.kind(), &line) {
             (io::ErrorKind::AddrInUse, Some(line)) => bind::taken(port.port, line),
             (io::ErrorKind::AddrInUse, None) => {
-                let who = driver::port_holder::describe(port.port);
+                let who = service_common::port_holder::describe(port.port);
                 format!(
                     "the port is taken{who}: stop what listens there or change {}",
                     port.key
@@ -75,7 +75,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
         match listen::listen(address, &options) {
             Ok(listener) => {
                 let shown = shown(host, address.ip());
-                tracing::info!(target: driver::logging::STARTUP, "binding to port {shown}:{}", port.port);
+                tracing::info!(target: service_common::logging::STARTUP, "binding to port {shown}:{}", port.port);
                 return Ok(listener);
             }
             // A machine without IPv6 has the second address.

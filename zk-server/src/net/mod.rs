@@ -25,7 +25,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 
-use driver::metrics::Counter;
+use service_common::metrics::Counter;
 
 use crate::config::{Config, Limits};
 use crate::ids::Zxid;
@@ -71,8 +71,8 @@ pub struct Net {
     pub secure: Option<secure::Secure>,
     pub admin_port: Option<u16>,
     pub startup: Startup,
-    pub open_files: driver::limits::OpenFiles,
-    pub descriptors: Arc<driver::limits::Descriptors>,
+    pub open_files: service_common::limits::OpenFiles,
+    pub descriptors: Arc<service_common::limits::Descriptors>,
     /// the mask of `stmk`; it has no effect, as in Java without trace logging
     pub trace_mask: AtomicI64,
     pub wrong_port: WrongPort,

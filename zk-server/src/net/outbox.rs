@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use driver::tls::Wire;
+use service_common::tls::Wire;
 use tokio::sync::Notify;
 
 use crate::ids::ConnId;

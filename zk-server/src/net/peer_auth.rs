@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use driver::tls::Duplex;
 use proto::quorum::{AuthPacket, AuthStatus, is_sasl};
 use proto::sasl::digest_md5::{DigestClient, DigestServer, Service};
 use proto::sasl::nonce;
+use service_common::tls::Duplex;
 use tokio::time::timeout;
 
 use crate::config::QuorumAuth;

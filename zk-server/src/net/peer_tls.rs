@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use driver::tls::{Acceptor, Connector, Duplex, Refusal, Summary, is_tls};
+use service_common::tls::{Acceptor, Connector, Duplex, Refusal, Summary, is_tls};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -104,7 +104,7 @@ pub(super) async fn accepted(
         Err(Refusal::Silent) => Ok(None),
         Err(Refusal::Crowded) => Err("too many TLS handshakes are under way".to_owned()),
         Err(Refusal::Failed(why)) => {
-            driver::tls::finish(&stream).await;
+            service_common::tls::finish(&stream).await;
             Err(why)
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use driver::metrics::Counter;
-use driver::tls::{
+use service_common::metrics::Counter;
+use service_common::tls::{
     Acceptor, Connector, Password, Refusal, Settings, Source, StoreSettings, Summary, finish,
     is_tls,
 };
@@ -91,7 +91,8 @@ impl Secure {
         );
         let own = self.certificates();
         let is_missing = |name: &&str| {
-            !driver::listen::is_every_interface(name) && !own.iter().any(|own| own.is_for(name))
+            !service_common::listen::is_every_interface(name)
+                && !own.iter().any(|own| own.is_for(name))
         };
         let names: Vec<&str> = names.into_iter().filter(is_missing).collect();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();
@@ -142,7 +143,7 @@ pub async fn ask(config: &Config, word: &str) -> Result<String, String> {
     let host = port
         .host
         .as_deref()
-        .filter(|host| !driver::listen::is_every_interface(host));
+        .filter(|host| !service_common::listen::is_every_interface(host));
     let host = host.unwrap_or("localhost");
     let exchange = async {
         let stream = TcpStream::connect((host, port.port)).await?;

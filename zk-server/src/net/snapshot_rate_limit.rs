@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use driver::metrics::Summary;
+use service_common::metrics::Summary;
 
 /// Rate limit of the two commands, and their results.
 #[derive(Debug)]

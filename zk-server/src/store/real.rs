@@ -83,7 +83,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        driver::folders::sync(dir)
+        service_common::folders::sync(dir)
     }
 
     fn clock(&self) -> Duration {

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use driver::complaints::Complaints;
-use driver::tls::Wire;
 use hashbrown::HashMap;
 use proto::quorum::QuorumPacket;
+use service_common::complaints::Complaints;
+use service_common::tls::Wire;
 use tokio::sync::{Notify, oneshot};
 
 use crate::core::io::{Input, Output};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use driver::metrics::Summary;
 use proto::quorum::QuorumConfig;
+use service_common::metrics::Summary;
 use tokio::sync::watch;
 
 use super::config_diff;

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use driver::metrics::Summary;
+use service_common::metrics::Summary;
 use tokio::sync::oneshot;
 
 use crate::config::DynamicFiles;
@@ -491,7 +491,7 @@ pub(super) fn millis(elapsed: Duration) -> u64 {
 /// Ends the process at once: what was not synced was not acknowledged.
 fn fatal(error: &StoreError) -> ! {
     tracing::error!(
-        target: driver::logging::STARTUP,
+        target: service_common::logging::STARTUP,
         "The transaction log cannot be written, stopping: {error}. Free the disk or replace it, then \
          start again; nothing that was acknowledged is lost"
     );

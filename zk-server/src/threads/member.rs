@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::limits::Descriptors;
-use driver::logging::STARTUP;
+use service_common::limits::Descriptors;
+use service_common::logging::STARTUP;
 
 use crate::config::{Config, is_wildcard};
 use crate::election;

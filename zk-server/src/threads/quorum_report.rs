@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
-use driver::logging::STARTUP;
+use service_common::logging::STARTUP;
 
 use crate::election::links::Contact;
 use crate::quorum::View;

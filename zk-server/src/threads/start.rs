@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::limits::Descriptors;
-use driver::logging::STARTUP;
+use service_common::limits::Descriptors;
+use service_common::logging::STARTUP;
 use tokio::net::TcpListener;
 
 use crate::config::{Config, DynamicFiles};
@@ -53,9 +53,9 @@ pub struct Origin {
 /// Starts everything on the current runtime.
 pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError> {
     let clock = Clock::start();
-    let open_files = driver::limits::raise_open_files().unwrap_or_else(|error| {
+    let open_files = service_common::limits::raise_open_files().unwrap_or_else(|error| {
         tracing::warn!("cannot raise the limit of open files: {error}");
-        driver::limits::OpenFiles {
+        service_common::limits::OpenFiles {
             soft: 1024,
             hard: 1024,
         }
@@ -310,10 +310,10 @@ async fn bind_admin(config: &Config) -> Option<tokio::net::TcpListener> {
 async fn serve_metrics(net: &Arc<Net>) {
     let metrics = &net.config.metrics;
     let (host, port) = (metrics.host.clone(), metrics.port);
-    let listener = match driver::listen::on(&host, port).await {
+    let listener = match service_common::listen::on(&host, port).await {
         Ok(listener) => listener,
         Err(error) => {
-            let who = driver::port_holder::of_port(port)
+            let who = service_common::port_holder::of_port(port)
                 .map_or_else(String::new, |who| format!(", held by {who}"));
             tracing::warn!(
                 target: STARTUP,
@@ -327,21 +327,25 @@ async fn serve_metrics(net: &Arc<Net>) {
         "Starting /metrics HTTP endpoint at host: {host}, port: {port}, exportJvmInfo: {}",
         metrics.export_process
     );
-    let limits = driver::http::Limits {
+    let limits = service_common::http::Limits {
         idle: Duration::from_secs(30),
         connections: 32,
         crowded_from: net.descriptors.crowded_from(),
     };
     let net = net.clone();
-    tokio::spawn(driver::http::serve(listener, limits, move |request| {
-        let net = net.clone();
-        async move {
-            if request.path != "/metrics" {
-                return driver::http::Response::not_found();
+    tokio::spawn(service_common::http::serve(
+        listener,
+        limits,
+        move |request| {
+            let net = net.clone();
+            async move {
+                if request.path != "/metrics" {
+                    return service_common::http::Response::not_found();
+                }
+                service_common::http::Response::metrics(&request, monitor::exported(&net))
             }
-            driver::http::Response::metrics(&request, monitor::exported(&net))
-        }
-    }));
+        },
+    ));
 }
 
 /// `autopurge.purgeInterval`

@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use driver::tls::ClientAuth;
 use proto::text::{is_word, trim};
+use service_common::tls::ClientAuth;
 
 use super::broker::KafkaConfig;
 use super::listeners::SecurityProtocol;

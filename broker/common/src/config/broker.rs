@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use driver::kafka_client::Security;
 use proto::text::{is_word, trim};
+use service_common::kafka_client::Security;
 
 use super::authorizer::AccessRules;
 use super::def::Value;

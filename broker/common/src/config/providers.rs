@@ -147,7 +147,7 @@ impl Provider {
             )),
             Kind::Environment => {
                 let is_allowed = self.names.as_ref().is_none_or(|names| names.is_match(key));
-                Ok(driver::console::variable(key).filter(|_| is_allowed))
+                Ok(service_common::console::variable(key).filter(|_| is_allowed))
             }
             Kind::File | Kind::Directory if path.is_empty() || !self.allows(Path::new(path)) => {
                 Ok(None)

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use driver::kafka_client::{Login, Security, jaas};
 use proto::jaas::{LoginModule, parse_value};
 use proto::sasl::Mechanism;
 use proto::text::trim;
+use service_common::kafka_client::{Login, Security, jaas};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use driver::kafka_client::ssl;
-use driver::tls::{ClientAuth, Connector, Settings as TlsSettings};
+use service_common::kafka_client::ssl;
+use service_common::tls::{ClientAuth, Connector, Settings as TlsSettings};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;

@@ -1,7 +1,7 @@
 //! Format of quotas in ZooKeeper, as Java writes it: names of users, clients and addresses as URLs have them, and
 //! numbers. Mirrors org.apache.kafka.common.utils.Sanitizer and Double.toString.
 
-pub use driver::http::decode;
+pub use service_common::http::decode;
 
 /// A name as a znode has it.
 pub fn encode(name: &str) -> String {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use driver::pause::pause;
-use driver::zk_client::{CreateMode, Error, Op, OwnedAcl, States, ZkClient};
 use proto::zk::ErrorCode;
 use proto::zk::stat::Stat;
+use service_common::pause::pause;
+use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, States, ZkClient};
 use tracing::error;
 
 use super::json::{self, TopicAssignment};

@@ -1,9 +1,9 @@
 //! ACLs of clients in ZooKeeper: read, and changed together with the notification for other brokers. Mirrors the ACLs'
 //! methods of kafka.zk.KafkaZkClient.
 
-use driver::pause::pause;
-use driver::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::pause::pause;
+use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 
 use super::access::{self, MOST_AT_ONCE};
 use crate::join_bounded::try_join_bounded;

@@ -2,8 +2,8 @@
 //! OffsetCommit and OffsetFetch keep them. Mirrors ConsumerOffset of kafka.zk.ZkData and the
 //! methods of KafkaZkClient around it.
 
-use driver::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 
 use super::{access, paths};
 

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use driver::kafka_client::ssl;
-use driver::tls::{Connector, Settings};
-use driver::zk_client::{ClientConfig, Login, LoginProperties, OwnedAcl, ZkClient};
 use proto::properties::Properties;
 use proto::text::{is_word, trim};
 use proto::zk::acl::perms;
+use service_common::kafka_client::ssl;
+use service_common::tls::{Connector, Settings};
+use service_common::zk_client::{ClientConfig, Login, LoginProperties, OwnedAcl, ZkClient};
 
 use super::paths;
 use crate::config::KafkaConfig;
@@ -58,7 +58,7 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
 
 /// The login that `KAFKA_OPTS` names.
 fn login() -> Result<Option<Login>, String> {
-    let options = driver::console::variable("KAFKA_OPTS").unwrap_or_default();
+    let options = service_common::console::variable("KAFKA_OPTS").unwrap_or_default();
     LoginProperties::of_options(&options).login()
 }
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use driver::zk_client::{Error, Op, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{Error, Op, ZkClient};
 
 use super::access::{self, ZkAccess, ZkError, retry};
 use super::{json, paths};

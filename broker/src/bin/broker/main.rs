@@ -10,12 +10,12 @@ use std::process::ExitCode;
 
 use arguments::{USAGE, parse};
 use broker::start;
-use driver::jps;
-use driver::logging::{self, Console, LogConfig, Pattern};
-use driver::thread_dump::ThreadDump;
+use service_common::jps;
+use service_common::logging::{self, Console, LogConfig, Pattern};
+use service_common::thread_dump::ThreadDump;
 
 fn main() -> ExitCode {
-    let arguments = match parse(driver::console::arguments()) {
+    let arguments = match parse(service_common::console::arguments()) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
     };
@@ -27,7 +27,7 @@ fn main() -> ExitCode {
     if arguments.check {
         return print_check(&file, &overrides);
     }
-    driver::allocator::give_memory_back();
+    service_common::allocator::give_memory_back();
     let dump = ThreadDump::on_quit(concat!("broker ", env!("CARGO_PKG_VERSION")));
     let _listed = jps::list(&format!("kafka.Kafka {}", file.display()));
     let console = match set_up_logging(&file) {
@@ -73,7 +73,7 @@ fn print_error(what: &dyn std::fmt::Display) {
 
 fn run(file: &Path, overrides: &[String], dump: &ThreadDump) -> anyhow::Result<()> {
     let config = start::read_config(file, overrides)?;
-    let _ = driver::limits::raise_open_files();
+    let _ = service_common::limits::raise_open_files();
     Ok(start::serve(config, dump)?)
 }
 

@@ -15,8 +15,8 @@ mod server;
 
 use std::sync::Arc;
 
-use driver::metrics::Latency;
 use proto::telemetry::{Metric, MetricFamily, MetricType};
+use service_common::metrics::Latency;
 
 use crate::metrics::requests::RANKS;
 use crate::monitor::lag::LagReader;
@@ -36,7 +36,7 @@ pub(super) async fn families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<Metr
     controller::controller(broker, &mut out).await;
     cluster::brokers(broker, &mut out);
     groups::groups(&lags.read(broker).await, &mut out);
-    driver::process::families(&mut out.0);
+    service_common::process::families(&mut out.0);
     out.0
 }
 

@@ -16,7 +16,7 @@ pub(super) fn server(broker: &Broker, out: &mut Out) {
         "State of the broker: 1 starting, 3 running, 6 handing its leaderships over, 7 stopping",
         f64::from(metrics.state.now()),
     );
-    if let Some(io) = driver::process::disk_io() {
+    if let Some(io) = service_common::process::disk_io() {
         out.gauge(
             "kafka_server_kafkaserver_linux_disk_read_bytes",
             "Bytes that this process read from disks",

@@ -9,12 +9,12 @@ use std::fmt::Display;
 use broker_common::security::{
     AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
 };
-use driver::kafka_client::Cluster;
-use driver::zk_client::ZkClient;
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::Cluster;
+use service_common::zk_client::ZkClient;
 
 use self::options::{Options, Wanted};
 use super::options::{Tool, connect, on_standard_error, parse};

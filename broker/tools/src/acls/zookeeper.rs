@@ -2,7 +2,7 @@
 
 use broker_common::security::{AclEntry, AclFilter, Resource, acls_path};
 use broker_common::zk::acls::{self, AclError};
-use driver::zk_client::ZkClient;
+use service_common::zk_client::ZkClient;
 
 use crate::Failure;
 

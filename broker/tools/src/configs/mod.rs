@@ -15,11 +15,11 @@ mod zookeeper;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use driver::kafka_client::Cluster;
 use proto::kafka::Str;
 use proto::kafka::messages::describe_configs::DescribeConfigsResourceResult;
 use proto::properties::Properties;
 use proto::text::trim;
+use service_common::kafka_client::Cluster;
 
 pub(super) use self::options::Options;
 use self::options::{Entities, Kind};

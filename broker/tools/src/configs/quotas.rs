@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use broker_common::quota::text::double;
-use driver::kafka_client::Cluster;
 use proto::kafka::Str;
 use proto::kafka::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
@@ -18,6 +17,7 @@ use proto::kafka::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, UserName,
 };
 use proto::sasl::scram::Mechanism;
+use service_common::kafka_client::Cluster;
 
 use super::credentials::{NewCredential, new_salt};
 use super::options::{Entities, Kind};

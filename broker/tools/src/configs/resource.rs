@@ -1,6 +1,5 @@
 //! Configurations of topics, brokers and loggers, as brokers describe and change them.
 
-use driver::kafka_client::{CallError, Cluster, Connection};
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
@@ -8,6 +7,7 @@ use proto::kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::{CallError, Cluster, Connection};
 
 use crate::Failure;
 

@@ -8,8 +8,8 @@ use broker_common::security::credential_to_text;
 use broker_common::zk::paths::DEFAULT_ENTITY;
 use broker_common::zk::quotas::{self, Names};
 use broker_common::zk::{ZkAccess, ZkError};
-use driver::zk_client::ZkClient;
 use proto::sasl::scram::Mechanism;
+use service_common::zk_client::ZkClient;
 
 use super::credentials::NewCredential;
 use super::options::{Entities, Kind};

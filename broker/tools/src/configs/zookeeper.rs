@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use broker_common::config::{REPLICATION_RATES, TopicConfig, keys};
 use broker_common::zk::{ZkAccess, ZkError, paths};
-use driver::zk_client::ZkClient;
+use service_common::zk_client::ZkClient;
 
 use super::options::{Entities, Kind};
 use super::{Changes, End};

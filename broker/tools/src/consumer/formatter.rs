@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 
-use driver::kafka_client::fetcher::Delivered;
 use proto::records::{Compression, MessageSetBuilder};
 use proto::text::{is_word, trim};
+use service_common::kafka_client::fetcher::Delivered;
 
 use crate::Failure;
 use crate::internal::Internal;

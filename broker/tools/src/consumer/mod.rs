@@ -16,11 +16,11 @@ use std::io::Write;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use driver::kafka_client::consumer::{
+use service_common::kafka_client::consumer::{
     Consumer, ConsumerError, ConsumerOptions, Reset, Subscription,
 };
-use driver::kafka_client::fetcher::Delivered;
-use driver::signals::Interrupt;
+use service_common::kafka_client::fetcher::Delivered;
+use service_common::signals::Interrupt;
 use tokio::time::timeout;
 
 use self::formatter::Formatter;

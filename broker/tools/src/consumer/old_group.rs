@@ -8,13 +8,13 @@ use std::time::Duration;
 use broker_common::names::is_internal;
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
-use driver::kafka_client::offsets::TopicPartition;
-use driver::zk_client::ZkClient;
 use proto::kafka::Str;
 use proto::zk::ErrorCode;
 use proto::zk::client::{Error, OwnedAcl};
 use proto::zk::request::CreateMode;
 use serde_json::{Value, json};
+use service_common::kafka_client::offsets::TopicPartition;
+use service_common::zk_client::ZkClient;
 
 use crate::Failure;
 use crate::options::TopicFilter;

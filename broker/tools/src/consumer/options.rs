@@ -132,7 +132,7 @@ impl Options {
 
     /// The offset to begin at: at least 0, or a time as `ListOffsets` takes it.
     pub(super) fn start(&self) -> Result<i64, Failure> {
-        use driver::kafka_client::offsets::{EARLIEST, LATEST};
+        use service_common::kafka_client::offsets::{EARLIEST, LATEST};
         let Some(offset) = &self.offset else {
             return Ok(if self.from_beginning {
                 EARLIEST

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use broker_common::clock::now_ms;
-use driver::kafka_client::fetcher::{FetchOptions, Fetcher, Trouble};
-use driver::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list_offsets};
-use driver::kafka_client::reports::{REPORT_AFTER, Reported};
-use driver::kafka_client::{Cluster, Options as ClientOptions, Security};
-use driver::signals::Interrupt;
-use driver::zk_client::ZkEvents;
 use proto::kafka::Str;
 use proto::zk::client::SessionState;
+use service_common::kafka_client::fetcher::{FetchOptions, Fetcher, Trouble};
+use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list_offsets};
+use service_common::kafka_client::reports::{REPORT_AFTER, Reported};
+use service_common::kafka_client::{Cluster, Options as ClientOptions, Security};
+use service_common::signals::Interrupt;
+use service_common::zk_client::ZkEvents;
 use tokio::time::timeout;
 
 use super::old_group::{OldGroup, Wanted};
@@ -235,8 +235,11 @@ impl OldConsumer {
         }
     }
 
-    async fn on_event(&mut self, event: Option<driver::zk_client::ZkEvent>) -> Result<(), Failure> {
-        use driver::zk_client::ZkEvent;
+    async fn on_event(
+        &mut self,
+        event: Option<service_common::zk_client::ZkEvent>,
+    ) -> Result<(), Failure> {
+        use service_common::zk_client::ZkEvent;
         match event {
             Some(ZkEvent::Watch(_)) => {
                 // Those that came with it are answered by the same work.

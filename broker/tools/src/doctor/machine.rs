@@ -10,8 +10,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use driver::port_holder;
 use proto::properties::Properties;
+use service_common::port_holder;
 
 use super::checks::is_elsewhere;
 use super::facts::{ConfigFile, Folder, Kind, Machine, Server, TakenPort, is_secret};
@@ -86,7 +86,7 @@ pub(super) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
 /// Reads this machine and the servers with these files.
 pub(super) fn look(paths: &[String]) -> Result<Machine, Failure> {
     let mut machine = Machine {
-        name: driver::names::host_name(),
+        name: service_common::names::host_name(),
         ..Machine::default()
     };
     for path in paths {
@@ -220,7 +220,7 @@ fn folder_at(path: &str) -> Option<Folder> {
         path: path.to_owned(),
         total_bytes: bytes(volume.f_blocks),
         free_bytes: bytes(volume.f_bavail),
-        is_volatile: driver::folders::is_tmpfs(folder) || folder.starts_with("/tmp"),
+        is_volatile: service_common::folders::is_tmpfs(folder) || folder.starts_with("/tmp"),
         foreign: foreign_files(folder),
     })
 }

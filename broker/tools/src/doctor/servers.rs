@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use driver::kafka_client::Cluster;
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
 use proto::kafka::messages::metadata::MetadataResponseTopic;
+use service_common::kafka_client::Cluster;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -24,7 +24,7 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
 fn reachable(host: &str) -> &str {
-    if host.is_empty() || driver::listen::is_every_interface(host) {
+    if host.is_empty() || service_common::listen::is_every_interface(host) {
         "localhost"
     } else {
         host
@@ -45,7 +45,7 @@ fn addresses(file: &ConfigFile) -> Vec<String> {
     let each = servers.iter().filter_map(|server| {
         let (host, ..) = server.addresses.first()?;
         match &server.client {
-            Some((client, port)) if driver::listen::is_every_interface(client) => {
+            Some((client, port)) if service_common::listen::is_every_interface(client) => {
                 Some(format!("{host}:{port}"))
             }
             Some((client, port)) => Some(format!("{client}:{port}")),

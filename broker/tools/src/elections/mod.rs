@@ -11,11 +11,11 @@ pub(super) mod preferred;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::names::TopicPartition;
-use driver::kafka_client::CallError;
 use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use proto::kafka::{ErrorCode, Str};
 use proto::text::{decode, trim};
 use serde_json::Value;
+use service_common::kafka_client::CallError;
 
 use super::options::AdminClient;
 use super::{Failure, errors, json_file};

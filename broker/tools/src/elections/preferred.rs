@@ -8,8 +8,8 @@ use broker_common::flags::{options, takes};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::{TopicAssignment, encode_partitions};
 use broker_common::zk::paths;
-use driver::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::{elect, listed, partitions};
 use crate::options::{AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse};

@@ -4,8 +4,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use driver::kafka_client::offsets::{Committer, TopicPartition, commit, committed, list_offsets};
-use driver::kafka_client::{CallError, Cluster, Connection};
 use proto::kafka::messages::delete_groups::DeleteGroupsRequest;
 use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
@@ -13,6 +11,10 @@ use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::offsets::{
+    Committer, TopicPartition, commit, committed, list_offsets,
+};
+use service_common::kafka_client::{CallError, Cluster, Connection};
 
 use crate::{Failure, errors::exception};
 

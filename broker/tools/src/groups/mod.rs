@@ -15,9 +15,9 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use driver::kafka_client::membership::partitions_of;
-use driver::kafka_client::offsets::{LATEST, TopicPartition};
 use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::membership::partitions_of;
+use service_common::kafka_client::offsets::{LATEST, TopicPartition};
 
 use self::admin::{Admin, Description};
 use self::options::{Action, Options};

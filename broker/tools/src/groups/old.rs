@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
-use driver::kafka_client::offsets::{LATEST, TopicPartition};
-use driver::kafka_client::{Cluster, Options as ClientOptions};
-use driver::zk_client::ZkClient;
 use proto::kafka::Str;
+use service_common::kafka_client::offsets::{LATEST, TopicPartition};
+use service_common::kafka_client::{Cluster, Options as ClientOptions};
+use service_common::zk_client::ZkClient;
 
 use super::admin::Admin;
 use super::options::OldAction;

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use driver::kafka_client::offsets::TopicPartition;
 use proto::config_lint::Stray;
 use proto::text::{decode, trim};
+use service_common::kafka_client::offsets::TopicPartition;
 
 use crate::Failure;
 

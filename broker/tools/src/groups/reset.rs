@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use driver::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::admin::Admin;
 use super::options::{Options, topic_argument};

@@ -3,10 +3,10 @@
 
 use std::fmt::Write;
 
-use driver::kafka_client::membership::partitions_of;
-use driver::kafka_client::offsets::TopicPartition;
 use proto::kafka::messages::describe_groups::DescribedGroupMember;
 use proto::kafka::messages::list_groups::ListedGroup;
+use service_common::kafka_client::membership::partitions_of;
+use service_common::kafka_client::offsets::TopicPartition;
 
 const MISSING: &str = "-";
 

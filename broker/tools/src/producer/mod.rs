@@ -12,8 +12,8 @@ use std::io::{BufRead, BufReader, IsTerminal, Write};
 
 use broker_common::clock::now_ms;
 use bytes::{Bytes, BytesMut};
-use driver::console::Piped;
-use driver::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
+use service_common::console::Piped;
+use service_common::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
 use tokio::sync::mpsc;
 
 use self::options::{Options, Producing};

@@ -1,8 +1,8 @@
 //! The flags of `kafka-console-producer`.
 
 use broker_common::flags::{flag, may_take, options, takes};
-use driver::kafka_client::Security;
-use driver::kafka_client::producer::ProducerOptions;
+use service_common::kafka_client::Security;
+use service_common::kafka_client::producer::ProducerOptions;
 
 use crate::Failure;
 use crate::options::BOOTSTRAP_SERVER;

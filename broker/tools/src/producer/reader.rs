@@ -5,8 +5,8 @@ use std::collections::HashMap;
 
 use broker_common::java_regex::JavaRegex;
 use bytes::Bytes;
-use driver::kafka_client::producer::ProducerRecord;
 use proto::text::{is_word, trim};
+use service_common::kafka_client::producer::ProducerRecord;
 
 use crate::Failure;
 

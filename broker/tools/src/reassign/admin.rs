@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::assign::Candidate;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
-use driver::kafka_client;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use service_common::kafka_client;
 
 use super::plan::{Replicas, plural};
 use super::{Changes, Cluster, End, Entity};

@@ -10,11 +10,11 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
-use driver::kafka_client::Cluster;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
+use service_common::kafka_client::Cluster;
 
 use super::End;
 use super::plan::{joined, plural};

@@ -9,8 +9,8 @@ use broker_common::zk::json::{
     Assignment, BrokerInfo, TopicAssignment, decode_reassignment, encode_reassignment,
 };
 use broker_common::zk::{ZkAccess, paths};
-use driver::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto::zk::ErrorCode;
+use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::plan::Replicas;
 use super::{Changes, Cluster, End, Entity, IN_PROGRESS};

@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 
-use driver::kafka_client::{CallError, Cluster};
 use proto::kafka::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
@@ -19,6 +18,7 @@ use proto::kafka::messages::list_partition_reassignments::{
 };
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str, Uuid};
+use service_common::kafka_client::{CallError, Cluster};
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};

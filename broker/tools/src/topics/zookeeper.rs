@@ -15,10 +15,10 @@ use broker_common::zk::json::{
     encode_config_change,
 };
 use broker_common::zk::paths;
-use driver::zk_client::ZkClient;
 use proto::zk::ErrorCode;
 use proto::zk::client::{Error, OwnedAcl};
 use proto::zk::request::CreateMode;
+use service_common::zk_client::ZkClient;
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};

@@ -5,10 +5,10 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use broker_common::flags::{flag, options, takes};
-use driver::kafka_client::consumer::{Consumer, Subscription};
-use driver::kafka_client::offsets::TopicPartition;
-use driver::signals::Interrupt;
 use serde_json::json;
+use service_common::kafka_client::consumer::{Consumer, Subscription};
+use service_common::kafka_client::offsets::TopicPartition;
+use service_common::signals::Interrupt;
 
 use super::{print_event, text};
 use crate::Failure;
@@ -168,7 +168,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn read(&mut self) -> Result<(), driver::kafka_client::consumer::ConsumerError> {
+    fn read(&mut self) -> Result<(), service_common::kafka_client::consumer::ConsumerError> {
         let mut read: BTreeMap<TopicPartition, Summary> = BTreeMap::new();
         let (left, verbose) = (&mut self.left, self.options.verbose);
         let _ = self.consumer.drain(|message| {

@@ -3,9 +3,9 @@
 use broker_common::clock::now_ms;
 use broker_common::flags::{options, takes};
 use bytes::Bytes;
-use driver::kafka_client::producer::ProducerRecord;
-use driver::signals::Interrupt;
 use serde_json::json;
+use service_common::kafka_client::producer::ProducerRecord;
+use service_common::signals::Interrupt;
 
 use super::{print_event, text};
 use crate::Failure;

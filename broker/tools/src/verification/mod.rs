@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use broker_common::flags::{options, takes};
 use broker_common::join_bounded::join_bounded;
 use broker_common::names::TopicPartition;
-use driver::kafka_client::offsets::{LATEST, by_topic, list_offsets};
-use driver::kafka_client::{CallError, Cluster, Connection};
-use driver::local_time::LocalTime;
 use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
 };
 use proto::kafka::{Str, Uuid};
+use service_common::kafka_client::offsets::{LATEST, by_topic, list_offsets};
+use service_common::kafka_client::{CallError, Cluster, Connection};
+use service_common::local_time::LocalTime;
 
 use self::compare::{Comparison, Fetched, Progress, compare};
 use super::Failure;

@@ -17,10 +17,10 @@ use broker::replication::sim::LeaderAnswer;
 use broker::shard::{AppendCondition, AppendItem, Appended, SimShard};
 use broker::txn::coordinator::TransactionCoordinator;
 use bytes::Bytes;
-use driver::pause;
-use driver::zk_client::Credentials;
 use proto::kafka::ErrorCode;
 use proto::records::Origin;
+use service_common::pause;
+use service_common::zk_client::Credentials;
 
 use super::asks::{Answer, Ask, Asker};
 use super::channel::{Channel, Watched};

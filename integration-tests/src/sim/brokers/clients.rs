@@ -14,10 +14,10 @@ use broker::names::TopicPartition;
 use broker::zk::json::{Assignment, TopicAssignment, encode_reassignment};
 use broker::zk::paths;
 use bytes::Bytes;
-use driver::pause::pause;
-use driver::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto::kafka::{ErrorCode, Uuid};
 use proto::records::{BatchBuilder, BatchOptions};
+use service_common::pause::pause;
+use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::asks::{Answer, Ask, Records};
 use super::disk::entries;

@@ -24,11 +24,11 @@ use broker::membership::registration::{Registration, register};
 use broker::names::TopicPartition;
 use broker::zk::json::{BrokerInfo, LeaderAndIsr};
 use broker::zk::paths;
-use driver::pause::pause;
-use driver::zk_client::{ByHand, Credentials, ZkClient};
 use proto::kafka::{ErrorCode, Uuid};
 use proto::zk::client::connect_string::{Chroot, Server};
 use proto::zk::client::{Config, Session};
+use service_common::pause::pause;
+use service_common::zk_client::{ByHand, Credentials, ZkClient};
 
 /// A registration that is taken is waited for this long.
 const TAKEN_MS: u64 = 9000;

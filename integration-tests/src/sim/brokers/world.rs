@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use broker::controller::Tried;
 use broker::log::FlushJob;
 use broker::names::TopicPartition;
-use driver::pause;
+use service_common::pause;
 use tokio::sync::oneshot;
 
 use crate::rng::Rng;

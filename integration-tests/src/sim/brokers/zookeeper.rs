@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use broker::controller::Tried;
 use bytes::{Bytes, BytesMut};
-use driver::zk_client::ByHand;
 use proto::buf::Reader;
 use proto::zk::client::{Event, Session, SessionState};
+use service_common::zk_client::ByHand;
 use zk_server::core::io::{Input, Output};
 use zk_server::core::{Server, Settings};
 use zk_server::ids::{ConnId, Now};

@@ -21,8 +21,8 @@ PurgeTxnLog dataLogDir [snapDir] -n count
 \tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3";
 
 pub(crate) fn main() -> ExitCode {
-    driver::console::end_with_the_reader();
-    let args = driver::console::arguments();
+    service_common::console::end_with_the_reader();
+    let args = service_common::console::arguments();
     let (config, retain) = match read(&args) {
         Ok(asked) => asked,
         Err(message) => {

@@ -18,11 +18,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use driver::jps;
-use driver::logging::{self, LogConfig, Pattern, STARTUP};
-use driver::signals::StopSignals;
-use driver::thread_dump::ThreadDump;
-use driver::tls;
+use service_common::jps;
+use service_common::logging::{self, LogConfig, Pattern, STARTUP};
+use service_common::signals::StopSignals;
+use service_common::thread_dump::ThreadDump;
+use service_common::tls;
 use zk_server::config::{self, Config, ConfigError, JvmFlags};
 use zk_server::loggers::{self, AUDIT};
 use zk_server::net::environment;
@@ -42,7 +42,7 @@ const INVALID: u8 = 2;
 
 fn main() -> ExitCode {
     match own_name().as_str() {
-        "zk-cli" => zk_server::cli::run(&driver::console::arguments()),
+        "zk-cli" => zk_server::cli::run(&service_common::console::arguments()),
         "zk-cleanup" => cleanup::main(),
         "zk-snapshot" => snapshot::main(),
         "zk-txnlog" => txnlog::main(),
@@ -60,7 +60,7 @@ fn own_name() -> String {
 fn server_main() -> ExitCode {
     let mut flags = JvmFlags::default();
     let mut arguments = Vec::new();
-    for argument in driver::console::arguments() {
+    for argument in service_common::console::arguments() {
         if argument.starts_with("-D") || argument.starts_with("-X") {
             flags.add_one("the command line", &argument);
         } else {
@@ -69,24 +69,24 @@ fn server_main() -> ExitCode {
     }
     // Apache's zkServer.sh puts them behind its own options, so that they count.
     for name in ["SERVER_JVMFLAGS", "JVMFLAGS", "KAFKA_OPTS"] {
-        if let Some(options) = driver::console::variable(name) {
+        if let Some(options) = service_common::console::variable(name) {
             flags.add(name, &options);
         }
     }
     match arguments.first().map(String::as_str) {
         Some("--version") => {
-            driver::console::end_with_the_reader();
+            service_common::console::end_with_the_reader();
             // Scripts read the output.
             print_error(&environment::own_version());
             println!("Apache ZooKeeper, version {}", environment::version_line());
             ExitCode::SUCCESS
         }
         Some("--four-letter-word") => {
-            driver::console::end_with_the_reader();
+            service_common::console::end_with_the_reader();
             four_letter_word(&arguments[1..])
         }
         Some("--secure-four-letter-word") => {
-            driver::console::end_with_the_reader();
+            service_common::console::end_with_the_reader();
             secure_four_letter_word(&arguments[1..], flags)
         }
         Some("-h" | "--help") => {
@@ -153,7 +153,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
 
 /// Reads everything as a start does, and prints what counts. Opens no port and writes nothing.
 fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
-    driver::console::end_with_the_reader();
+    service_common::console::end_with_the_reader();
     let [file] = arguments else {
         print_error(&USAGE);
         return ExitCode::from(INVALID);

@@ -53,8 +53,8 @@ impl From<io::Error> for Failure {
 }
 
 pub(crate) fn main() -> ExitCode {
-    driver::console::end_with_the_reader();
-    let args = driver::console::arguments();
+    service_common::console::end_with_the_reader();
+    let args = service_common::console::arguments();
     let result = match args.first().map(String::as_str) {
         Some("recursive-summary") => run_summary(&args[1..]),
         Some("comparer") => run_compare(&args[1..]),

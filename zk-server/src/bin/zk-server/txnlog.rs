@@ -48,8 +48,8 @@ usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
  -z,--zxid <arg>   Used with chop. Zxid to which to chop.";
 
 pub(crate) fn main() -> ExitCode {
-    driver::console::end_with_the_reader();
-    let parsed = match parse(SPECS, driver::console::arguments().into_iter()) {
+    service_common::console::end_with_the_reader();
+    let parsed = match parse(SPECS, service_common::console::arguments().into_iter()) {
         Ok(parsed) => parsed,
         Err(message) => {
             eprintln!("{message}\n");

@@ -2,8 +2,8 @@
 //! the root znode, by the `Authorization` header (Java: `Commands.handleAuthentication`,
 //! `handleAuthorization`).
 
-use driver::http::Request;
 use proto::zk::acl::perms;
+use service_common::http::Request;
 
 use crate::auth::{Identity, Proof, acl};
 use crate::net::Net;

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use driver::http::Request;
 use serde_json::{Map, Value, json};
+use service_common::http::Request;
 
 use super::member;
 use crate::core::Server;

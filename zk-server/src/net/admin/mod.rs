@@ -10,9 +10,9 @@ mod snapshots;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::http::{Limits, Request, Response};
 use hyper::Method;
 use serde_json::{Map, Value, json};
+use service_common::http::{Limits, Request, Response};
 use tokio::net::TcpListener;
 
 use super::Net;
@@ -20,10 +20,10 @@ use commands::Run;
 
 /// Binds the port; an error names the process that holds it, if that can be known.
 pub async fn bind(address: &str, port: u16) -> Result<TcpListener, String> {
-    match driver::listen::on(address, port).await {
+    match service_common::listen::on(address, port).await {
         Ok(listener) => Ok(listener),
         Err(error) => {
-            let holder = driver::port_holder::of_port(port)
+            let holder = service_common::port_holder::of_port(port)
                 .map_or_else(String::new, |who| format!(", which {who} holds"));
             Err(format!("cannot bind {address}:{port}{holder}: {error}"))
         }
@@ -37,7 +37,7 @@ pub async fn serve(listener: TcpListener, net: Arc<Net>) {
         connections: 64,
         crowded_from: net.descriptors.crowded_from(),
     };
-    driver::http::serve(listener, limits, move |request| {
+    service_common::http::serve(listener, limits, move |request| {
         let net = net.clone();
         async move { answer(request, &net).await }
     })

@@ -3,8 +3,8 @@
 
 use std::fmt::Display;
 
-use driver::http::{Request, Response};
 use serde_json::{Value, json};
+use service_common::http::{Request, Response};
 
 use super::commands::body;
 use super::render;

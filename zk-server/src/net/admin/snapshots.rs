@@ -4,8 +4,8 @@
 use std::io::{self, Read};
 use std::time::Instant;
 
-use driver::http::{Content, Request, Response};
 use serde_json::json;
+use service_common::http::{Content, Request, Response};
 
 use super::commands::Body;
 use super::{failed, render};

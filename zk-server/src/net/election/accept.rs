@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use driver::tls::Duplex;
 use proto::quorum::{Address, InitialMessage};
+use service_common::tls::Duplex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -248,7 +248,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
             true => "",
             false => &address.host,
         };
-        let bound = driver::listen::on(host, address.port).await;
+        let bound = service_common::listen::on(host, address.port).await;
         let listener = bound.map_err(|error| {
             bind::explained(
                 "election",

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use driver::tls::Duplex;
 use proto::quorum::{Address, InitialMessage};
+use service_common::tls::Duplex;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

@@ -20,9 +20,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use driver::limits::Descriptors;
-use driver::tls::Duplex;
 use proto::quorum::{Address, InitialMessage, Notification, PeerState};
+use service_common::limits::Descriptors;
+use service_common::tls::Duplex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;

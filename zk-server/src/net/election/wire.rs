@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use driver::tls::{self, Duplex};
 use proto::quorum::{Notification, is_sasl};
+use service_common::tls::{self, Duplex};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Notify;
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::net::SocketAddr;
 
-use driver::local_time::LocalTime;
+use service_common::local_time::LocalTime;
 
 use crate::config::{QuorumConfig, Role};
 use crate::core::Server;

@@ -1,7 +1,7 @@
 //! All figures at one moment, by Java's names.
 
-use driver::metrics::Summary;
 use proto::telemetry::{Metric, MetricFamily, MetricType};
+use service_common::metrics::Summary;
 
 use crate::core::io::Mode;
 use crate::core::stats::{Latency, Sums};

@@ -9,9 +9,9 @@ mod namespaces;
 
 use std::path::Path;
 
-use driver::metrics::Summary;
 use proto::quorum::PeerState;
 use proto::telemetry::{MetricFamily, MetricType};
+use service_common::metrics::Summary;
 
 use crate::core::Server;
 use crate::core::conn::ConnStats;
@@ -88,7 +88,7 @@ fn with_name_of_3_10(counter: &MetricFamily) -> MetricFamily {
 fn families(net: &Net) -> Vec<MetricFamily> {
     let mut families = Figures::of(net).families();
     if net.config.metrics.export_process {
-        driver::process::families(&mut families);
+        service_common::process::families(&mut families);
     }
     families
 }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use driver::metrics::Summary;
 use proto::telemetry::{Metric, MetricFamily, MetricType};
+use service_common::metrics::Summary;
 
 use crate::core::Server;
 use crate::core::namespaces::top;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::tls::Duplex;
 use proto::quorum::Address;
+use service_common::tls::Duplex;
 use tokio::task::JoinSet;
 
 use crate::net::dial;

@@ -8,9 +8,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use bytes::{Buf, Bytes};
-use driver::metrics::Summary;
-use driver::tls::Wire;
 use proto::quorum::QuorumPacket;
+use service_common::metrics::Summary;
+use service_common::tls::Wire;
 use tokio::sync::Notify;
 
 use crate::ids::LinkId;

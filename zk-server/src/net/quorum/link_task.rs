@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use driver::tls::{Duplex, read_buf};
 use proto::quorum::{PacketType, QuorumPacket, is_sasl};
+use service_common::tls::{Duplex, read_buf};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;

@@ -173,7 +173,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
         } else {
             &host
         };
-        let bound = driver::listen::on(bound_host, port).await;
+        let bound = service_common::listen::on(bound_host, port).await;
         listeners.push(bound.map_err(|error| {
             let (what, line) = match which {
                 Port::Quorum => ("quorum", format!("server.{} ({})", server.id, server.place)),
@@ -182,7 +182,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
             Unbound {
                 why: bind::explained(what, &host, port, &line, &error),
                 passing: error.kind() == ErrorKind::AddrInUse
-                    && !driver::port_holder::is_listened(port),
+                    && !service_common::port_holder::is_listened(port),
             }
         })?);
     }

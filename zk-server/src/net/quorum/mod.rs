@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use driver::limits::Descriptors;
 use hashbrown::HashMap;
 use proto::quorum::{LearnerInfo, QuorumPacket};
+use service_common::limits::Descriptors;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;

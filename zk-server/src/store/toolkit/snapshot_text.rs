@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driver::local_time::LocalTime;
+use service_common::local_time::LocalTime;
 
 use super::tree::{Node, Tree};
 use crate::ids::Zxid;

@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-use driver::local_time::LocalTime;
 use proto::buf::ReadError;
 use proto::zk::OpCode;
 use proto::zk::acl::Acl;
+use service_common::local_time::LocalTime;
 
 use crate::store::record::{Body, LogRecord};
 

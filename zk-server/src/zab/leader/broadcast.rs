@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use driver::metrics::Summary;
 use proto::quorum::payload::{Request, Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 use proto::zk::OpCode;
+use service_common::metrics::Summary;
 
 use crate::auth::Identity;
 use crate::config::Role;

@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use driver::metrics::Summary;
 use proto::quorum::QuorumPacket;
 use proto::quorum::payload::Touch;
+use service_common::metrics::Summary;
 
 use crate::ids::Now;
 use crate::mutants::{self, Mutant};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use driver::metrics::Summary;
+use service_common::metrics::Summary;
 
 use crate::config::Role;
 use crate::ids::LinkId;

@@ -94,6 +94,16 @@ impl Default for LogConfig {
     }
 }
 
+/// Maps `driver`, the name of this crate in files of released versions, to its current name.
+fn current_target(target: String) -> String {
+    match target.strip_prefix("driver") {
+        Some(module) if module.is_empty() || module.starts_with("::") => {
+            format!("service_common{module}")
+        }
+        _ => target,
+    }
+}
+
 impl LogConfig {
     /// The settings in `file`; the defaults where there is no such file.
     pub fn read(file: &Path) -> Result<Self, String> {
@@ -123,7 +133,7 @@ impl LogConfig {
         let file: File = serde_yaml::from_str(text).map_err(|error| parse_error(&error))?;
         for (target, Scalar(name)) in file.levels {
             let level = level(&name).map_err(|why| wrong(text, &["levels", &target], &name, why));
-            config.targets.push((target, level?));
+            config.targets.push((current_target(target), level?));
         }
         config
             .targets
@@ -281,6 +291,13 @@ mod tests {
         assert_eq!((config.max_bytes, config.max_files), (10 << 20, 3));
         assert_eq!(config.console, Console::All);
         assert!(LogConfig::from_yaml("# nothing\n").is_ok());
+    }
+
+    #[test]
+    fn released_name_of_this_crate_sets_its_levels() {
+        let config = LogConfig::from_yaml("levels:\n  driver::zk_client: warn\n").unwrap();
+        assert_eq!(config.level_of("service_common::zk_client"), Level::WARN);
+        assert_eq!(config.level_of("service_common::http"), Level::INFO);
     }
 
     #[test]

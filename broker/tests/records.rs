@@ -25,5 +25,7 @@ mod offsets;
 mod produce;
 #[path = "records/queues.rs"]
 mod queues;
+#[path = "records/sessions.rs"]
+mod sessions;
 #[path = "records/transactions.rs"]
 mod transactions;

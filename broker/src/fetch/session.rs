@@ -1,17 +1,22 @@
 //! Fetch sessions: a client names its partitions once and afterwards only what changes, and is
-//! answered only with what changed (KIP-227). Time and random numbers are arguments. Mirrors
+//! answered only with what changed (KIP-227). A request reads only the active partitions: the shards
+//! report changes of the idle ones. Time and random numbers are arguments. Mirrors
 //! kafka.server.FetchSession and FetchManager.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use indexmap::IndexMap;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
 use proto::kafka::{ErrorCode, Str, Uuid};
+use slab::Slab;
 
 use super::session_cache::Cache;
 use crate::metadata::ClusterImage;
 use crate::names::LONGEST_TOPIC;
+use crate::security::Principal;
+use crate::shard::{Found, Round, Slot, Subscription};
 
 /// `FetchMetadata.INVALID_SESSION_ID`: no session.
 pub const NO_SESSION: i32 = 0;
@@ -22,6 +27,8 @@ const FINAL_EPOCH: i32 = -1;
 /// One partition of a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
+    /// in the subscription of its fetch
+    pub slot: Slot,
     /// `None`: the topic id is not known here
     pub topic: Option<Str>,
     pub topic_id: Uuid,
@@ -39,6 +46,7 @@ pub struct Wanted {
 impl Wanted {
     fn new(topic: Option<Str>, topic_id: Uuid, asked: &FetchPartition) -> Self {
         Self {
+            slot: 0,
             topic,
             topic_id,
             partition: asked.partition,
@@ -72,23 +80,64 @@ enum Key {
     Name(Str, i32),
 }
 
+/// One partition with its answer.
+#[derive(Debug, PartialEq)]
+pub struct Answered {
+    pub wanted: Wanted,
+    pub data: PartitionData,
+    /// as in [`Found`]
+    pub is_idle: bool,
+}
+
+impl Answered {
+    /// Whether the session has to read the partition again with its next request.
+    fn stays_active(&self) -> bool {
+        !self.is_idle || self.data.error_code != ErrorCode::NONE
+    }
+}
+
+/// Everything outside of a partition that its answer depends on. A session reads all partitions again when it changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReadConditions {
+    version: i16,
+    isolation_level: i8,
+    /// broker and the epoch of its registration
+    follower: Option<(i32, i64)>,
+    rack: Str,
+    metadata_generation: u64,
+    /// where ACLs apply: the client, and the generation of the ACLs
+    pub access: Option<(Principal, IpAddr, u64)>,
+}
+
+impl ReadConditions {
+    pub fn new(version: i16, request: &FetchRequest, image: &ClusterImage) -> Self {
+        Self {
+            version,
+            isolation_level: request.isolation_level,
+            follower: follower(request).map(|id| (id, request.replica_state.replica_epoch)),
+            rack: request.rack_id.detach(),
+            metadata_generation: image.generation,
+            access: None,
+        }
+    }
+
+    /// Whether topics are named by their ids.
+    fn by_id(&self) -> bool {
+        self.version >= 13
+    }
+}
+
 /// A partition of a session: what was asked last, what was answered last.
 #[derive(Debug)]
 struct Cached {
     wanted: Wanted,
+    /// Partitions share a request's budget in this order. One that had records goes to the end.
+    turn: u64,
     high_watermark: i64,
     log_start: i64,
 }
 
 impl Cached {
-    fn new(wanted: Wanted) -> Self {
-        Self {
-            wanted,
-            high_watermark: -1,
-            log_start: -1,
-        }
-    }
-
     /// Remembers an answer; whether the client has to see it.
     fn note(&mut self, answer: &PartitionData) -> bool {
         let mut is_new = !answer.records.is_empty()
@@ -112,75 +161,93 @@ impl Cached {
     }
 }
 
-/// The partitions of one client. In order of their turn: those that gave data go to the end.
+/// The partitions of one client.
 #[derive(Debug)]
 pub struct Session {
     pub(super) id: i32,
     epoch: i32,
-    by_id: bool,
-    turns: BTreeMap<u64, Cached>,
-    index: HashMap<Key, u64>,
-    next_turn: u64,
+    conditions: ReadConditions,
+    slots: Slab<Cached>,
+    index: HashMap<Key, Slot>,
+    /// The next request reads these. All others are idle.
+    active: BTreeSet<Slot>,
+    subscription: Arc<Subscription>,
+    /// The last request has no answers here yet. If they never arrive, it is unknown which partitions are idle.
+    is_unanswered: bool,
+    last_turn: u64,
 }
 
 impl Session {
-    fn put(&mut self, cached: Cached) {
-        let key = cached.wanted.key();
-        let turn = self.next_turn;
-        self.next_turn += 1;
-        if let Some(old) = self.index.insert(key, turn) {
-            self.turns.remove(&old);
+    /// Adds a partition, or updates what is asked of it. It becomes active.
+    fn want(&mut self, mut wanted: Wanted) {
+        let key = wanted.key();
+        let slot = *self.index.entry(key).or_insert(self.slots.vacant_key());
+        wanted.slot = slot;
+        self.active.insert(slot);
+        if let Some(cached) = self.slots.get_mut(slot) {
+            // the name of an id stays what it was when the session learnt it
+            wanted.topic = cached.wanted.topic.take().or(wanted.topic);
+            cached.wanted = wanted;
+        } else {
+            self.last_turn += 1;
+            self.slots.insert(Cached {
+                wanted,
+                turn: self.last_turn,
+                high_watermark: -1,
+                log_start: -1,
+            });
         }
-        self.turns.insert(turn, cached);
     }
 
-    fn want(&mut self, wanted: Wanted) {
-        let known = self.index.get(&wanted.key());
-        match known.and_then(|turn| self.turns.get_mut(turn)) {
-            Some(cached) => {
-                let topic = cached.wanted.topic.take();
-                cached.wanted = wanted;
-                // the name of an id stays what it was when the session learnt it
-                if topic.is_some() {
-                    cached.wanted.topic = topic;
-                }
+    fn forget(&mut self, key: &Key) -> Option<Slot> {
+        let slot = self.index.remove(key)?;
+        self.slots.remove(slot);
+        self.active.remove(&slot);
+        Some(slot)
+    }
+
+    /// Begins the round of a request, and returns it with the partitions that are to be read.
+    fn begin_round(
+        &mut self,
+        conditions: ReadConditions,
+        forgotten: Vec<Slot>,
+        image: &ClusterImage,
+    ) -> (Round, Vec<Wanted>) {
+        if self.is_unanswered || self.conditions != conditions {
+            self.active = self.slots.iter().map(|(slot, _)| slot).collect();
+        }
+        (self.is_unanswered, self.conditions) = (true, conditions);
+        let cancelled = forgotten.into_iter().chain(self.active.iter().copied());
+        let (round, changed) = self.subscription.begin(cancelled);
+        let known = changed
+            .into_iter()
+            .filter(|slot| self.slots.contains(*slot));
+        self.active.extend(known);
+        let wanted = self.active.iter().map(|slot| {
+            let wanted = &mut self.slots[*slot].wanted;
+            if wanted.topic.is_none() {
+                wanted.topic = image.topic_name(&wanted.topic_id).cloned();
             }
-            None => self.put(Cached::new(wanted)),
-        }
-    }
-
-    fn forget(&mut self, key: &Key) {
-        if let Some(turn) = self.index.remove(key) {
-            self.turns.remove(&turn);
-        }
-    }
-
-    /// All partitions in order, after looking again for names that were not known.
-    fn all(&mut self, image: &ClusterImage) -> Vec<Wanted> {
-        let resolved = |cached: &mut Cached| {
-            if cached.wanted.topic.is_none() {
-                cached.wanted.topic = image.topic_name(&cached.wanted.topic_id).cloned();
-            }
-            cached.wanted.clone()
-        };
-        self.turns.values_mut().map(resolved).collect()
+            wanted.clone()
+        });
+        (round, wanted.collect())
     }
 
     /// Remembers an answer; whether it belongs into the response.
-    fn answered(&mut self, wanted: &Wanted, answer: &PartitionData) -> bool {
-        let Some(turn) = self.index.get(&wanted.key()).copied() else {
+    fn answered(&mut self, answer: &Answered) -> bool {
+        let slot = answer.wanted.slot;
+        let Some(cached) = self.slots.get_mut(slot) else {
             return true;
         };
-        let Some(cached) = self.turns.get_mut(&turn) else {
-            return true;
+        match answer.stays_active() {
+            true => self.active.insert(slot),
+            false => self.active.remove(&slot),
         };
-        let is_new = cached.note(answer);
-        if !answer.records.is_empty() {
-            if let Some(cached) = self.turns.remove(&turn) {
-                self.put(cached);
-            }
+        if !answer.data.records.is_empty() {
+            self.last_turn += 1;
+            cached.turn = self.last_turn;
         }
-        is_new
+        cached.note(&answer.data)
     }
 }
 
@@ -201,13 +268,75 @@ pub enum Context {
     Sessionless,
     /// begins a session with what it asks for, if there is room
     Full {
-        by_id: bool,
-        privileged: bool,
+        conditions: ReadConditions,
+        subscription: Arc<Subscription>,
     },
     Incremental {
         session: Arc<Mutex<Session>>,
         epoch: i32,
     },
+    /// continues the session with this id, and reports nothing
+    Unanswered(i32),
+}
+
+impl Context {
+    /// Pairs the results of a round with their partitions, in the order in which they share the budget. `read` are the
+    /// partitions that the request has read, by slot.
+    pub fn arrange(
+        &self,
+        read: Vec<Wanted>,
+        mut found: Vec<(Slot, Found)>,
+    ) -> Vec<(Wanted, Found)> {
+        let Self::Incremental { session, epoch } = self else {
+            found.sort_unstable_by_key(|(slot, _)| *slot);
+            let found = found.into_iter().map(|(_, found)| found);
+            return read.into_iter().zip(found).collect();
+        };
+        let session = lock(session);
+        found.retain(|(slot, _)| session.epoch == *epoch && session.slots.contains(*slot));
+        found.sort_unstable_by_key(|(slot, _)| session.slots[*slot].turn);
+        let pair = |(slot, found): (Slot, Found)| (session.slots[slot].wanted.clone(), found);
+        found.into_iter().map(pair).collect()
+    }
+
+    /// Leaves the session as it is, for a request that gets no answers. A new session does not begin.
+    pub fn without_answers(self) -> Self {
+        match self {
+            Self::Incremental { session, .. } => Self::Unanswered(lock(&session).id),
+            Self::Full { .. } => Self::Sessionless,
+            other => other,
+        }
+    }
+}
+
+/// A request whose session is found.
+#[derive(Debug)]
+pub struct BegunFetch {
+    pub context: Context,
+    pub round: Round,
+    /// to be read, by slot
+    pub wanted: Vec<Wanted>,
+    /// further partitions of the session
+    pub idle: usize,
+}
+
+impl BegunFetch {
+    /// A fetch that names all of its partitions.
+    fn full(context: impl FnOnce(&Round) -> Context, mut wanted: Vec<Wanted>) -> Self {
+        let slots = wanted.iter_mut().enumerate();
+        slots.for_each(|(slot, wanted)| wanted.slot = slot);
+        let round = Round::first();
+        Self {
+            context: context(&round),
+            round,
+            wanted,
+            idle: 0,
+        }
+    }
+
+    fn refused(error: ErrorCode) -> Self {
+        Self::full(|_| Context::Refused(error), Vec::new())
+    }
 }
 
 /// The sessions' result for a fetch and its answers.
@@ -215,7 +344,7 @@ pub enum Context {
 pub struct Outcome {
     pub error: ErrorCode,
     pub session_id: i32,
-    pub answers: Vec<(Wanted, PartitionData)>,
+    pub answers: Vec<Answered>,
 }
 
 /// All sessions of this broker.
@@ -251,16 +380,16 @@ impl FetchSessions {
         }
     }
 
-    /// Finds the session of a request; gives the partitions to be read, in order. Names of topics come from `image`,
-    /// so that no session keeps a request's frame.
+    /// Finds the session of a request, and the partitions that are to be read. Names of topics come from `image`, so that no
+    /// session keeps a request's frame.
     pub fn begin(
         &self,
         now_ms: u64,
-        version: i16,
+        conditions: ReadConditions,
         request: &FetchRequest,
         image: &ClusterImage,
-    ) -> (Context, Vec<Wanted>) {
-        let by_id = version >= 13;
+    ) -> BegunFetch {
+        let by_id = conditions.by_id();
         let wanted = wanted(request, by_id, image);
         let (id, epoch) = (request.session_id, request.session_epoch);
         let may_stay = !wanted.iter().any(Wanted::is_impossible);
@@ -268,82 +397,75 @@ impl FetchSessions {
             if id != NO_SESSION {
                 lock(&self.cache).remove(id);
             }
-            let context = if epoch == FINAL_EPOCH || !may_stay {
-                Context::Sessionless
-            } else {
-                Context::Full {
-                    by_id,
-                    privileged: follower(request).is_some(),
-                }
+            let context = |round: &Round| match epoch == INITIAL_EPOCH && may_stay {
+                true => Context::Full {
+                    conditions,
+                    subscription: round.subscription().clone(),
+                },
+                false => Context::Sessionless,
             };
-            return (context, wanted);
+            return BegunFetch::full(context, wanted);
         }
         if !may_stay {
             lock(&self.cache).remove(id);
         }
         let Some(session) = lock(&self.cache).get(id) else {
-            return (
-                Context::Refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
-                Vec::new(),
-            );
+            return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         };
         let mut state = lock(&session);
         if state.epoch != epoch {
-            let error = ErrorCode::INVALID_FETCH_SESSION_EPOCH;
-            return (Context::Refused(error), Vec::new());
+            return BegunFetch::refused(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
-        if state.by_id != by_id {
-            let error = ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR;
-            return (Context::Refused(error), Vec::new());
+        if state.conditions.by_id() != by_id {
+            return BegunFetch::refused(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         let sessionless = (!request.forgotten_topics_data.is_empty()).then(|| wanted.clone());
-        wanted.into_iter().for_each(|wanted| state.want(wanted));
-        for key in forgotten(request, by_id) {
-            state.forget(&key);
+        for wanted in wanted {
+            state.want(wanted);
         }
-        if state.turns.is_empty() {
+        let forgotten = forgotten(request, by_id).filter_map(|key| state.forget(&key));
+        let forgotten = forgotten.collect();
+        if state.slots.is_empty() {
             drop(state);
             lock(&self.cache).remove(id);
-            return (Context::Sessionless, sessionless.unwrap_or_default());
+            return BegunFetch::full(|_| Context::Sessionless, sessionless.unwrap_or_default());
         }
         state.epoch = next_epoch(epoch);
-        let (size, expected) = (state.turns.len(), state.epoch);
-        let all = state.all(image);
+        let (size, epoch) = (state.slots.len(), state.epoch);
+        let (round, wanted) = state.begin_round(conditions, forgotten, image);
         drop(state);
         if !lock(&self.cache).touch(id, size, now_ms) {
-            return (
-                Context::Refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
-                Vec::new(),
-            );
+            return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        let context = Context::Incremental {
-            session,
-            epoch: expected,
-        };
-        (context, all)
+        BegunFetch {
+            context: Context::Incremental { session, epoch },
+            round,
+            idle: size - wanted.len(),
+            wanted,
+        }
     }
 
     /// Remembers the answers and leaves out what the client knows already.
-    pub fn finish(
-        &self,
-        now_ms: u64,
-        context: Context,
-        mut answers: Vec<(Wanted, PartitionData)>,
-    ) -> Outcome {
+    pub fn finish(&self, now_ms: u64, context: Context, mut answers: Vec<Answered>) -> Outcome {
         let (error, session_id) = match context {
             Context::Refused(error) => {
                 answers.clear();
                 (error, NO_SESSION)
             }
             Context::Sessionless => (ErrorCode::NONE, NO_SESSION),
-            Context::Full { by_id, privileged } => {
-                let id = self.create(now_ms, by_id, privileged, &answers);
+            Context::Unanswered(id) => (ErrorCode::NONE, id),
+            Context::Full {
+                conditions,
+                subscription,
+            } => {
+                let id = self.create(now_ms, conditions, subscription, &answers);
                 (ErrorCode::NONE, id)
             }
             Context::Incremental { session, epoch } => {
                 let mut session = lock(&session);
                 if session.epoch == epoch {
-                    answers.retain(|(wanted, answer)| session.answered(wanted, answer));
+                    session.is_unanswered = false;
+                    answers.retain(|answer| session.answered(answer));
                     (ErrorCode::NONE, session.id)
                 } else {
                     answers.clear();
@@ -358,35 +480,45 @@ impl FetchSessions {
         }
     }
 
+    /// `answers` has every slot of the first request once.
     fn create(
         &self,
         now_ms: u64,
-        by_id: bool,
-        privileged: bool,
-        answers: &[(Wanted, PartitionData)],
+        conditions: ReadConditions,
+        subscription: Arc<Subscription>,
+        answers: &[Answered],
     ) -> i32 {
+        let privileged = conditions.follower.is_some();
         let mut cache = lock(&self.cache);
         if !cache.make_room(now_ms, privileged, answers.len()) {
             return NO_SESSION;
         }
         let id = cache.new_id(self.random);
-        let mut session = Session {
+        let cached = answers.iter().zip(1..).map(|(answer, turn)| {
+            let cached = Cached {
+                wanted: answer.wanted.clone(),
+                turn,
+                high_watermark: answer.data.high_watermark,
+                log_start: answer.data.log_start_offset,
+            };
+            (answer.wanted.slot, cached)
+        });
+        let keys = answers
+            .iter()
+            .map(|one| (one.wanted.key(), one.wanted.slot));
+        let active = answers.iter().filter(|answer| answer.stays_active());
+        let session = Session {
             id,
             epoch: next_epoch(INITIAL_EPOCH),
-            by_id,
-            turns: BTreeMap::new(),
-            index: HashMap::new(),
-            next_turn: 0,
+            conditions,
+            slots: cached.collect(),
+            index: keys.collect(),
+            active: active.map(|answer| answer.wanted.slot).collect(),
+            subscription,
+            is_unanswered: false,
+            last_turn: answers.len() as u64,
         };
-        for (wanted, answer) in answers {
-            session.put(Cached {
-                high_watermark: answer.high_watermark,
-                log_start: answer.log_start_offset,
-                ..Cached::new(wanted.clone())
-            });
-        }
-        let size = session.turns.len();
-        cache.insert(session, privileged, size, now_ms);
+        cache.insert(session, privileged, answers.len(), now_ms);
         id
     }
 
@@ -421,7 +553,7 @@ fn wanted(request: &FetchRequest, by_id: bool, image: &ClusterImage) -> Vec<Want
     if all.len() < 2 {
         return all;
     }
-    // A partition that is named again is read once: a waiting fetch reads all of its own at each append.
+    // a partition that is named again is read once
     let each: IndexMap<_, _> = all.into_iter().map(|one| (one.key(), one)).collect();
     each.into_values().collect()
 }
@@ -439,135 +571,4 @@ fn forgotten(request: &FetchRequest, by_id: bool) -> impl Iterator<Item = Key> {
 }
 
 #[cfg(test)]
-mod tests {
-    use proto::kafka::messages::fetch::FetchTopic;
-
-    use super::super::session_cache::EVICTION_MS;
-    use super::*;
-
-    fn open(sessions: &FetchSessions, now_ms: u64, partitions: i32, follower: bool) -> i32 {
-        let context = Context::Full {
-            by_id: false,
-            privileged: follower,
-        };
-        let answers = (0..partitions).map(|partition| {
-            let asked = FetchPartition {
-                partition,
-                ..FetchPartition::default()
-            };
-            let wanted = Wanted::new(Some("t".into()), Uuid::ZERO, &asked);
-            (wanted, PartitionData::default())
-        });
-        sessions
-            .finish(now_ms, context, answers.collect())
-            .session_id
-    }
-
-    fn sessions(slots: usize) -> FetchSessions {
-        FetchSessions::new(slots, || 0)
-    }
-
-    #[test]
-    fn a_full_cache_gives_no_session_to_newcomers() {
-        let sessions = sessions(2);
-        assert_eq!(open(&sessions, 0, 3, false), 1);
-        assert_eq!(open(&sessions, 0, 3, false), 2);
-        assert_eq!(open(&sessions, 1000, 9, false), NO_SESSION, "both are new");
-        assert_ne!(
-            open(&sessions, 1000, 1, true),
-            NO_SESSION,
-            "a follower goes first"
-        );
-        assert_eq!(sessions.count(), (2, 4));
-    }
-
-    #[test]
-    fn a_name_that_no_topic_can_have_stays_in_no_session() {
-        let sessions = sessions(2);
-        let id = open(&sessions, 0, 1, false);
-        let topic = |name: String| FetchTopic {
-            topic: name.as_str().into(),
-            partitions: vec![FetchPartition::default()],
-            ..FetchTopic::default()
-        };
-        let mut request = FetchRequest {
-            session_id: id,
-            session_epoch: 1,
-            topics: vec![topic("x".repeat(249))],
-            ..FetchRequest::default()
-        };
-        let image = ClusterImage::default();
-        let (context, wanted) = sessions.begin(0, 12, &request, &image);
-        assert!(matches!(context, Context::Incremental { .. }));
-        assert_eq!(wanted.len(), 2);
-        request.topics = vec![topic("x".repeat(250))];
-        request.session_epoch = 2;
-        let (context, _) = sessions.begin(0, 12, &request, &image);
-        let not_found = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-        assert!(matches!(context, Context::Refused(code) if code == not_found));
-        // the client begins anew, and is answered without a session
-        (request.session_id, request.session_epoch) = (NO_SESSION, INITIAL_EPOCH);
-        let (context, wanted) = sessions.begin(0, 12, &request, &image);
-        assert!(matches!(context, Context::Sessionless));
-        assert_eq!(wanted.len(), 1);
-        assert_eq!(sessions.count(), (0, 0));
-    }
-
-    #[test]
-    fn sessions_share_room_for_partitions() {
-        let sessions = sessions(9);
-        lock(&sessions.cache).most_partitions = 10;
-        let first = open(&sessions, 0, 6, false);
-        assert_ne!(first, NO_SESSION);
-        assert_eq!(open(&sessions, 0, 5, false), NO_SESSION);
-        let second = open(&sessions, 0, 4, false);
-        assert_ne!(second, NO_SESSION);
-        assert!(
-            !lock(&sessions.cache).touch(second, 5, 1),
-            "it grew too large"
-        );
-        assert_eq!(sessions.count(), (1, 6));
-        assert_ne!(open(&sessions, EVICTION_MS + 1, 10, false), NO_SESSION);
-        assert_eq!(sessions.count(), (1, 10));
-    }
-
-    #[test]
-    fn a_partition_that_is_named_again_is_read_once() {
-        let partition = |fetch_offset| FetchPartition {
-            fetch_offset,
-            ..FetchPartition::default()
-        };
-        let request = FetchRequest {
-            topics: vec![FetchTopic {
-                topic: "t".into(),
-                partitions: vec![partition(1), partition(2)],
-                ..FetchTopic::default()
-            }],
-            ..FetchRequest::default()
-        };
-        let (_, wanted) = sessions(1).begin(0, 12, &request, &ClusterImage::default());
-        let offsets: Vec<i64> = wanted.iter().map(|one| one.fetch_offset).collect();
-        assert_eq!(offsets, [2]);
-    }
-
-    #[test]
-    fn unused_session_is_evicted_first() {
-        let sessions = sessions(2);
-        let old = open(&sessions, 0, 50, false);
-        let used = open(&sessions, 1, 50, false);
-        lock(&sessions.cache).touch(used, 50, EVICTION_MS);
-        // the number is free again
-        assert_eq!(open(&sessions, EVICTION_MS + 2, 1, false), old);
-        assert_eq!(sessions.count(), (2, 51));
-    }
-
-    #[test]
-    fn many_partitions_push_out_few_once_those_are_settled() {
-        let sessions = sessions(1);
-        let few = open(&sessions, 0, 5, false);
-        let later = EVICTION_MS + 10;
-        lock(&sessions.cache).touch(few, 5, later);
-        assert_eq!(open(&sessions, later, 4, false), NO_SESSION);
-        assert_ne!(open(&sessions, later, 6, false), NO_SESSION);
-    }
-}
+mod tests;

@@ -8,7 +8,7 @@ use super::session::{NO_SESSION, Session};
 /// A session that was not used for so long gives way to any other
 /// (`MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 pub(super) const EVICTION_MS: u64 = 120_000;
-/// Partitions in all sessions together, 200 to 300 bytes each, and the name of a topic that is not known. Whoever wants
+/// Partitions in all sessions together, about 400 bytes each with their standing reads, and the name of a topic that is not known. Whoever wants
 /// more than there is room for gets no session, and names its partitions each time.
 const PARTITIONS: usize = 1 << 20;
 

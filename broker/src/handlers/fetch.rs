@@ -1,8 +1,9 @@
 //! Fetch: what records a client gets, and what it waits for. Record bytes are named by file and
-//! position and go out by sendfile. Mirrors kafka.server.KafkaApis.handleFetchRequest and
+//! position and go out by sendfile, except for a few new ones. Mirrors kafka.server.KafkaApis.handleFetchRequest and
 //! ReplicaManager.fetchMessages.
 #![allow(clippy::disallowed_methods, reason = "measures how long requests wait")]
 
+use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,21 +19,35 @@ use super::records::{self, leader_of};
 use super::{Answer, Call, Handled};
 use crate::fetch::convert::{self, ConvertError, Stored};
 use crate::fetch::plan::Budget;
-use crate::fetch::session::{Context, Wanted, follower};
-use crate::log::{Isolation, LogError, ReadPlan};
+use crate::fetch::session::{Answered, BegunFetch, Context, ReadConditions, Wanted, follower};
+use crate::log::{Isolation, LogError, ReadPlan, file};
 use crate::metadata::{ClusterImage, Node};
 use crate::security::{Operation, ResourceType};
-use crate::shard::{FollowerFetch, ReadItem, ReadResults, ReadWait, ShardGone};
+use crate::shard::{FollowerFetch, Found, ReadItem, ReadWait, Round, ShardGone, Slot};
 
 /// From this version on a consumer may be sent to a follower, which serves it (`FetchParams.fetchOnlyLeader`). What a
 /// follower's own `replica.selector.class` is does not count: a leader that sends consumers here has another one.
 const FROM_ANY_REPLICA: i16 = 11;
 
+/// New records of up to this many bytes in one response are copied into it. The response then leaves in one write, and
+/// sendfile would take four more calls.
+const MAX_COPIED_BYTES: usize = 32 << 10;
+
 pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     let image = call.broker.metadata.load_full();
     let now_ms = call.broker.uptime_ms();
     let sessions = &call.broker.fetch_sessions;
-    let (context, wanted) = sessions.begin(now_ms, call.api_version, &request, &image);
+    let mut conditions = ReadConditions::new(call.api_version, &request, &image);
+    conditions.access = call.broker.access.as_ref().map(|control| {
+        let (principal, address) = (call.peer.principal.clone(), call.peer.address.ip());
+        (principal, address, control.authorizer().generation)
+    });
+    let BegunFetch {
+        context,
+        round,
+        wanted,
+        idle,
+    } = sessions.begin(now_ms, conditions, &request, &image);
     let follower = follower(&request);
     // it gets records that are not committed, and no quota counts for it
     let is_foreign = follower.is_some() && !call.may_on_cluster(&[Operation::ClusterAction]);
@@ -57,6 +72,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         image,
         call,
         has_converted: false,
+        copied_bytes: 0,
     };
     let mut reading = Vec::with_capacity(wanted.len());
     let mut refused = Vec::new();
@@ -66,14 +82,18 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
             false => fetch.refuse(&one, &denied),
         };
         match error {
-            Some(error) => refused.push((one, failed(error))),
+            Some(error) => refused.push(Answered {
+                wanted: one,
+                data: failed(error),
+                is_idle: false,
+            }),
             None => reading.push(one),
         }
     }
-    if reading.is_empty() {
+    if reading.is_empty() && idle == 0 {
         return fetch.respond(refused).into();
     }
-    Handled::pending(fetch.run(reading, refused))
+    Handled::pending(fetch.run(round, reading, idle, refused))
 }
 
 /// Byte limits and wait time of a fetch.
@@ -152,6 +172,7 @@ struct Fetch {
     image: Arc<ClusterImage>,
     /// the answer has records that were rewritten
     has_converted: bool,
+    copied_bytes: usize,
 }
 
 impl Fetch {
@@ -173,10 +194,16 @@ impl Fetch {
         ids_differ.then_some(ErrorCode::INCONSISTENT_TOPIC_ID)
     }
 
-    async fn run(mut self, reading: Vec<Wanted>, refused: Vec<(Wanted, PartitionData)>) -> Answer {
+    async fn run(
+        mut self,
+        round: Round,
+        reading: Vec<Wanted>,
+        idle: usize,
+        refused: Vec<Answered>,
+    ) -> Answer {
         let hard = self.call.api_version <= 2;
         let mut budget = Budget::new(self.limits.max_bytes, hard);
-        let items = reading.iter().map(|one| ReadItem {
+        let item = |one: &Wanted| ReadItem {
             partition: records::partition(one.topic.as_deref().unwrap_or_default(), one.partition),
             offset: one.fetch_offset,
             max_bytes: size(one.max_bytes),
@@ -189,18 +216,16 @@ impl Fetch {
             any_replica: self.any_replica,
             near: self.near.clone(),
             min_one_batch: budget.asks_for_whole_batches(),
-        });
-        let wait = ReadWait {
-            min_bytes: self.limits.min_bytes,
-            max_wait: self.limits.max_wait,
         };
-        let Ok(results) = self.read(items.collect(), wait).await else {
+        let items = reading.iter().map(|one| (one.slot, item(one)));
+        let Ok(results) = self.read(&round, items.collect(), idle).await else {
             return Answer::Close;
         };
+        let results = self.context.arrange(reading, results);
         let bytes = || {
             let mut budget = budget;
-            let found = reading.iter().zip(&results);
-            let found = found.filter_map(|(one, found)| Some((one, found.as_ref().ok()?)));
+            let found = results.iter();
+            let found = found.filter_map(|(one, found)| Some((one, found.result.as_ref().ok()?)));
             let taken = found.map(|(one, plan)| {
                 budget.take(plan.len, plan.first_batch_len, size(one.max_bytes))
             });
@@ -209,14 +234,14 @@ impl Fetch {
         if !self.call.charge_fetch(bytes) {
             return self.throttled();
         }
-        let mut answers = Vec::with_capacity(reading.len() + refused.len());
+        let mut answers = Vec::with_capacity(results.len() + refused.len());
         let metrics = self.call.broker.metrics.clone();
         let stats = &metrics.topics;
         let reassigned = match self.follower {
             Some(_) => self.call.broker.replicas.reassigned(),
             None => Arc::default(),
         };
-        for (one, result) in reading.into_iter().zip(results) {
+        for (one, Found { result, is_idle }) in results {
             let answer = match result {
                 Ok(plan) => self.found(&mut budget, &one, plan).await,
                 Err(e) => self.not_found(&one, &e),
@@ -233,7 +258,11 @@ impl Fetch {
                     stats.all().reassignment_bytes_out.add(bytes);
                 }
             }
-            answers.push((one, answer));
+            answers.push(Answered {
+                wanted: one,
+                data: answer,
+                is_idle,
+            });
         }
         answers.extend(refused);
         self.respond(answers)
@@ -248,16 +277,25 @@ impl Fetch {
         }
     }
 
-    /// Reads, and counts those who wait for records.
-    async fn read(&self, items: Vec<ReadItem>, wait: ReadWait) -> Result<ReadResults, ShardGone> {
+    /// Reads, and counts the requests that wait for records. `idle` is the number of the session's other partitions.
+    async fn read(
+        &self,
+        round: &Round,
+        items: Vec<(Slot, ReadItem)>,
+        idle: usize,
+    ) -> Result<Vec<(Slot, Found)>, ShardGone> {
         let shards = self.call.broker.shards();
+        let wait = ReadWait {
+            min_bytes: self.limits.min_bytes,
+            max_wait: self.limits.max_wait,
+        };
         if wait.min_bytes == 0 || wait.max_wait.is_zero() {
-            return shards.read(items, Some(wait)).await;
+            return shards.fetch(round, items, wait).await;
         }
         let waiting = &self.call.broker.metrics.waiting;
-        let _waits = waiting.fetch.enter(items.len());
+        let _waits = waiting.fetch.enter(items.len() + idle);
         let begun = Instant::now();
-        let results = shards.read(items, Some(wait)).await;
+        let results = shards.fetch(round, items, wait).await;
         if begun.elapsed() >= wait.max_wait {
             waiting.fetch_expires.add(1);
         }
@@ -271,12 +309,7 @@ impl Fetch {
         }
         let records = match plan.file {
             Some(file) if len > 0 => match convert::magic_of(self.call.api_version) {
-                None => Records::Region(Region {
-                    file,
-                    position: plan.position,
-                    len,
-                    in_memory: plan.in_memory,
-                }),
+                None => self.stored(file, plan.position, len, plan.in_memory),
                 Some(_) if !plan.down_conversion => return failed(ErrorCode::UNSUPPORTED_VERSION),
                 Some(magic) => {
                     let stored = Stored {
@@ -320,6 +353,22 @@ impl Fetch {
             records,
             ..PartitionData::default()
         }
+    }
+
+    /// Records as the file has them.
+    fn stored(&mut self, file: Arc<File>, position: u64, len: usize, in_memory: bool) -> Records {
+        if in_memory && self.copied_bytes + len <= MAX_COPIED_BYTES {
+            if let Some(bytes) = file::read_cached(&file, position, len) {
+                self.copied_bytes += len;
+                return Records::Bytes(bytes);
+            }
+        }
+        Records::Region(Region {
+            file,
+            position,
+            len,
+            in_memory,
+        })
     }
 
     /// Records rewritten for an old client.
@@ -379,13 +428,11 @@ impl Fetch {
 
     /// Nothing, for a consumer that has had too much. Its session stays as it is, and a new one does not begin.
     fn throttled(mut self) -> Answer {
-        if matches!(self.context, Context::Full { .. }) {
-            self.context = Context::Sessionless;
-        }
+        self.context = self.context.without_answers();
         self.respond(Vec::new())
     }
 
-    fn respond(self, answers: Vec<(Wanted, PartitionData)>) -> Answer {
+    fn respond(self, answers: Vec<Answered>) -> Answer {
         let sessions = &self.call.broker.fetch_sessions;
         let now_ms = self.call.broker.uptime_ms();
         let outcome = sessions.finish(now_ms, self.context, answers);
@@ -394,7 +441,8 @@ impl Fetch {
             session_id: outcome.session_id,
             ..FetchResponse::default()
         };
-        for (one, mut answer) in outcome.answers {
+        for answered in outcome.answers {
+            let (one, mut answer) = (answered.wanted, answered.data);
             answer.partition_index = one.partition;
             if self.call.api_version >= 16
                 && matches!(

@@ -17,7 +17,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use nix::libc::off_t;
 use proto::records::V2_OVERHEAD;
-use rustix::fs::{CWD, FallocateFlags, Mode, OFlags, ResolveFlags, fallocate, openat2};
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 /// Whether a read may wait for the disk.
@@ -67,11 +67,30 @@ impl NotCached {
 /// Batches that one call writes at most.
 const MAX_BATCHES_PER_WRITE: usize = 32;
 
-/// A file of this size gets its next blocks before it needs them, so many bytes at once: the system
-/// does that for less than it takes for every write, and they lie together. Smaller ones would take
-/// up much more than they hold.
-const PREALLOCATE_FROM_BYTES: u64 = 32 << 20;
-const PREALLOCATED_BYTES: u64 = 4 << 20;
+/// Write-back is started for each piece of this size once it is complete, so no page is written twice.
+const WRITE_BACK_BYTES: u64 = 8 << 20;
+
+/// A range of a file that is complete and can go to the disk. The fsync of a segment then has little left to write. It commits
+/// the file system's journal, and appends to all files wait for that.
+#[derive(Debug)]
+pub struct WriteBack {
+    file: Arc<File>,
+    range: Range<u64>,
+}
+
+impl WriteBack {
+    /// Queues the range for the disk. Blocks while that queue is full. The next fsync reports any error.
+    #[allow(unsafe_code, reason = "neither nix nor rustix has sync_file_range")]
+    pub fn start(&self) {
+        use nix::libc::{SYNC_FILE_RANGE_WRITE, sync_file_range};
+        let Range { start, end } = self.range;
+        let (Ok(offset), Ok(len)) = (i64::try_from(start), i64::try_from(end - start)) else {
+            return;
+        };
+        // SAFETY: the call takes no pointers, and `self.file` keeps the descriptor open.
+        unsafe { sync_file_range(self.file.as_raw_fd(), offset, len, SYNC_FILE_RANGE_WRITE) };
+    }
+}
 
 /// A file that is written at its end and read anywhere. Opened when first used.
 #[derive(Debug)]
@@ -81,8 +100,8 @@ pub(super) struct DataFile {
     /// of another owner: it is not made where it has gone
     is_foreign: bool,
     len: u64,
-    /// where the blocks end that were asked for
-    allotted: u64,
+    /// write-back was started for everything below
+    written_back: u64,
     /// the last batches of `len`, which are not in the file yet: header and records
     unwritten: Vec<([u8; V2_OVERHEAD], Bytes)>,
     /// or this part of what a leader sent
@@ -102,7 +121,7 @@ impl DataFile {
             file: None,
             is_foreign: false,
             len,
-            allotted: 0,
+            written_back: len - len % WRITE_BACK_BYTES,
             unwritten: Vec::new(),
             piece: None,
         })
@@ -216,7 +235,6 @@ impl DataFile {
     /// Writes what lies between `position` and the end; after an error the file ends there.
     fn write_at(&mut self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
         let written = self.open().and_then(|file| {
-            self.allot(&file, position);
             write_all(&file, slices, position).map_err(|e| named(&self.path, "write", e))
         });
         if written.is_err() {
@@ -231,7 +249,6 @@ impl DataFile {
         if let Some(file) = &self.file {
             // where that fails too, recovery does it
             let _ = file.set_len(self.len);
-            self.allotted = 0;
         }
     }
 
@@ -245,26 +262,16 @@ impl DataFile {
         }
     }
 
-    /// Gets blocks for what is to be written from `position` on.
-    fn allot(&mut self, file: &File, position: u64) {
-        if position < PREALLOCATE_FROM_BYTES || self.len <= self.allotted {
-            return;
-        }
-        let from = self.allotted.max(position);
-        self.allotted = self.len + PREALLOCATED_BYTES;
-        // Where that fails each write gets its own, or fails with the reason.
-        let _ = fallocate(file, FallocateFlags::KEEP_SIZE, from, self.allotted - from);
-    }
-
-    /// No more is written: gives back the blocks that were not needed.
-    pub(super) fn complete(&mut self) -> io::Result<()> {
-        if self.allotted > self.len {
-            self.handle()?
-                .set_len(self.len)
-                .map_err(|e| named(&self.path, "truncate", e))?;
-        }
-        self.allotted = 0;
-        Ok(())
+    /// Returns the pieces that were completed since the last call.
+    pub(super) fn take_write_back(&mut self) -> Option<WriteBack> {
+        let is_written = self.unwritten.is_empty() && self.piece.is_none();
+        let file = self.file.as_ref().filter(|_| is_written)?;
+        let end = self.len - self.len % WRITE_BACK_BYTES;
+        let start = std::mem::replace(&mut self.written_back, end);
+        (start < end).then(|| WriteBack {
+            file: file.clone(),
+            range: start..end,
+        })
     }
 
     /// Reads into `out` from `position`; returns how much was there.
@@ -361,7 +368,6 @@ impl DataFile {
                 .set_len(len)
                 .map_err(|e| named(&self.path, "truncate", e))?;
             self.len = len;
-            self.allotted = 0;
         }
         Ok(())
     }
@@ -399,6 +405,14 @@ impl DataFile {
             self.path = dir.join(name);
         }
     }
+}
+
+/// Returns `len` bytes from `position` if all of them are in memory.
+pub(crate) fn read_cached(file: &File, position: u64, len: usize) -> Option<Bytes> {
+    let mut bytes = vec![0; len];
+    let out = &mut [IoSliceMut::new(&mut bytes)];
+    let read = preadv2(file, out, position, ReadWriteFlags::NOWAIT);
+    (read == Ok(len)).then(|| bytes.into())
 }
 
 fn write_all(file: &File, mut slices: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {

@@ -39,7 +39,7 @@ pub use decompression_cost::{Search, takes_long};
 #[cfg(test)]
 pub(crate) use epoch::LeaderEpochs;
 pub use error::LogError;
-pub use file::{Disk, NotCached};
+pub use file::{Disk, NotCached, WriteBack};
 pub use known_producers::KnownProducers;
 pub use load::{LoadOptions, Observer};
 pub use partition_log::{FileToDelete, FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};

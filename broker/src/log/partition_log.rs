@@ -18,7 +18,7 @@ use super::EpochEntry;
 use super::config::LogConfig;
 use super::epoch::{EpochFile, EpochWrite, LeaderEpochs};
 use super::error::LogError;
-use super::file;
+use super::file::{self, WriteBack};
 use super::known_producers::KnownProducers;
 use super::producer::{Producer, ProducerState};
 use super::room::Room;
@@ -439,6 +439,11 @@ impl Log {
     /// Returns the flush jobs of rolled segments.
     pub fn take_flush_jobs(&mut self) -> Vec<FlushJob> {
         std::mem::take(&mut self.flush_jobs)
+    }
+
+    /// Returns the part of the active segment that is due to be written back.
+    pub fn take_write_back(&mut self) -> Option<WriteBack> {
+        self.active().take_write_back()
     }
 
     /// A job for everything that is not yet on stable storage; `None` if all is.

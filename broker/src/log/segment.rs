@@ -14,7 +14,7 @@ use proto::records::{BatchHeader, NO_TIMESTAMP, V2_OVERHEAD};
 
 use super::AbortedTxn;
 use super::cleaner::Sealed;
-use super::file::{self, DataFile, Disk};
+use super::file::{self, DataFile, Disk, WriteBack};
 use super::index::{OffsetIndex, TimeIndex, TxnIndex};
 use super::scan::{ScanError, Scanner};
 
@@ -268,6 +268,10 @@ impl Segment {
         self.log.write_out()
     }
 
+    pub(super) fn take_write_back(&mut self) -> Option<WriteBack> {
+        self.log.take_write_back()
+    }
+
     fn index(&mut self, header: &BatchHeader, position: u64, interval: u64) -> io::Result<()> {
         let newest = self.newest_timestamp(Disk::Wait)?;
         // what compaction has emptied has no record of that time
@@ -499,7 +503,6 @@ impl Segment {
     pub(super) fn deactivate(&mut self) -> io::Result<()> {
         self.newest_timestamp(Disk::Wait)?;
         self.recent = VecDeque::new();
-        self.log.complete()?;
         self.close_indexes()
     }
 

@@ -62,6 +62,8 @@ pub struct TopicImage {
 /// The cluster, as UpdateMetadata requests describe it.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterImage {
+    /// counts the updates
+    pub generation: u64,
     pub controller_id: Option<i32>,
     pub controller_epoch: i32,
     pub nodes: BTreeMap<i32, Arc<Node>>,
@@ -102,6 +104,7 @@ impl ClusterImage {
     pub fn updated(&self, request: &UpdateMetadataRequest) -> (Self, Vec<(Str, i32)>) {
         let mut next = self.clone();
         let mut deleted = Vec::new();
+        next.generation += 1;
         next.controller_id = (request.controller_id >= 0).then_some(request.controller_id);
         next.controller_epoch = request.controller_epoch;
         next.nodes = request

@@ -234,6 +234,23 @@ impl Leader {
         Ok(())
     }
 
+    /// Whether a follower is in the ISR, and known to end at this offset.
+    pub fn is_in_sync_at(&self, replica: i32, offset: i64) -> bool {
+        let is_there = |f: &Follower| f.id == replica && f.log_end == offset;
+        self.isr.committed().contains(&replica) && self.followers.iter().any(is_there)
+    }
+
+    /// Records a fetch that did not name this partition. It arrived at `fetched_ms`, while both logs ended at `offset`.
+    pub fn fetched_while_idle(&mut self, replica: i32, offset: i64, fetched_ms: i64) {
+        let is_there = |f: &&mut Follower| f.id == replica && f.log_end == offset;
+        let follower = self.followers.iter_mut().find(is_there);
+        let counts = self.isr.committed().contains(&replica);
+        if let Some(follower) = follower.filter(|_| counts) {
+            follower.fetched_ms = follower.fetched_ms.max(fetched_ms);
+            follower.caught_up_ms = follower.caught_up_ms.max(fetched_ms);
+        }
+    }
+
     /// Up to where records are committed: all that may be in sync have them. A replica that is about to join
     /// holds it back too, or it would run after the high watermark for ever.
     ///
@@ -456,6 +473,18 @@ mod tests {
         let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
         leader.fetched(&position(2, 5), 5, 1).unwrap();
         assert_eq!(leader.propose_shrink(5, &at(9999)), None);
+    }
+
+    #[test]
+    fn idle_follower_lags_from_the_last_request_of_its_session() {
+        let mut leader = Leader::new(&assigned(1, &[1, 2]), 5, 0);
+        assert!(!leader.is_in_sync_at(2, 5), "its position is not known");
+        leader.fetched(&position(2, 5), 5, 1).unwrap();
+        assert!(leader.is_in_sync_at(2, 5));
+        leader.fetched_while_idle(2, 5, 5000);
+        leader.fetched_while_idle(2, 4, 9000);
+        assert_eq!(leader.propose_shrink(6, &at(5100)), None);
+        assert!(leader.propose_shrink(6, &at(5101)).is_some());
     }
 
     #[test]

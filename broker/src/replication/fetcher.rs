@@ -136,6 +136,8 @@ pub(super) struct Fetcher {
     failures: u32,
     /// the last fetch, for new partitions
     was_interrupted: bool,
+    /// partitions were added or removed since the last round
+    has_new_partitions: bool,
 }
 
 /// Requests a second; each counts less as it gets older (Java: `Meter.oneMinuteRate`).
@@ -187,6 +189,7 @@ impl Fetcher {
             link: None,
             failures: 0,
             was_interrupted: false,
+            has_new_partitions: false,
         }
     }
 
@@ -281,14 +284,15 @@ impl Fetcher {
                 }
             }
         }
-        if come || gone {
-            self.followers.topics_changed();
-        }
+        self.has_new_partitions |= come || gone;
         come
     }
 
     /// Asks everything that is to be asked, and fetches once. False where there is nothing to fetch.
     async fn round(&mut self) -> Result<bool, FetchError> {
+        if std::mem::take(&mut self.has_new_partitions) {
+            self.followers.topics_changed();
+        }
         if self.followers.is_empty() {
             self.link = None;
             self.behind = Behind::default();

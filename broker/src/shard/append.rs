@@ -8,8 +8,7 @@ use proto::records::Origin;
 use tokio::time::Instant;
 
 use super::command::{AppendItem, AppendReply, Appended};
-use super::commit_wait::WaitingAppends;
-use super::fetch_wait::Waiter;
+use super::commit_wait::WaitingRequest;
 use super::worker::{Worker, after, not_here};
 use crate::clock::now_ms;
 use crate::log::{AppendInfo, LogError, Offsets};
@@ -80,7 +79,7 @@ impl Worker {
         let mut appends = std::mem::take(&mut self.unwritten.appends);
         self.unwritten.bytes = 0;
         for taken in appends.drain(..) {
-            let waiter = taken.commit_within.map(|_| self.next_waiter);
+            let waiter = taken.commit_within.map(|_| self.waiting_appends.next_id());
             let each = taken.items.into_iter().zip(taken.results).enumerate();
             let done = each.map(|(at, (item, (result, took)))| {
                 let place = waiter.map(|waiter| (waiter, at));
@@ -90,8 +89,8 @@ impl Worker {
             let done: Vec<Appended> = done.collect();
             match taken.commit_within {
                 Some(limit) if done.iter().any(Appended::is_open) => {
-                    let waiting = WaitingAppends::new(done, taken.reply, &self.context);
-                    self.park(Waiter::Appends(waiting), limit);
+                    let waiting = WaitingRequest::new(done, taken.reply, &self.context);
+                    self.park_appends(waiting, limit);
                 }
                 _ => taken.reply.send(done),
             }

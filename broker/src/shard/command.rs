@@ -1,7 +1,7 @@
 //! Commands to a shard, and their results.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use proto::records::{Origin, RecordsError, Validated};
 use tokio::sync::oneshot;
 
 use super::partition::Partition;
+use super::subscription::{PendingShard, StandingRead};
 use crate::log::{
     AppendInfo, Disk, FlushTicket, Isolation, LoadOptions, Log, LogError, LogSummary, Offsets,
     ProducerTxnStatus, ReadPlan, TimestampAndOffset,
@@ -153,30 +154,13 @@ impl FollowerFetch {
 }
 
 /// A fetch waits until this many bytes are there, an item fails, or time is over.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct ReadWait {
     pub min_bytes: usize,
     pub max_wait: Duration,
 }
 
 pub type ReadResults = Vec<Result<ReadPlan, LogError>>;
-
-/// ReadyRequests once when one of the watched partitions shows more than was seen, from the shard's thread:
-/// it must not block. Who has it is the one who waits; shards only know where it hangs.
-pub type ChangeCallback = Arc<dyn Fn() + Send + Sync>;
-
-/// Where a bell hangs, as long as somebody waits for it.
-pub(super) type WeakBell = Weak<dyn Fn() + Send + Sync>;
-
-/// A partition to be watched.
-#[derive(Debug, Clone)]
-pub struct Watch {
-    pub partition: TopicPartition,
-    pub isolation: Isolation,
-    pub any_replica: bool,
-    /// the bound of what this reader was shown
-    pub seen: i64,
-}
 
 /// One partition of a ListOffsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -229,6 +213,8 @@ pub(super) struct Tries(u32);
 impl Tries {
     /// Where memory is so short that what was read is gone again, the shard reads by itself.
     const MAX_COLD_RETRIES: u32 = 64;
+    /// The attempt that waits for the disk.
+    pub(super) const LAST: Self = Self(Self::MAX_COLD_RETRIES);
 
     pub(super) fn disk(self) -> Disk {
         match self.0 {
@@ -252,14 +238,14 @@ pub(super) enum Command {
     },
     Read {
         items: Vec<ReadItem>,
-        wait: Option<ReadWait>,
         reply: oneshot::Sender<ReadResults>,
         tries: Tries,
     },
-    Watch {
-        items: Vec<Watch>,
-        bell: WeakBell,
-        max_wait: Duration,
+    /// Reads for a subscription, now and whenever the partitions change.
+    Subscribe {
+        reads: Vec<StandingRead>,
+        pending: Option<PendingShard>,
+        tries: Tries,
     },
     ListOffsets {
         items: Vec<(TopicPartition, OffsetQuery, Option<i32>)>,

@@ -2,6 +2,7 @@
 //! over, or until the leadership that took it ends. Part of the shard's thread. Mirrors kafka.server.DelayedProduce.
 
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +11,14 @@ use tokio::time::Instant;
 
 use super::command::{AppendReply, Appended};
 use super::context::ShardContext;
-use super::fetch_wait::{Deadlines, Waiter, Waiters};
 use super::partition::{Partition, Role};
 use super::worker::Worker;
 use crate::log::{AppendInfo, LogError};
 use crate::mutants::{self, Mutant};
 use crate::partition::leader::Leader;
+
+/// Fewer waiting requests than this are kept, whether their clients are still there or not.
+pub(super) const MIN_WAITERS_TO_SWEEP: usize = 1024;
 
 /// An append that waits until the high watermark has passed it.
 #[derive(Debug)]
@@ -23,13 +26,13 @@ pub(super) struct Uncommitted {
     end: i64,
     /// of the leader that took it
     epoch: i32,
-    pub(super) waiter: u64,
+    waiter: u64,
     /// its place among those that its waiter waits for
     item: usize,
 }
 
 /// Appends of one request, some of which other replicas do not have yet.
-pub(super) struct WaitingAppends {
+pub(super) struct WaitingRequest {
     done: Vec<Appended>,
     open: usize,
     begun: Instant,
@@ -46,7 +49,7 @@ impl Drop for Counted {
     }
 }
 
-impl WaitingAppends {
+impl WaitingRequest {
     pub(super) fn new(
         done: Vec<Appended>,
         reply: AppendReply,
@@ -70,12 +73,7 @@ impl WaitingAppends {
         self.open == 0
     }
 
-    /// Whether the client would get no answer.
-    pub(super) fn is_gone(&self) -> bool {
-        self.reply.is_closed()
-    }
-
-    pub(super) fn reply(mut self) {
+    fn reply(mut self) {
         let waited = self.begun.elapsed();
         self.done.iter_mut().for_each(|one| one.waited = waited);
         self.reply.send(self.done);
@@ -131,7 +129,7 @@ impl Partition {
 
     /// The next append that need not wait any more, and its producer's answer. One of a leadership that is over may
     /// have been cut off, whoever leads now.
-    pub(super) fn next_committed(&mut self) -> Option<(Uncommitted, Option<ErrorCode>)> {
+    fn next_committed(&mut self) -> Option<(Uncommitted, Option<ErrorCode>)> {
         let first = self.uncommitted.front()?;
         let error = match self.role() {
             Role::Leader(leader) if first.epoch >= leader.since() => {
@@ -146,26 +144,91 @@ impl Partition {
     }
 }
 
-impl Worker {
-    /// Answers those whose last append in this partition is committed, or never will be.
-    pub(super) fn answer_appends(
-        partition: &mut Partition,
-        waiters: &mut Waiters,
-        deadlines: &mut Deadlines,
-    ) {
+/// The requests of one shard that wait for other replicas.
+#[derive(Default)]
+pub(super) struct WaitingAppends {
+    requests: HashMap<u64, (WaitingRequest, Instant)>,
+    deadlines: BTreeSet<(Instant, u64)>,
+    next_id: u64,
+    /// number of requests that were left by the last sweep
+    after_sweep: usize,
+}
+
+impl WaitingAppends {
+    /// The id of the request that is parked next.
+    pub(super) fn next_id(&self) -> u64 {
+        self.next_id
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(due, _)| *due)
+    }
+
+    /// Answers the requests whose last append in this partition is committed, or never will be.
+    pub(super) fn answer(&mut self, partition: &mut Partition) {
         while let Some((append, uncommitted)) = partition.next_committed() {
-            let Entry::Occupied(mut waiter) = waiters.entry(append.waiter) else {
+            let Entry::Occupied(mut waiter) = self.requests.entry(append.waiter) else {
                 continue;
             };
-            let (Waiter::Appends(waiting), due) = waiter.get_mut() else {
-                continue;
-            };
-            if waiting.decided(append.item, uncommitted) {
-                deadlines.remove(&(*due, append.waiter));
-                if let (Waiter::Appends(waiting), _) = waiter.remove() {
-                    waiting.reply();
-                }
+            if waiter.get_mut().0.decided(append.item, uncommitted) {
+                let (request, due) = waiter.remove();
+                self.deadlines.remove(&(due, append.waiter));
+                request.reply();
             }
+        }
+    }
+
+    /// Answers all requests with what is known of them.
+    pub(super) fn dismiss_all(&mut self) {
+        self.deadlines.clear();
+        let requests = self.requests.drain();
+        requests.for_each(|(_, (request, _))| request.reply());
+    }
+}
+
+impl Worker {
+    pub(super) fn park_appends(&mut self, request: WaitingRequest, max_wait: Duration) {
+        let waiting = &mut self.waiting_appends;
+        let (id, due) = (waiting.next_id, request.begun + max_wait);
+        waiting.next_id += 1;
+        waiting.deadlines.insert((due, id));
+        waiting.requests.insert(id, (request, due));
+        if waiting.requests.len() < MIN_WAITERS_TO_SWEEP.max(waiting.after_sweep * 2) {
+            return;
+        }
+        // a client may ask for a wait of weeks, and disconnect
+        waiting.requests.retain(|id, (request, due)| {
+            let is_gone = request.reply.is_closed();
+            if is_gone {
+                waiting.deadlines.remove(&(*due, *id));
+            }
+            !is_gone
+        });
+        waiting.after_sweep = waiting.requests.len();
+        self.forget_dismissed_appends();
+    }
+
+    /// Answers the requests whose time is over.
+    pub(super) fn expire_appends(&mut self) {
+        let now = Instant::now();
+        let waiting = &mut self.waiting_appends;
+        let before = waiting.requests.len();
+        while waiting.next_deadline().is_some_and(|due| due <= now) {
+            let id = waiting.deadlines.pop_first().map(|(_, id)| id);
+            if let Some((request, _)) = id.and_then(|id| waiting.requests.remove(&id)) {
+                request.reply();
+            }
+        }
+        if waiting.requests.len() < before {
+            self.forget_dismissed_appends();
+        }
+    }
+
+    fn forget_dismissed_appends(&mut self) {
+        let requests = &self.waiting_appends.requests;
+        for hosted in self.partitions.values_mut() {
+            let waits = |append: &Uncommitted| requests.contains_key(&append.waiter);
+            hosted.uncommitted.retain(waits);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! State that the partitions of all shards share: the clock of followers' delays, the brokers that live,
 //! and the way to the controller for their ISRs.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ pub(super) struct ShardContext {
     pub(super) full: Arc<FullDirs>,
     /// of all partitions
     pub(super) producers: Arc<KnownProducers>,
+    /// a high watermark may have moved since the last checkpoint
+    has_commits: AtomicBool,
     /// when a pause of this broker was last logged
     pause_logged_ms: AtomicI64,
 }
@@ -78,8 +80,22 @@ impl ShardContext {
             recovery: Recovery::default(),
             full: Arc::default(),
             producers: Arc::default(),
+            has_commits: AtomicBool::new(true),
             pause_logged_ms: AtomicI64::new(i64::MIN / 2),
         }
+    }
+
+    /// Makes the next checkpoint of high watermarks due.
+    pub(super) fn note_commit(&self) {
+        // all shards share the flag, and a read leaves it in their caches
+        if !self.has_commits.load(Ordering::Relaxed) {
+            self.has_commits.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether a high watermark may have moved since the last call.
+    pub(super) fn take_has_commits(&self) -> bool {
+        self.has_commits.swap(false, Ordering::Relaxed)
     }
 
     /// Tells the operator that a shard stood still. All do when the process does: one line is enough.

@@ -281,11 +281,14 @@ pub(super) fn control(
                 &[checkpoint::RECOVERY_POINT, checkpoint::CLEANED][..],
             ),
             (&mut starts, &[checkpoint::LOG_START]),
-            (&mut marks, &[checkpoint::HIGH_WATERMARK, checkpoint::ALONE]),
         ] {
             if timer.is_due(now) {
                 names.extend(due);
             }
+        }
+        // an idle broker does not visit its partitions
+        if marks.is_due(now) && shards.context().take_has_commits() {
+            names.extend([checkpoint::HIGH_WATERMARK, checkpoint::ALONE]);
         }
         if !names.is_empty() {
             let logs = collect(shards);
@@ -299,6 +302,7 @@ pub(super) fn control(
                     // what is older is found again in the logs
                     Err(e) if space.is_on() && file::is_full(&e) => {
                         space.ran_out(dir);
+                        shards.context().note_commit();
                     }
                     Err(e) => {
                         let shown = dir.display();

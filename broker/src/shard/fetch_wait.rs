@@ -1,261 +1,152 @@
-//! Parked requests of one shard: fetches below `min_bytes`, and callbacks for changes of a partition. They are checked when
-//! something happened to a partition of theirs, and dismissed when their time is over, or when they have become many and
-//! their client is gone. Appends of `commit_wait` have their deadlines here. Part of the shard's thread. Mirrors
-//! kafka.server.DelayedFetch.
+//! Standing reads of one shard: fetches that wait for records, and the idle partitions of fetch sessions. A read is repeated
+//! when its partition changes, so its cost does not depend on the other partitions of its fetch. Part of the shard's thread.
+//! Mirrors kafka.server.DelayedFetch.
 
-use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
+use super::command::{Command, ReadItem, Tries};
+use super::partition::Partition;
+use super::subscription::{Found, PendingShard, StandingRead};
+use super::worker::{Worker, not_here};
+use crate::log::{Isolation, LogError, ReadPlan};
 
-use tokio::sync::oneshot;
-use tokio::time::Instant;
-
-use super::command::{Command, ReadItem, ReadResults, ReadWait, Tries, Watch, WeakBell};
-use super::commit_wait::WaitingAppends;
-use super::worker::Worker;
-use crate::log::{Disk, Isolation};
-use crate::names::TopicPartition;
-
-/// Fewer waiters than this are left alone, whether their clients are still there or not.
-pub(super) const MIN_WAITERS_TO_SWEEP: usize = 1024;
-
-/// With the times at which they give up.
-pub(super) type Waiters = HashMap<u64, (Waiter, Instant)>;
-pub(super) type Deadlines = BTreeMap<(Instant, u64), ()>;
-
-/// Someone who waits for partitions of this shard.
-pub(super) enum Waiter {
-    Read {
-        items: Vec<ReadItem>,
-        min_bytes: usize,
-        reply: oneshot::Sender<ReadResults>,
-    },
-    ChangeCallback {
-        items: Vec<Watch>,
-        bell: WeakBell,
-    },
-    Appends(WaitingAppends),
+/// The standing reads of one partition.
+#[derive(Debug, Default)]
+pub(super) struct StandingReads {
+    /// see committed records only
+    consumers: Vec<StandingRead>,
+    /// see the whole log
+    followers: Vec<StandingRead>,
 }
 
-impl Waiter {
-    /// Nobody would get the answer.
-    fn is_gone(&self) -> bool {
-        match self {
-            Self::Read { reply, .. } => reply.is_closed(),
-            Self::ChangeCallback { bell, .. } => bell.strong_count() == 0,
-            Self::Appends(waiting) => waiting.is_gone(),
+impl StandingReads {
+    /// Adds a read. Reads that have ended are removed before the list grows.
+    fn push(&mut self, read: StandingRead) {
+        let reads = match read.item.isolation {
+            Isolation::LogEnd => &mut self.followers,
+            Isolation::HighWatermark | Isolation::TxnCommitted => &mut self.consumers,
+        };
+        if reads.len() == reads.capacity() {
+            reads.retain(StandingRead::is_current);
+            reads.reserve_exact(reads.len().max(1));
+        }
+        reads.push(read);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.consumers.len() + self.followers.len()
+    }
+
+    pub(super) fn has_followers(&self) -> bool {
+        !self.followers.is_empty()
+    }
+
+    /// Moves the reads of followers to `out`, and with `all` those of consumers too.
+    pub(super) fn move_to(&mut self, out: &mut Vec<StandingRead>, all: bool) {
+        out.append(&mut self.followers);
+        if all {
+            out.append(&mut self.consumers);
         }
     }
 
-    /// The partitions that keep its place, and how much it sees of them. Appends have their places already.
-    fn partitions(&self) -> Vec<(TopicPartition, Isolation)> {
-        match self {
-            Self::Read { items, .. } => {
-                let each = items.iter().map(|i| (i.partition.clone(), i.isolation));
-                each.collect()
-            }
-            Self::ChangeCallback { items, .. } => {
-                let each = items.iter().map(|i| (i.partition.clone(), i.isolation));
-                each.collect()
-            }
-            Self::Appends(_) => Vec::new(),
-        }
+    /// Broker, offset and time of the last request of each follower whose session has this partition as idle.
+    pub(super) fn idle_followers(&self) -> impl Iterator<Item = (i32, i64, i64)> {
+        let idle = self.followers.iter().filter(|read| read.is_idle);
+        idle.filter_map(|read| {
+            let broker = read.item.follower?.broker;
+            Some((broker, read.item.offset, read.fetched_ms()?))
+        })
     }
 }
 
-fn ring(bell: &WeakBell) {
-    if let Some(bell) = bell.upgrade() {
-        bell();
+impl Partition {
+    /// Whether another read would give the same result and have no effect, until this partition changes. A follower outside
+    /// of the ISR is never idle: each of its fetches may add it.
+    fn is_idle(&self, item: &ReadItem, result: &Result<ReadPlan, LogError>) -> bool {
+        let Ok(plan) = result else { return false };
+        let is_in_sync = |broker| {
+            let leader = self.leader();
+            leader.is_ok_and(|leader| leader.is_in_sync_at(broker, item.offset))
+        };
+        item.offset >= self.bound(item.isolation)
+            && plan.diverging.is_none()
+            && item.near.is_none()
+            && item.follower.is_none_or(|fetch| is_in_sync(fetch.broker))
     }
-}
-
-/// Enough bytes, or a result that is to be sent at once.
-pub(super) fn satisfied(results: &ReadResults, min_bytes: usize) -> bool {
-    let mut total = 0;
-    for result in results {
-        match result {
-            // what lies in an older segment is not to wait for what is appended to a newer one
-            Ok(plan) if plan.more_segments && plan.len > 0 => return true,
-            Ok(plan) if plan.diverging.is_some() || plan.nearest.is_some() => return true,
-            Ok(plan) => total += plan.len,
-            Err(_) => return true,
-        }
-    }
-    total >= min_bytes
 }
 
 impl Worker {
-    pub(super) fn on_time(&mut self) {
-        let now = Instant::now();
-        let mut gave_up = false;
-        while let Some((&(due, id), ())) = self.deadlines.first_key_value() {
-            if due > now {
-                break;
-            }
-            // whoever waits may get what has been taken
-            self.write_out();
-            self.deadlines.remove(&(due, id));
-            if let Some((waiter, _)) = self.waiters.remove(&id) {
-                gave_up |= matches!(waiter, Waiter::Appends(_));
-                self.dismiss(id, waiter);
-            }
-        }
-        if gave_up {
-            let waiters = &self.waiters;
-            for partition in self.partitions.values_mut() {
-                partition.retain_waiting(|id| waiters.contains_key(&id));
-            }
-        }
-    }
-
-    /// A waiter's time is over: a fetch is answered with what there is.
-    fn dismiss(&mut self, id: u64, waiter: Waiter) {
-        match waiter {
-            Waiter::Read { items, reply, .. } => {
-                self.forget(id, items.iter().map(|i| &i.partition));
-                self.read(items, None, reply, Tries::default());
-            }
-            Waiter::ChangeCallback { items, .. } => {
-                self.forget(id, items.iter().map(|i| &i.partition))
-            }
-            Waiter::Appends(waiting) => waiting.reply(),
-        }
-    }
-
-    fn forget<'a>(&mut self, id: u64, partitions: impl Iterator<Item = &'a TopicPartition>) {
-        for partition in partitions {
-            if let Some(hosted) = self.partitions.get_mut(partition) {
-                hosted.waiting.retain(|w| *w != id);
-                hosted.followers_waiting.retain(|w| *w != id);
-            }
-        }
-    }
-
-    pub(super) fn watch(&mut self, items: Vec<Watch>, bell: WeakBell, max_wait: Duration) {
-        if self.has_changed(&items) {
-            return ring(&bell);
-        }
-        self.park(Waiter::ChangeCallback { items, bell }, max_wait);
-    }
-
-    fn has_changed(&self, items: &[Watch]) -> bool {
-        items.iter().any(|item| {
-            self.partitions.get(&item.partition).is_none_or(|h| {
-                h.check_reader(None, item.any_replica).is_err()
-                    || h.bound(item.isolation) != item.seen
-            })
-        })
-    }
-
-    pub(super) fn park(&mut self, waiter: Waiter, max_wait: Duration) {
-        let id = self.next_waiter;
-        self.next_waiter += 1;
-        let due = Instant::now() + max_wait;
-        for (partition, isolation) in waiter.partitions() {
-            if let Some(hosted) = self.partitions.get_mut(&partition) {
-                hosted.waiting_with(isolation).push(id);
-            }
-        }
-        self.deadlines.insert((due, id), ());
-        self.waiters.insert(id, (waiter, due));
-        if self.waiters.len() >= self.crowd {
-            self.forget_gone_clients();
-        }
-    }
-
-    /// A client may ask for a wait of weeks, and go. Done again when there are twice as many.
-    fn forget_gone_clients(&mut self) {
-        let (waiters, deadlines) = (&mut self.waiters, &mut self.deadlines);
-        waiters.retain(|id, (waiter, due)| {
-            let is_gone = waiter.is_gone();
-            if is_gone {
-                deadlines.remove(&(*due, *id));
-            }
-            !is_gone
-        });
-        for hosted in self.partitions.values_mut() {
-            hosted.retain_waiting(|id| waiters.contains_key(&id));
-        }
-        self.crowd = MIN_WAITERS_TO_SWEEP.max(waiters.len() * 2);
-    }
-
-    /// Looks at those who wait for partitions in which something happened.
-    pub(super) fn wake_waiters(&mut self) {
-        while let Some(partition) = self.to_wake.pop() {
-            let Some(hosted) = self.partitions.get_mut(&partition) else {
+    /// Empties `reads`: each one delivers its result, and returns to its partition if it continues. Reads of what is not in
+    /// memory come back as a command.
+    pub(super) fn read_standing(
+        &mut self,
+        reads: &mut Vec<StandingRead>,
+        pending: Option<PendingShard>,
+        tries: Tries,
+    ) {
+        let (mut cold, mut again) = (Vec::new(), Vec::new());
+        for mut read in reads.drain(..) {
+            let Some(partition) = self.partitions.get_mut(&read.item.partition) else {
+                let found = Found {
+                    result: Err(not_here(&read.item.partition)),
+                    is_idle: false,
+                };
+                read.deliver(found, &mut self.ready_fetches);
                 continue;
             };
-            Self::answer_appends(hosted, &mut self.waiters, &mut self.deadlines);
-            let concerned = hosted.take_concerned();
-            self.wake(concerned, &partition);
-        }
-    }
-
-    /// Looks at those who wait for this partition. Whoever need not wait any more is forgotten in all partitions.
-    pub(super) fn wake(&mut self, ids: Vec<u64>, partition: &TopicPartition) {
-        for id in ids {
-            let Some((waiter, due)) = self.waiters.remove(&id) else {
+            let result = partition.read(&mut read.item, tries.disk());
+            // the position of a follower may have committed records
+            if partition.concerns_waiters() {
+                self.to_wake.push(partition.name.clone());
+            }
+            if let Some(range) = result.as_ref().err().and_then(LogError::cold) {
+                cold.push(range.clone());
+                again.push(read);
                 continue;
-            };
-            let still = match waiter {
-                Waiter::Read {
-                    mut items,
-                    min_bytes,
-                    reply,
-                } => match self.read_all(&mut items, Disk::Never) {
-                    Ok(results) if reply.is_closed() || satisfied(&results, min_bytes) => {
-                        self.forget(id, items.iter().map(|i| &i.partition));
-                        let _ = reply.send(results);
-                        None
-                    }
-                    Ok(_) => Some(Waiter::Read {
-                        items,
-                        min_bytes,
-                        reply,
-                    }),
-                    Err(cold) => {
-                        self.forget(id, items.iter().map(|i| &i.partition));
-                        let max_wait = due.saturating_duration_since(Instant::now());
-                        let again = Command::Read {
-                            items,
-                            wait: Some(ReadWait {
-                                min_bytes,
-                                max_wait,
-                            }),
-                            reply,
-                            tries: Tries::default().again(),
-                        };
-                        self.load_first(cold, again);
-                        None
-                    }
-                },
-                Waiter::ChangeCallback { items, bell } if self.has_changed(&items) => {
-                    self.forget(id, items.iter().map(|i| &i.partition));
-                    ring(&bell);
-                    None
-                }
-                other @ (Waiter::ChangeCallback { .. } | Waiter::Appends(_)) => Some(other),
-            };
-            match still {
-                Some(waiter) => {
-                    self.wait_on(partition, &waiter, id);
-                    self.waiters.insert(id, (waiter, due));
-                }
-                None => {
-                    self.deadlines.remove(&(due, id));
-                }
+            }
+            let is_idle = partition.is_idle(&read.item, &result);
+            if read.deliver(Found { result, is_idle }, &mut self.ready_fetches) {
+                partition.reads.push(read);
             }
         }
-    }
-
-    /// One that was looked at takes its place in the partition again.
-    fn wait_on(&mut self, partition: &TopicPartition, waiter: &Waiter, id: u64) {
-        let isolation = match waiter {
-            Waiter::Read { items, .. } => items.first().map(|item| item.isolation),
-            Waiter::ChangeCallback { items, .. } => items.first().map(|item| item.isolation),
-            Waiter::Appends(_) => None,
+        if again.is_empty() {
+            let waker = pending.and_then(PendingShard::finish);
+            return self.ready_fetches.extend(waker);
+        }
+        let again = Command::Subscribe {
+            reads: again,
+            pending,
+            tries: tries.again(),
         };
-        if let (Some(isolation), Some(hosted)) = (isolation, self.partitions.get_mut(partition)) {
-            hosted.waiting_with(isolation).push(id);
+        self.load_first(cold, again);
+    }
+
+    /// Answers the appends and repeats the reads of all partitions that have changed.
+    pub(super) fn wake_waiters(&mut self) {
+        let mut reads = std::mem::take(&mut self.concerned_reads);
+        while let Some(partition) = self.to_wake.pop() {
+            if let Some(hosted) = self.partitions.get_mut(&partition) {
+                self.waiting_appends.answer(hosted);
+                hosted.take_concerned_reads(&mut reads);
+                self.repeat_reads(&mut reads);
+            }
         }
+        self.concerned_reads = reads;
+        // last, so that one answer has all partitions that were written together
+        self.ready_fetches.drain(..).for_each(|fetch| fetch.wake());
+    }
+
+    /// Repeats the reads that a request waits for, and ends the others.
+    pub(super) fn repeat_reads(&mut self, reads: &mut Vec<StandingRead>) {
+        reads.retain(StandingRead::report_change);
+        self.read_standing(reads, None, self.first_try);
+    }
+
+    /// Has all waiting fetches answered, as the shard ends.
+    pub(super) fn dismiss_reads(&mut self) {
+        let mut reads = Vec::new();
+        for hosted in self.partitions.values_mut() {
+            hosted.reads.move_to(&mut reads, true);
+        }
+        let fetches = reads.into_iter().filter_map(StandingRead::dismiss);
+        fetches.for_each(|fetch| fetch.wake());
     }
 }

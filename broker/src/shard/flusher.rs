@@ -1,15 +1,20 @@
-//! The threads that wait for the disk, so that shards need not: one for the fsyncs of rolled segments, and some for syncs
-//! that clients wait for.
+//! The threads that wait for the disk, so that shards need not: one for write-back and the fsyncs of rolled segments, and
+//! some for syncs that clients wait for.
 
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 
 use super::command::Command;
-use crate::log::FlushJob;
+use crate::log::{FlushJob, WriteBack};
 use crate::names::TopicPartition;
 
 /// Syncs that clients wait for, at a time: the system writes those of several files together.
 const MAX_CONCURRENT_SYNCS: usize = 8;
+
+pub(super) enum DiskTask {
+    Flush(FlushTask),
+    WriteBack(WriteBack),
+}
 
 pub(super) struct FlushTask {
     pub(super) partition: TopicPartition,
@@ -38,8 +43,8 @@ impl FlushTask {
 /// Starts the threads; they end when all senders are gone. `syncs_first`: clients may wait for them.
 pub(super) fn start(
     syncs_first: bool,
-) -> std::io::Result<(mpsc::Sender<FlushTask>, JoinHandle<()>)> {
-    let (tasks, inbox) = mpsc::channel::<FlushTask>();
+) -> std::io::Result<(mpsc::Sender<DiskTask>, JoinHandle<()>)> {
+    let (tasks, inbox) = mpsc::channel();
     let helpers = if syncs_first { MAX_CONCURRENT_SYNCS } else { 0 };
     let thread = std::thread::Builder::new()
         .name("log-flush".into())
@@ -47,7 +52,7 @@ pub(super) fn start(
     Ok((tasks, thread))
 }
 
-fn work(inbox: mpsc::Receiver<FlushTask>, helpers: usize) {
+fn work(inbox: mpsc::Receiver<DiskTask>, helpers: usize) {
     let (urgent, waiting) = mpsc::channel::<FlushTask>();
     let waiting = Mutex::new(waiting);
     let next = || {
@@ -63,10 +68,10 @@ fn work(inbox: mpsc::Receiver<FlushTask>, helpers: usize) {
             });
         }
         for task in inbox {
-            if task.is_urgent && helpers > 0 {
-                let _ = urgent.send(task);
-            } else {
-                task.run();
+            match task {
+                DiskTask::Flush(task) if task.is_urgent && helpers > 0 => drop(urgent.send(task)),
+                DiskTask::Flush(task) => task.run(),
+                DiskTask::WriteBack(range) => range.start(),
             }
         }
         drop(urgent);

@@ -3,14 +3,14 @@
 //! **A partition lives in one shard, and only that shard's thread touches its log.** Which one is a
 //! function of its name, so nobody looks it up.
 //!
-//! Hops. A produce is one message to the shard and one answer back; a fetch with data as well. A
-//! fetch that waits for data of one shard is parked there and answered by the append that completes
-//! it: no message more. One that spans shards leaves a bell with each and asks again when it rings.
+//! Hops. A produce is one message to the shard and one answer back. A fetch is one message to each shard that has a
+//! partition to read, and none for idle partitions. The append that completes a waiting fetch delivers its records.
 //! Queues are bounded: a slow disk makes callers of its shard wait, and nobody else. Reads of what is not in
 //! memory make only their own caller wait.
 //!
 //! `shards` is what handlers call, `command` what travels, `worker` the thread, `append` what it writes
-//! together, `commit_wait` appends that wait for other replicas, `fetch_wait` parked fetches, `partition` one partition in it, `context` what all of them share, `flusher`
+//! together, `commit_wait` appends that wait for other replicas, `fetch_wait` standing reads, `subscription` their results,
+//! `partition` one partition in it, `context` what all of them share, `flusher`
 //! the fsyncs, `throttle` limits on replication, `dirs` locks and `meta.properties`, `each_partition` the same for many
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
 //! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
@@ -42,6 +42,7 @@ mod settings;
 mod shards;
 mod sim;
 mod space;
+mod subscription;
 mod sync;
 #[cfg(test)]
 mod tests;
@@ -51,8 +52,8 @@ mod worker;
 pub use boot::BootNotes;
 pub use cleaner::{CleanerFigures, CleanerSettings};
 pub use command::{
-    AppendCondition, AppendItem, Appended, ChangeCallback, Checked, FollowerFetch, OffsetQuery,
-    OffsetsFound, ReadItem, ReadResults, ReadWait, Watch, WhenAppended,
+    AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,
+    ReadItem, ReadResults, ReadWait, WhenAppended,
 };
 pub use context::{IsrEvent, RequestedIsrChange};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
@@ -62,4 +63,5 @@ pub use recovery::Recovery;
 pub use settings::LogManagerSettings;
 pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
 pub use sim::SimShard;
+pub use subscription::{Found, Round, Slot, Subscription};
 pub use throttle::{Throttle, Throttles, Window};

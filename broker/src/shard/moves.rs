@@ -388,7 +388,6 @@ impl Shared {
         let (reply, answer) = oneshot::channel();
         let command = Command::Read {
             items: vec![item],
-            wait: None,
             reply,
             tries: Tries::default(),
         };

@@ -12,6 +12,8 @@ use tracing::warn;
 use super::command::{AppendCondition, AppendItem, OffsetQuery, OffsetsFound, ReadItem};
 use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
+use super::fetch_wait::StandingReads;
+use super::subscription::StandingRead;
 use crate::log::{AppendInfo, Disk, Isolation, Log, LogError, ProducerTxnStatus, ReadPlan};
 use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
@@ -50,10 +52,7 @@ pub struct Partition {
     pub log: Log,
     role: Role,
     pub(super) context: Arc<ShardContext>,
-    /// parked fetches and watches of who sees what is committed
-    pub(super) waiting: Vec<u64>,
-    /// the same of followers, who see the log's end
-    pub(super) followers_waiting: Vec<u64>,
+    pub(super) reads: StandingReads,
     /// in the order of their ends
     pub(super) uncommitted: VecDeque<Uncommitted>,
     /// more is committed since those who wait were last looked at
@@ -71,13 +70,13 @@ pub struct Partition {
 
 impl Partition {
     pub(super) fn new(name: TopicPartition, log: Log, context: Arc<ShardContext>) -> Self {
+        context.note_commit();
         Self {
             name,
             log,
             role: Role::Unknown,
             context,
-            waiting: Vec::new(),
-            followers_waiting: Vec::new(),
+            reads: StandingReads::default(),
             uncommitted: VecDeque::new(),
             newly_committed: false,
             grown: false,
@@ -96,6 +95,7 @@ impl Partition {
     pub fn become_leader(&mut self, assigned: &Assignment) -> Result<(), LogError> {
         let (epoch, end) = (assigned.leader_epoch, self.log.log_end());
         let now_ms = self.context.now_ms();
+        self.record_idle_followers();
         match &mut self.role {
             Role::Leader(leader) => {
                 if epoch > leader.epoch() {
@@ -142,6 +142,7 @@ impl Partition {
     /// Anything may have: everybody who waits has to look.
     pub(super) fn changed(&mut self) {
         (self.newly_committed, self.grown) = (true, true);
+        self.context.note_commit();
     }
 
     pub(super) fn leader(&self) -> Result<&Leader, LogError> {
@@ -168,6 +169,7 @@ impl Partition {
             to = leader.high_watermark(to, &moment(&self.context, &live));
         }
         if to > self.log.high_watermark() {
+            self.context.note_commit();
             self.log.set_high_watermark(to);
             self.newly_committed = true;
         }
@@ -270,42 +272,33 @@ impl Partition {
         })
     }
 
-    /// Forgets who does not wait any more.
-    pub(super) fn retain_waiting(&mut self, waits: impl Fn(u64) -> bool) {
-        self.waiting.retain(|id| waits(*id));
-        self.followers_waiting.retain(|id| waits(*id));
-        self.uncommitted.retain(|append| waits(append.waiter));
-    }
-
-    /// Where those wait who see as much as this.
-    pub(super) fn waiting_with(&mut self, isolation: Isolation) -> &mut Vec<u64> {
-        match isolation {
-            Isolation::LogEnd => &mut self.followers_waiting,
-            Isolation::HighWatermark | Isolation::TxnCommitted => &mut self.waiting,
-        }
-    }
-
     /// Whether somebody waits for what has happened.
     pub(super) fn concerns_waiters(&mut self) -> bool {
-        let waits = self.newly_committed
-            && !(self.waiting.is_empty() && self.uncommitted.is_empty())
-            || self.grown && !self.followers_waiting.is_empty();
+        let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
+            || self.grown && self.reads.has_followers();
         if !waits {
             (self.newly_committed, self.grown) = (false, false);
         }
         waits
     }
 
-    /// Returns the parked requests that an event concerns; those that still wait are parked again.
-    pub(super) fn take_concerned(&mut self) -> Vec<u64> {
-        let mut concerned = Vec::new();
-        if std::mem::take(&mut self.newly_committed) {
-            concerned.append(&mut self.waiting);
+    /// Moves the standing reads that the last changes concern to `out`. Followers are sent the high watermark too.
+    pub(super) fn take_concerned_reads(&mut self, out: &mut Vec<StandingRead>) {
+        if self.newly_committed || self.grown {
+            self.record_idle_followers();
+            self.reads.move_to(out, self.newly_committed);
         }
-        if std::mem::take(&mut self.grown) {
-            concerned.append(&mut self.followers_waiting);
+        (self.newly_committed, self.grown) = (false, false);
+    }
+
+    /// Counts the last request of each follower's session as a fetch of this partition, where the session did not read it
+    /// because it was idle.
+    fn record_idle_followers(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            for (replica, offset, fetched_ms) in self.reads.idle_followers() {
+                leader.fetched_while_idle(replica, offset, fetched_ms);
+            }
         }
-        concerned
     }
 
     /// Takes what the leader of this epoch has sent, with its high watermark and the start of its log. Gives the
@@ -325,6 +318,7 @@ impl Partition {
         let end = self.log.append_as_follower(records, now_ms)?;
         self.grown = true;
         if high_watermark > self.log.high_watermark() {
+            self.context.note_commit();
             self.log.set_high_watermark(high_watermark);
             self.newly_committed = true;
         }
@@ -465,6 +459,7 @@ impl Partition {
     /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
     /// are followers at all.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
+        self.record_idle_followers();
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };

@@ -2,7 +2,7 @@
 //! answers in order.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::future::poll_fn;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use proto::records::Origin;
 use service_common::metrics::Latency;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 
 use super::cleaner::Cleaner;
 use super::command::{
-    AppendCondition, AppendItem, AppendReply, Appended, ChangeCallback, Command, OffsetQuery,
-    OffsetsFound, ReadItem, ReadResults, ReadWait, Tries, Watch, WhenAppended,
+    AppendCondition, AppendItem, AppendReply, Appended, Command, OffsetQuery, OffsetsFound,
+    ReadItem, ReadResults, ReadWait, Tries, WhenAppended,
 };
 use super::context::{IsrEvent, ShardContext};
-use super::fetch_wait::satisfied;
 use super::partition::Partition;
 use super::recovery::Recovery;
+use super::subscription::{Found, Round, Slot};
 use super::throttle::Throttles;
 use super::worker::not_here;
 use crate::log::{KnownProducers, LogError, Offsets};
@@ -336,30 +336,6 @@ impl Shards {
         })
     }
 
-    /// Rings when one of these partitions shows more than was seen, or has no leader here; at
-    /// once if that is so already. Each bell rings at most once, and neither after `max_wait` nor when it
-    /// is gone.
-    pub async fn watch(
-        &self,
-        items: Vec<Watch>,
-        bell: &ChangeCallback,
-        max_wait: Duration,
-    ) -> Result<(), ShardGone> {
-        for (shard, _, items) in self.split(items, |i| &i.partition) {
-            let bell = Arc::downgrade(bell);
-            self.send(
-                shard,
-                Command::Watch {
-                    items,
-                    bell,
-                    max_wait,
-                },
-            )
-            .await?;
-        }
-        Ok(())
-    }
-
     /// Appends as leader.
     pub async fn append(
         &self,
@@ -373,122 +349,52 @@ impl Shards {
         pending.wait().await
     }
 
-    /// Reads all partitions of a fetch, each as if it were alone: the caller cuts the answers to its
-    /// budget. With `wait`, answers once enough bytes are there, an item fails, or time is over.
+    /// Reads partitions once, each as if it were alone. Waits as [`Self::fetch`] does.
     pub async fn read(
         &self,
         items: Vec<ReadItem>,
         wait: Option<ReadWait>,
     ) -> Result<ReadResults, ShardGone> {
-        let mut parts = self.split(items, |i| &i.partition);
-        if parts.len() == 1 {
-            let Some((shard, _, items)) = parts.pop() else {
-                return Ok(Vec::new());
-            };
-            let (reply, answer) = oneshot::channel();
-            let tries = Tries::default();
-            let read = Command::Read {
-                items,
-                wait,
-                reply,
-                tries,
-            };
-            self.send(shard, read).await?;
-            return answer.await.map_err(|_| ShardGone);
-        }
-        let results = self.read_parts(&parts).await?;
-        for item in parts.iter_mut().flat_map(|(_, _, items)| items) {
-            // a follower's position counts when it comes, and not again with each look
-            if let Some(follower) = &mut item.follower {
-                follower.is_recorded = true;
-            }
-        }
-        match wait {
-            Some(wait) => self.wait_across(parts, results, wait).await,
-            None => Ok(results),
-        }
+        let items = items.into_iter().enumerate().collect();
+        let round = Round::first();
+        let mut found = self.fetch(&round, items, wait.unwrap_or_default()).await?;
+        found.sort_unstable_by_key(|(slot, _)| *slot);
+        Ok(found.into_iter().map(|(_, found)| found.result).collect())
     }
 
-    async fn read_parts(
+    /// Reads partitions for a round of a subscription, each as if it were alone: the caller cuts the results to its budget.
+    /// Returns once enough bytes are there, a read fails, or the time is over. The results have all `items`, and the idle
+    /// partitions of earlier rounds that have changed, in any order.
+    pub async fn fetch(
         &self,
-        parts: &[(usize, Vec<usize>, Vec<ReadItem>)],
-    ) -> Result<ReadResults, ShardGone> {
-        let mut answers = Vec::with_capacity(parts.len());
-        let mut count = 0;
-        for (shard, at, items) in parts {
-            let (reply, answer) = oneshot::channel();
-            count += items.len();
-            self.send(
-                *shard,
-                Command::Read {
-                    items: items.clone(),
-                    wait: None,
-                    reply,
-                    tries: Tries::default(),
-                },
-            )
-            .await?;
-            answers.push((at.clone(), answer));
-        }
-        gather(count, answers).await
-    }
-
-    /// A fetch over several shards: leaves a bell with each and reads again when one rings.
-    async fn wait_across(
-        &self,
-        parts: Vec<(usize, Vec<usize>, Vec<ReadItem>)>,
-        mut results: ReadResults,
+        round: &Round,
+        items: Vec<(Slot, ReadItem)>,
         wait: ReadWait,
-    ) -> Result<ReadResults, ShardGone> {
-        let deadline = tokio::time::Instant::now() + wait.max_wait;
-        let notify = Arc::new(Notify::new());
-        // A shard whose bell has not rung still has it.
-        let bells: Vec<(Arc<AtomicBool>, ChangeCallback)> = parts
-            .iter()
-            .map(|_| {
-                let (is_rung, notify) = (Arc::new(AtomicBool::new(true)), notify.clone());
-                let rings = is_rung.clone();
-                let bell: ChangeCallback = Arc::new(move || {
-                    rings.store(true, Ordering::Release);
-                    notify.notify_one();
-                });
-                (is_rung, bell)
-            })
-            .collect();
-        loop {
-            let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-            if satisfied(&results, wait.min_bytes) || left.is_zero() {
-                return Ok(results);
-            }
-            for ((shard, at, items), (is_rung, bell)) in parts.iter().zip(&bells) {
-                if !is_rung.swap(false, Ordering::AcqRel) {
-                    continue;
-                }
-                let seen = |i: &usize, isolation| {
-                    results[*i]
-                        .as_ref()
-                        .map_or(-1, |plan| bound(plan, isolation))
+    ) -> Result<Vec<(Slot, Found)>, ShardGone> {
+        let min_bytes = if wait.max_wait.is_zero() {
+            0
+        } else {
+            wait.min_bytes
+        };
+        let reads = round.issue(items, min_bytes, self.context.now_ms());
+        for (shard, _, reads) in self.split(reads, |read| &read.item.partition) {
+            if !reads.is_empty() {
+                let subscribe = Command::Subscribe {
+                    reads,
+                    pending: Some(round.pending_shard()),
+                    tries: Tries::default(),
                 };
-                let items = at
-                    .iter()
-                    .zip(items)
-                    .map(|(i, item)| Watch {
-                        partition: item.partition.clone(),
-                        isolation: item.isolation,
-                        any_replica: item.any_replica,
-                        seen: seen(i, item.isolation),
-                    })
-                    .collect();
-                let watch = Command::Watch {
-                    items,
-                    bell: Arc::downgrade(bell),
-                    max_wait: left,
-                };
-                self.send(*shard, watch).await?;
+                self.send(shard, subscribe).await?;
             }
-            let _ = tokio::time::timeout_at(deadline, notify.notified()).await;
-            results = self.read_parts(&parts).await?;
         }
+        let mut results = poll_fn(|cx| round.poll(cx));
+        if min_bytes > 0 {
+            if let Ok(results) = tokio::time::timeout(wait.max_wait, &mut results).await {
+                return results;
+            }
+            round.expire();
+        }
+        results.await
     }
 
     /// Offsets by time; the epoch is the reader's, checked if given.
@@ -576,13 +482,5 @@ impl Shards {
         });
         self.send(shard, Command::Run { partition, work }).await?;
         answer.await.map_err(|_| ShardGone)
-    }
-}
-
-fn bound(plan: &crate::log::ReadPlan, isolation: crate::log::Isolation) -> i64 {
-    match isolation {
-        crate::log::Isolation::LogEnd => plan.offsets.log_end,
-        crate::log::Isolation::HighWatermark => plan.offsets.high_watermark,
-        crate::log::Isolation::TxnCommitted => plan.offsets.last_stable,
     }
 }

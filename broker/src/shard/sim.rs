@@ -9,11 +9,14 @@ use proto::records::Origin;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 
-use super::command::{AppendItem, AppendReply, Command, ReadItem, ReadResults, WhenAppended};
+use super::command::{
+    AppendItem, AppendReply, Command, ReadItem, ReadResults, Tries, WhenAppended,
+};
 use super::context::{IsrEvent, ShardContext};
 use super::control::Event;
-use super::flusher::FlushTask;
+use super::flusher::DiskTask;
 use super::partition::Partition;
+use super::subscription::{Round, Slot};
 use super::throttle::{Throttles, Window};
 use super::worker::{Worker, not_here};
 use crate::clock::Clock;
@@ -28,7 +31,7 @@ pub struct SimShard {
     context: Arc<ShardContext>,
     isr_events: Option<UnboundedReceiver<IsrEvent>>,
     /// for the threads of a broker's logs
-    flushes: std_mpsc::Receiver<FlushTask>,
+    flushes: std_mpsc::Receiver<DiskTask>,
     events: std_mpsc::Receiver<Event>,
     was_cut: bool,
 }
@@ -42,8 +45,10 @@ impl SimShard {
         let (control, events) = std_mpsc::channel();
         let (own, _) = mpsc::channel(1);
         let times = Arc::default();
+        let mut worker = Worker::new(flusher, own.downgrade(), control, times, context.clone());
+        worker.first_try = Tries::LAST;
         Self {
-            worker: Worker::new(flusher, own.downgrade(), control, times, context.clone()),
+            worker,
             isr_events: context.take_events(),
             context,
             flushes,
@@ -106,6 +111,15 @@ impl SimShard {
         read.unwrap_or_default()
     }
 
+    /// Reads partitions for a round of a subscription, now and whenever they change.
+    pub fn subscribe(&mut self, round: &Round, items: Vec<(Slot, ReadItem)>, min_bytes: usize) {
+        self.handle(Command::Subscribe {
+            reads: round.issue(items, min_bytes, self.context.now_ms()),
+            pending: Some(round.pending_shard()),
+            tries: Tries::LAST,
+        });
+    }
+
     /// Does anything else to one partition.
     pub fn with<T: Send + 'static>(
         &mut self,
@@ -145,8 +159,11 @@ impl SimShard {
 
     /// Returns the pending flush jobs; then [`Self::flushed`].
     pub fn flushes(&mut self) -> Vec<(TopicPartition, FlushJob)> {
-        let tasks = self.flushes.try_iter();
-        tasks.map(|task| (task.partition, task.job)).collect()
+        let flushes = self.flushes.try_iter().filter_map(|task| match task {
+            DiskTask::Flush(task) => Some((task.partition, task.job)),
+            DiskTask::WriteBack(_) => None,
+        });
+        flushes.collect()
     }
 
     pub fn flushed(

@@ -337,7 +337,7 @@ async fn polled<T>(mut future: std::pin::Pin<&mut impl Future<Output = T>>) -> P
 /// A client may ask for a wait of weeks and go, again and again.
 #[test]
 fn dropped_requests_leave_the_waiters() {
-    const TIMES: usize = 4 * super::fetch_wait::MIN_WAITERS_TO_SWEEP;
+    const TIMES: usize = 4 * super::commit_wait::MIN_WAITERS_TO_SWEEP;
     let dir = tempfile::tempdir().unwrap();
     let manager = start(dir.path());
     run(async {
@@ -355,15 +355,6 @@ fn dropped_requests_leave_the_waiters() {
         for n in 0..TIMES {
             let goes = shards.read(vec![read(0, 0)], wait);
             assert!(polled(std::pin::pin!(goes)).await.is_pending());
-            let watches = (0..4).map(|p| Watch {
-                partition: tp(p),
-                isolation: Isolation::HighWatermark,
-                any_replica: false,
-                seen: 0,
-            });
-            let bell: ChangeCallback = std::sync::Arc::new(|| {});
-            let limit = Duration::from_secs(1_000_000);
-            shards.watch(watches.collect(), &bell, limit).await.unwrap();
             if n % 100 == 0 {
                 // the queues have room again
                 for p in 0..4 {
@@ -372,10 +363,10 @@ fn dropped_requests_leave_the_waiters() {
             }
         }
         for p in 0..4 {
-            let waiting = shards.with(tp(p), |h| Ok(h.waiting.len())).await;
+            let waiting = shards.with(tp(p), |h| Ok(h.reads.len())).await;
             let waiting = waiting.unwrap().unwrap();
             assert!(
-                waiting < 2 * super::fetch_wait::MIN_WAITERS_TO_SWEEP,
+                waiting < 2 * super::commit_wait::MIN_WAITERS_TO_SWEEP,
                 "{waiting} wait"
             );
         }

@@ -6,6 +6,7 @@ use std::future::Future;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, mpsc as std_mpsc};
+use std::task::Waker;
 
 use service_common::metrics::Latency;
 use tokio::sync::{mpsc, oneshot};
@@ -13,13 +14,14 @@ use tokio::time::Instant;
 
 use super::append::StagedAppends;
 use super::command::{
-    Checkpointed, Command, OffsetQuery, OffsetsFound, ReadItem, ReadResults, ReadWait, Tries,
+    Checkpointed, Command, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
+use super::commit_wait::WaitingAppends;
 use super::context::ShardContext;
 use super::control::Event;
-use super::fetch_wait::{Deadlines, MIN_WAITERS_TO_SWEEP, Waiter, Waiters, satisfied};
-use super::flusher::FlushTask;
+use super::flusher::{DiskTask, FlushTask};
 use super::partition::{Partition, Role};
+use super::subscription::StandingRead;
 use crate::clock::now_ms;
 use crate::log::{Disk, LoadOptions, Log, LogError, NotCached};
 use crate::names::TopicPartition;
@@ -32,15 +34,18 @@ const SCRATCH_KEPT: usize = 1 << 20;
 
 pub(super) struct Worker {
     pub(super) partitions: HashMap<TopicPartition, Partition>,
-    pub(super) waiters: Waiters,
-    pub(super) deadlines: Deadlines,
-    pub(super) next_waiter: u64,
-    /// so many waiters, and those are sent away whose client is gone
-    pub(super) crowd: usize,
+    pub(super) waiting_appends: WaitingAppends,
+    /// partitions with changes that waiting requests have not seen yet
     pub(super) to_wake: Vec<TopicPartition>,
+    /// a buffer for the standing reads of one of them
+    pub(super) concerned_reads: Vec<StandingRead>,
+    /// fetches that can be answered
+    pub(super) ready_fetches: Vec<Waker>,
+    /// a simulator has no threads that read for the shard
+    pub(super) first_try: Tries,
     pub(super) scratch: Vec<u8>,
     pub(super) unwritten: StagedAppends,
-    pub(super) flusher: std_mpsc::Sender<FlushTask>,
+    pub(super) flusher: std_mpsc::Sender<DiskTask>,
     pub(super) own: mpsc::WeakSender<Command>,
     pub(super) events: std_mpsc::Sender<Event>,
     pub(super) context: Arc<ShardContext>,
@@ -73,7 +78,7 @@ pub(super) fn not_here(partition: &TopicPartition) -> LogError {
 
 impl Worker {
     pub(super) fn new(
-        flusher: std_mpsc::Sender<FlushTask>,
+        flusher: std_mpsc::Sender<DiskTask>,
         own: mpsc::WeakSender<Command>,
         events: std_mpsc::Sender<Event>,
         flush_times: Arc<Latency>,
@@ -85,11 +90,11 @@ impl Worker {
             time_of_day_ahead_ms: now_ms() - context.now_ms(),
             seat: None,
             partitions: HashMap::new(),
-            waiters: HashMap::new(),
-            deadlines: Deadlines::new(),
-            next_waiter: 0,
-            crowd: MIN_WAITERS_TO_SWEEP,
+            waiting_appends: WaitingAppends::default(),
             to_wake: Vec::new(),
+            concerned_reads: Vec::new(),
+            ready_fetches: Vec::new(),
+            first_try: Tries::default(),
             scratch: Vec::new(),
             unwritten: StagedAppends::default(),
             flusher,
@@ -113,7 +118,7 @@ impl Worker {
     async fn run(mut self, mut inbox: mpsc::Receiver<Command>) {
         let mut batch = Vec::with_capacity(DRAIN);
         loop {
-            let wake = self.deadlines.keys().next().map(|k| k.0);
+            let wake = self.waiting_appends.next_deadline();
             tokio::select! {
                 biased;
                 n = inbox.recv_many(&mut batch, DRAIN) => {
@@ -146,7 +151,7 @@ impl Worker {
                 () = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
             }
             if wake.is_some() {
-                self.on_time();
+                self.expire_appends();
             }
         }
     }
@@ -161,15 +166,14 @@ impl Worker {
             } => self.take(items, origin, commit_within, reply),
             Command::Read {
                 items,
-                wait,
                 reply,
                 tries,
-            } => self.read(items, wait, reply, tries),
-            Command::Watch {
-                items,
-                bell,
-                max_wait,
-            } => self.watch(items, bell, max_wait),
+            } => self.read(items, reply, tries),
+            Command::Subscribe {
+                mut reads,
+                pending,
+                tries,
+            } => self.read_standing(&mut reads, pending, tries),
             Command::ListOffsets {
                 items,
                 reply,
@@ -193,8 +197,10 @@ impl Worker {
                 let evicted = self.partitions.remove(&partition);
                 let log = evicted.map(|mut evicted| {
                     evicted.clear_role();
-                    Self::answer_appends(&mut evicted, &mut self.waiters, &mut self.deadlines);
-                    self.wake(evicted.take_concerned(), &partition);
+                    self.waiting_appends.answer(&mut evicted);
+                    let mut reads = Vec::new();
+                    evicted.take_concerned_reads(&mut reads);
+                    self.repeat_reads(&mut reads);
                     Box::new(evicted.log)
                 });
                 let _ = reply.send(log);
@@ -308,37 +314,24 @@ impl Worker {
         }
     }
 
-    pub(super) fn read(
+    fn read(
         &mut self,
         mut items: Vec<ReadItem>,
-        wait: Option<ReadWait>,
         reply: oneshot::Sender<ReadResults>,
         tries: Tries,
     ) {
-        let results = match self.read_all(&mut items, tries.disk()) {
-            Ok(results) => results,
+        match self.read_all(&mut items, tries.disk()) {
+            Ok(results) => {
+                let _ = reply.send(results);
+            }
             Err(cold) => {
                 let tries = tries.again();
                 let again = Command::Read {
                     items,
-                    wait,
                     reply,
                     tries,
                 };
-                return self.load_first(cold, again);
-            }
-        };
-        match wait {
-            Some(wait) if !satisfied(&results, wait.min_bytes) && !wait.max_wait.is_zero() => {
-                let waiter = Waiter::Read {
-                    items,
-                    min_bytes: wait.min_bytes,
-                    reply,
-                };
-                self.park(waiter, wait.max_wait);
-            }
-            _ => {
-                let _ = reply.send(results);
+                self.load_first(cold, again);
             }
         }
     }
@@ -453,9 +446,13 @@ impl Worker {
             if hosted.log.is_poisoned() {
                 continue;
             }
+            let before = hosted.log.offsets();
             // A bad partition is set aside, not the thread.
             if let Err(e) = act(&mut hosted.log, now) {
                 tracing::error!("[{}] {what} failed: {e}", hosted.name);
+            }
+            if hosted.log.offsets() != before {
+                hosted.changed();
             }
             send_doomed(&mut hosted.log, &self.events);
             after(
@@ -477,19 +474,8 @@ impl Worker {
 
     pub(super) fn close(&mut self) -> Vec<Checkpointed> {
         let now = now_ms();
-        for (_, (waiter, _)) in std::mem::take(&mut self.waiters) {
-            match waiter {
-                Waiter::Read {
-                    mut items, reply, ..
-                } => {
-                    if let Ok(results) = self.read_all(&mut items, Disk::Wait) {
-                        let _ = reply.send(results);
-                    }
-                }
-                Waiter::Appends(waiting) => waiting.reply(),
-                Waiter::ChangeCallback { .. } => {}
-            }
-        }
+        self.waiting_appends.dismiss_all();
+        self.dismiss_reads();
         let mut all = Vec::with_capacity(self.partitions.len());
         for hosted in self.partitions.values_mut() {
             let closed = hosted.log.close(now);
@@ -544,7 +530,7 @@ fn send_doomed(log: &mut Log, events: &std_mpsc::Sender<Event>) {
 /// After a partition was touched: its flushes go to the flusher, its waiters are looked at soon.
 pub(super) fn after(
     hosted: &mut Partition,
-    flusher: &std_mpsc::Sender<FlushTask>,
+    flusher: &std_mpsc::Sender<DiskTask>,
     own: &mpsc::WeakSender<Command>,
     events: &std_mpsc::Sender<Event>,
     to_wake: &mut Vec<TopicPartition>,
@@ -560,12 +546,16 @@ pub(super) fn after(
             shard: own.clone(),
             is_urgent,
         };
-        if flusher.send(task).is_err() {
+        if flusher.send(DiskTask::Flush(task)).is_err() {
             tracing::error!(
                 "[{}] the flusher is gone; a rolled segment is flushed on close",
                 hosted.name
             );
         }
+    }
+    if let Some(range) = hosted.log.take_write_back() {
+        // without the flusher the system writes it in its own time
+        let _ = flusher.send(DiskTask::WriteBack(range));
     }
     if hosted.concerns_waiters() {
         to_wake.push(hosted.name.clone());

@@ -547,6 +547,9 @@ impl Output {
             self.segment.append(&header, piece, self.interval)?;
         }
         self.segment.write_out()?;
+        if let Some(range) = self.segment.take_write_back() {
+            range.start();
+        }
         for txn in self.aborted.drain(..) {
             self.segment.append_aborted(txn)?;
         }

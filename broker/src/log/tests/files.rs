@@ -57,29 +57,25 @@ fn a_clock_that_is_set_back_does_not_put_flushes_off() {
     assert!(log.flush_due(NOW - 3_600_000));
 }
 
-/// A large segment gives its preallocated blocks back when the next one begins.
 #[test]
-fn blocks_that_were_not_needed_are_given_back() {
-    use std::os::unix::fs::MetadataExt;
-    let beyond = |dir: &std::path::Path, base: i64| {
-        let data = std::fs::metadata(dir.join(segment::file_name(base, ".log"))).unwrap();
-        (data.blocks() * 512) as i64 - data.len() as i64
-    };
-    let (megabyte, few) = (vec![7; 1 << 20], 128 << 10);
-    let (dir, mut log) = fresh(LogConfig {
-        segment_bytes: 40 << 20,
+fn write_back_is_due_once_for_each_complete_piece() {
+    let megabyte = vec![7; 1 << 20];
+    let (_dir, mut log) = fresh(LogConfig {
+        segment_bytes: 20 << 20,
         max_message_bytes: 2 << 20,
         ..config()
     });
-    let mut most = 0;
-    for n in 0..50 {
-        let next = append(&mut log, std::slice::from_ref(&megabyte), NOW).first_offset;
-        assert_eq!(next, n);
-        most = most.max(beyond(dir.path(), 0));
+    let mut due = Vec::new();
+    for n in 1..=30 {
+        append(&mut log, std::slice::from_ref(&megabyte), NOW);
+        if let Some(range) = log.take_write_back() {
+            range.start();
+            due.push(n);
+        }
     }
-    assert!(most >= 1 << 20, "{most}");
-    assert!(beyond(dir.path(), 0) <= few);
-    assert_eq!(read_all(&mut log, 0, 4 << 20).len(), 50);
+    // the second segment begins with the 20th batch
+    assert_eq!(due, [8, 16, 27]);
+    assert_eq!(read_all(&mut log, 0, 4 << 20).len(), 30);
 }
 
 /// Completeness of a log after a power cut, for the last broker in sync.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use broker::clock::Clock;
 use broker::controller::Tried;
 use broker::coordinator::AppendId;
+use broker::fetch::session::FetchSessions;
 use broker::group::coordinator::GroupCoordinator;
 use broker::metadata::ClusterImage;
 use broker::names::TopicPartition;
@@ -35,6 +36,9 @@ use super::session::{Input, Member, Output, RETRY, Shared, Task};
 use super::transactions::{self, Errands};
 use super::world::{Event, World};
 use super::zookeeper::MORNING_MS;
+
+/// Default of max.incremental.fetch.session.cache.slots.
+const MAX_FETCH_SESSIONS: usize = 1000;
 
 /// A machine and what lasts on it.
 pub(super) struct Node {
@@ -72,6 +76,7 @@ pub(super) struct Process {
     pub(super) epoch: i64,
     pub(super) following: BTreeMap<i32, Following>,
     pub(super) isr: IsrSender,
+    pub(super) sessions: FetchSessions,
     pub(super) parked: Vec<Parked>,
     pub(super) groups: Coordinator<GroupCoordinator>,
     pub(super) transactions: Coordinator<TransactionCoordinator>,
@@ -173,6 +178,7 @@ impl World {
             epoch: -1,
             following: BTreeMap::new(),
             isr: IsrSender::default(),
+            sessions: FetchSessions::new(MAX_FETCH_SESSIONS, || 0),
             parked: Vec::new(),
             groups: Coordinator::new(groups::machine(self.now, id, life)),
             transactions: Coordinator::new(transactions::machine(self.now)),

@@ -1,11 +1,13 @@
 //! Between brokers: followers' fetches and what leaders answer, and the ISRs that leaders want. What is fetched, cut and
 //! proposed is decided by the broker's own code; here it is carried.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::os::unix::fs::FileExt;
+use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use broker::controller::{SubmittedIsrChange, Tried};
+use broker::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
 use broker::log::{Isolation, LogError, ReadPlan};
 use broker::names::TopicPartition;
 use broker::partition::follower::LeaderFeatures;
@@ -15,8 +17,7 @@ use broker::shard::{FollowerFetch, IsrEvent, ReadItem, RequestedIsrChange};
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::fetch::{
-    EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse,
-    PartitionData,
+    EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 
 use super::asks::{Answer, Ask, Asker, Records};
@@ -28,6 +29,8 @@ use super::world::{Event, World};
 
 /// Longest time that a fetch waits for records (replica.fetch.wait.max.ms).
 const PARKED: u64 = 500 * MS;
+/// Of fetches: it names topics, not their ids.
+const FETCH_VERSION: i16 = 12;
 /// An answer that is on its way gets so much time when there are new partitions to fetch.
 const GRACE: u64 = 10 * MS;
 /// Between two tries to have an ISR changed.
@@ -45,9 +48,7 @@ pub(super) struct Following {
 /// A fetch that waits for records.
 pub(super) struct Parked {
     asker: Asker,
-    items: Vec<ReadItem>,
-    /// the ends of the logs when it was last looked at
-    seen: Vec<i64>,
+    fetch: BegunFetch,
     until: u64,
 }
 
@@ -263,12 +264,12 @@ impl World {
             true => 1 << 20,
             false => self.plan.fetch_bytes,
         };
-        let item = |topic: &str, wanted: &FetchPartition| ReadItem {
-            partition: TopicPartition::new(topic, wanted.partition),
+        let item = |wanted: &Wanted| ReadItem {
+            partition: TopicPartition::new(topic_of(wanted), wanted.partition),
             offset: wanted.fetch_offset,
             max_bytes,
             isolation: Isolation::LogEnd,
-            leader_epoch: Some(wanted.current_leader_epoch).filter(|epoch| *epoch >= 0),
+            leader_epoch: Some(wanted.leader_epoch).filter(|epoch| *epoch >= 0),
             last_fetched_epoch: Some(wanted.last_fetched_epoch).filter(|epoch| *epoch >= 0),
             follower: Some(FollowerFetch::new(
                 request.replica_id,
@@ -279,85 +280,77 @@ impl World {
             near: None,
             min_one_batch: true,
         };
-        let topics = request.topics.iter();
-        let items = topics.flat_map(|t| t.partitions.iter().map(|wanted| item(&t.topic, wanted)));
+        let (now_ms, until) = (self.now / MS, self.now + PARKED);
+        let Some(process) = self.at(node) else { return };
+        let (image, life) = (&process.image, process.life);
+        let conditions = ReadConditions::new(FETCH_VERSION, request, image);
+        let fetch = process.sessions.begin(now_ms, conditions, request, image);
+        let items = fetch.wanted.iter().map(|one| (one.slot, item(one)));
+        let min_bytes = usize::from(fetch.wanted.len() + fetch.idle > 0);
+        process
+            .shard
+            .subscribe(&fetch.round, items.collect(), min_bytes);
         let parked = Parked {
             asker,
-            items: items.collect(),
-            seen: Vec::new(),
-            until: self.now + PARKED,
+            fetch,
+            until,
         };
-        self.answer_fetch(node, parked);
+        if !self.answer_fetch(node, parked) {
+            self.schedule(until, Event::Parked { node, life });
+        }
     }
 
-    /// Answers, or has it wait for records.
-    fn answer_fetch(&mut self, node: usize, mut fetch: Parked) {
+    /// Answers a fetch, or parks it. Returns whether it is answered.
+    fn answer_fetch(&mut self, node: usize, parked: Parked) -> bool {
         let now = self.now;
-        let Some(process) = self.at(node) else { return };
-        let life = process.life;
-        let results = process.shard.read(&mut fetch.items);
-        let has_news = |result: &Result<ReadPlan, LogError>| match result {
-            Ok(plan) => plan.len > 0 || plan.diverging.is_some(),
-            Err(_) => true,
+        let Some(process) = self.at(node) else {
+            return true;
         };
-        if !results.iter().any(has_news) && now < fetch.until {
-            let ends = results.iter().flatten().map(|plan| plan.offsets.log_end);
-            let is_new = fetch.seen.is_empty();
-            fetch.seen = ends.collect();
-            let until = fetch.until;
-            process.parked.push(fetch);
-            if is_new {
-                self.schedule(until, Event::Parked { node, life });
-            }
-            return;
+        let round = &parked.fetch.round;
+        if now >= parked.until {
+            round.expire();
         }
-        let mut topics: BTreeMap<String, Vec<PartitionData>> = BTreeMap::new();
-        for (item, result) in fetch.items.iter().zip(results) {
-            let data = data_of(item.partition.partition, result);
-            topics
-                .entry(item.partition.topic.to_string())
-                .or_default()
-                .push(data);
-        }
-        let responses = topics
+        let Poll::Ready(found) = round.poll(&mut task::Context::from_waker(Waker::noop())) else {
+            process.parked.push(parked);
+            return false;
+        };
+        let Parked { asker, fetch, .. } = parked;
+        let found = fetch
+            .context
+            .arrange(fetch.wanted, found.unwrap_or_default());
+        let answers = found.into_iter().map(|(wanted, found)| Answered {
+            data: data_of(wanted.partition, found.result),
+            is_idle: found.is_idle,
+            wanted,
+        });
+        let sessions = &process.sessions;
+        let outcome = sessions.finish(now / MS, fetch.context, answers.collect());
+        let responses = outcome
+            .answers
             .into_iter()
-            .map(|(topic, partitions)| FetchableTopicResponse {
-                topic: topic.into(),
-                partitions,
+            .map(|one| FetchableTopicResponse {
+                topic: one.wanted.topic.unwrap_or_default(),
+                partitions: vec![one.data],
                 ..FetchableTopicResponse::default()
             });
         let answer = FetchResponse {
+            error_code: outcome.error,
+            session_id: outcome.session_id,
             responses: responses.collect(),
             ..FetchResponse::default()
         };
-        self.answer(fetch.asker.0, fetch.asker.1, Answer::Fetched(answer));
+        self.answer(asker.0, asker.1, Answer::Fetched(answer));
+        true
     }
 
-    /// Looks at fetches whose logs have grown, or whose time is over.
+    /// Answers the fetches that have records, or whose time is over.
     pub(super) fn answer_parked(&mut self, node: usize) {
-        let now = self.now;
-        let Some(process) = self.at(node).filter(|process| !process.parked.is_empty()) else {
-            return;
-        };
-        let ends = process.shard.offsets();
-        let waits = |fetch: &Parked| {
-            let same = |(item, seen): (&ReadItem, &i64)| {
-                let leads = process
-                    .fence
-                    .get(&item.partition)
-                    .is_some_and(|one| one.leads);
-                leads && ends.get(&item.partition).map(|o| o.log_end) == Some(*seen)
-            };
-            now < fetch.until && fetch.items.iter().zip(&fetch.seen).all(same)
-        };
-        let parked = std::mem::take(&mut process.parked);
-        let (waiting, due): (Vec<_>, Vec<_>) = parked.into_iter().partition(waits);
-        process.parked = waiting;
-        let any = !due.is_empty();
-        for fetch in due {
-            self.answer_fetch(node, fetch);
+        let Some(process) = self.at(node) else { return };
+        let mut is_any_answered = false;
+        for parked in std::mem::take(&mut process.parked) {
+            is_any_answered |= self.answer_fetch(node, parked);
         }
-        if any {
+        if is_any_answered {
             self.observe(node);
         }
     }
@@ -541,6 +534,10 @@ fn bytes_of(plan: &ReadPlan) -> Vec<u8> {
         bytes.clear();
     }
     bytes
+}
+
+fn topic_of(wanted: &Wanted) -> &str {
+    wanted.topic.as_deref().unwrap_or_default()
 }
 
 fn data_of(partition_index: i32, result: Result<ReadPlan, LogError>) -> PartitionData {

@@ -93,7 +93,14 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     if reading.is_empty() && idle == 0 {
         return fetch.respond(refused).into();
     }
-    Handled::pending(fetch.run(round, reading, idle, refused))
+    // a partition has few followers, and may have thousands of consumers
+    let is_direct =
+        fetch.call.account.follower && convert::magic_of(fetch.call.api_version).is_none();
+    let answer = Box::pin(fetch.run(round, reading, idle, refused));
+    match is_direct {
+        true => Handled::Direct(answer),
+        false => Handled::Pending(answer),
+    }
 }
 
 /// Byte limits and wait time of a fetch.

@@ -81,6 +81,8 @@ use crate::service::Broker;
 pub enum Handled {
     Ready(FrameOut, Account),
     Pending(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    /// Pending, and the thread that wakes it may poll it: it never blocks, and starts no task.
+    Direct(Pin<Box<dyn Future<Output = Answer> + Send>>),
     /// no later request of the connection may be begun before this is done: it waits for room in a queue
     Barrier(Pin<Box<dyn Future<Output = Handled> + Send>>),
     /// the request wants no answer (Produce with acks=0)

@@ -2,12 +2,15 @@
 //! the same order, while later requests may already be in progress. One task; a request whose
 //! answer is ready at once costs no hop. Mirrors kafka.network.Processor for one channel.
 
+mod direct_send;
+mod in_progress;
+
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use proto::kafka::FrameOut;
@@ -22,11 +25,13 @@ use super::memory::{Memory, Reserved};
 use super::open::{Activity, Eviction};
 use super::outbox::Outbox;
 use super::page_cache::Readers;
-use super::signals::{Signal, Signals};
+use super::signals::Signals;
 use crate::handlers::Peer;
 use crate::handlers::{Answer, Handled, dispatch};
 use crate::metrics::{Account, Timed};
 use crate::service::Broker;
+use direct_send::Loan;
+use in_progress::{Answering, InProgress, LazyClock, Work};
 
 /// Bytes of answers that may wait to be written, or for their turn, before no further request is begun.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -71,79 +76,6 @@ pub(super) enum CloseReason {
     Io(#[from] io::Error),
 }
 
-type Answering = Pin<Box<dyn Future<Output = Answer> + Send>>;
-
-/// A request whose answer has not left yet.
-struct InProgress {
-    work: Work,
-    timed: Option<Timed>,
-    /// its share of memory, until it is answered
-    reserved: Reserved,
-    /// one of the oldest has none
-    signal: Option<Arc<Signal>>,
-    /// the connection has asked it in this round, when it was begun
-    is_fresh: bool,
-}
-
-enum Work {
-    Answering(Answering),
-    Answered(Answer),
-}
-
-impl InProgress {
-    fn new(work: Work, timed: Option<Timed>, reserved: Reserved) -> Self {
-        Self {
-            work,
-            timed,
-            reserved,
-            signal: None,
-            is_fresh: false,
-        }
-    }
-
-    /// Asks for the answer; how many bytes it has, if it is here now.
-    fn poll(&mut self, cx: &mut Context<'_>, clock: &mut LazyClock) -> usize {
-        let Work::Answering(future) = &mut self.work else {
-            return 0;
-        };
-        match (future.as_mut().poll(cx), &mut self.timed) {
-            (Poll::Ready(answer), timed) => {
-                if let (Answer::Frame(_, account), Some(timed)) = (&answer, timed) {
-                    timed.ready(clock.now(), *account);
-                }
-                self.work = Work::Answered(answer);
-                self.reserved = None;
-                return self.answered();
-            }
-            (Poll::Pending, Some(timed)) if !timed.is_waiting() => timed.waits(clock.now()),
-            (Poll::Pending, _) => {}
-        }
-        0
-    }
-
-    /// Bytes of the answer.
-    fn answered(&self) -> usize {
-        match &self.work {
-            Work::Answered(Answer::Frame(frame, _)) => frame.len(),
-            _ => 0,
-        }
-    }
-
-    /// Asks one that has a signal.
-    fn poll_signalled(&mut self, clock: &mut LazyClock) -> usize {
-        let Some(signal) = &self.signal else {
-            return 0;
-        };
-        signal.answer();
-        let waker = Waker::from(signal.clone());
-        self.poll(&mut Context::from_waker(&waker), clock)
-    }
-
-    fn is_answered(&self) -> bool {
-        matches!(self.work, Work::Answered(_))
-    }
-}
-
 /// A request that has to get into a queue before the next one is begun.
 struct Entering {
     handled: Pin<Box<dyn Future<Output = Handled> + Send>>,
@@ -151,26 +83,18 @@ struct Entering {
     reserved: Reserved,
 }
 
-/// The time of one round, read when it is first asked for.
-#[derive(Default)]
-struct LazyClock(Option<std::time::Instant>);
-
-impl LazyClock {
-    fn now(&mut self) -> std::time::Instant {
-        *self.0.get_or_insert_with(std::time::Instant::now)
-    }
-}
-
 type Reserving = Pin<Box<dyn Future<Output = Reserved> + Send>>;
 
 pub(super) struct Connection {
     activity: Arc<Activity>,
-    stream: TcpStream,
+    stream: Arc<TcpStream>,
     peer: Arc<Peer>,
     broker: Arc<Broker>,
     rules: Arc<Rules>,
     buf: ReadBuffer,
     in_progress: VecDeque<InProgress>,
+    /// of the only one in progress, while this task sleeps
+    loan: Option<Loan>,
     /// bytes of answers that wait for those to earlier requests
     answered: usize,
     /// number of the oldest in progress
@@ -211,12 +135,13 @@ impl Connection {
         let outbox = Outbox::new(rules.readers.clone());
         Self {
             activity,
-            stream,
+            stream: Arc::new(stream),
             peer: Arc::new(peer),
             broker,
             rules,
             buf: ReadBuffer::default(),
             in_progress: VecDeque::new(),
+            loan: None,
             answered: 0,
             oldest: 0,
             signals: Signals::default(),
@@ -250,7 +175,11 @@ impl Connection {
         let mut idle = Box::pin(sleep(self.rules.max_idle.unwrap_or(Duration::MAX)));
         let end = poll_fn(|cx| {
             let begun = self.broker.quotas.are_set().then(Instant::now);
+            self.reclaim_request();
             let polled = self.poll(cx, &mut last_active, idle.as_mut());
+            if polled.is_pending() {
+                self.lend_request(cx);
+            }
             if let Some(begun) = begun {
                 self.peer.spend(begun.elapsed());
             }
@@ -421,6 +350,7 @@ impl Connection {
         reserved: Reserved,
         cx: &mut Context<'_>,
     ) -> Result<(), CloseReason> {
+        let is_direct = matches!(handled, Handled::Direct(_));
         let work = match handled {
             Handled::Ready(frame, account) => {
                 if let Some(timed) = &mut timed {
@@ -432,7 +362,7 @@ impl Connection {
                 }
                 Work::Answered(Answer::Frame(frame, account))
             }
-            Handled::Pending(answer) => Work::Answering(answer),
+            Handled::Pending(answer) | Handled::Direct(answer) => Work::Answering(answer),
             Handled::Barrier(handled) => {
                 self.entering = Some(Entering {
                     handled,
@@ -449,6 +379,7 @@ impl Connection {
         };
         // asked before the next one is begun: what it does at once is done in the order of the requests
         let mut request = InProgress::new(work, timed, reserved);
+        request.is_direct = is_direct;
         let (place, mut clock) = (self.in_progress.len(), LazyClock::default());
         self.answered += request.answered();
         self.answered += if place < MAX_POLLED_REQUESTS {

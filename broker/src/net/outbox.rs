@@ -91,6 +91,12 @@ impl Outbox {
         self.segments.extend(frame.into_segments());
     }
 
+    /// Leaves out the first bytes, which were written from elsewhere.
+    pub(super) fn skip(&mut self, written: usize) {
+        self.len -= written;
+        self.advance_bytes(written);
+    }
+
     /// Bytes that are still to be written.
     pub(super) fn len(&self) -> usize {
         self.len

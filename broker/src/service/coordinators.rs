@@ -30,7 +30,9 @@ pub fn attach_groups(broker: &Arc<Broker>) -> Loader<GroupCoordinator> {
 /// Gives a broker its transaction coordinator. Within a tokio runtime. The loader has to be notified of leaderships.
 pub fn attach_transactions(broker: &Arc<Broker>) -> Loader<TransactionCoordinator> {
     let config = broker.config();
-    let (markers, inbox) = mpsc::unbounded_channel();
+    let (queue, inbox) = mpsc::unbounded_channel();
+    let weak = Arc::downgrade(broker);
+    let markers = Box::new(move |markers| txn_markers::route(&weak, &queue, markers));
     let transactions = txn::driver::start(&config, broker.shards().clone(), markers);
     let _ = broker.transactions.set(transactions.clone());
     tokio::spawn(txn_markers::send(Arc::downgrade(broker), inbox));

@@ -13,9 +13,10 @@ use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
 use super::connections::Unreachable;
+use super::write_markers::try_append_marker;
 use super::{Broker, write_markers};
 use crate::replication::versions::{Protocol, version_of};
-use crate::txn::effect::{Markers, Results};
+use crate::txn::effect::{Marked, Markers, Results};
 use crate::txn::markers::{by_leader, request, results_of};
 
 /// The logger of markers, for its level in logging.yaml.
@@ -28,6 +29,29 @@ const MAX_TXNS_PER_REQUEST: usize = 1000;
 const IN_FLIGHT: usize = 8;
 
 type Queue = mpsc::UnboundedSender<Markers>;
+
+/// Hands the markers of partitions that are led here straight to their shards, and queues the others. Runs under the
+/// coordinator's lock.
+pub(super) fn route(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
+    let partitions = std::mem::take(&mut markers.partitions);
+    let (strong, shared) = (broker.upgrade(), Arc::new(markers.clone()));
+    for partition in partitions {
+        let (broker, all, at) = (broker.clone(), shared.clone(), partition.clone());
+        let done = Box::new(move |code| {
+            if let Some(broker) = broker.upgrade() {
+                report(&broker, &all, vec![(at, Marked::Answered(code))]);
+            }
+        });
+        let append = |broker: &Arc<Broker>| try_append_marker(broker, &markers, &partition, done);
+        if !strong.as_ref().is_some_and(append) {
+            markers.partitions.push(partition);
+        }
+    }
+    if !markers.partitions.is_empty() {
+        // its task ends with the broker
+        let _ = queue.send(markers);
+    }
+}
 
 /// Sends what the coordinator asks for, as long as there is one.
 pub(super) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceiver<Markers>) {

@@ -20,6 +20,7 @@ use crate::group::effect::Reply;
 use crate::metadata::OFFSETS_TOPIC;
 use crate::names::TopicPartition;
 use crate::shard::{AppendCondition, AppendItem, Appended, Submitted};
+use crate::txn::effect::Markers;
 
 /// Where in the answer a result belongs: marker, topic, partition.
 type Place = (usize, usize, usize);
@@ -110,6 +111,44 @@ pub(crate) async fn write_markers(
     by_producer(results)
 }
 
+/// Queues one marker at the shard of a partition that this broker leads. `done` is called on that shard's thread once the
+/// marker is committed. Returns false, and never calls `done`, if the marker has to go through [`write_markers`].
+pub(super) fn try_append_marker(
+    broker: &Broker,
+    markers: &Markers,
+    partition: &TopicPartition,
+    done: Box<dyn FnOnce(ErrorCode) + Send>,
+) -> bool {
+    let image = broker.metadata.load();
+    let known = image.partition(&partition.topic, partition.partition);
+    if known.is_none_or(|known| known.leader != broker.id) || &*partition.topic == OFFSETS_TOPIC {
+        return false;
+    }
+    let marker = EndTxnMarker {
+        commit: markers.commit,
+        coordinator_epoch: markers.coordinator_epoch,
+    };
+    let Producer { id, epoch } = markers.producer;
+    let Ok(batch) = control_batch(marker, now_ms(), id, epoch) else {
+        return false;
+    };
+    let done = Box::new(move |appended: Vec<Appended>| {
+        let code = appended.first().map(code_of);
+        done(code.unwrap_or(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    });
+    let item = AppendItem {
+        partition: partition.clone(),
+        records: batch.into(),
+        checked: None,
+        provided: AppendCondition::Nothing,
+    };
+    (broker.shards()).try_append_marker(item, commit_timeout(broker), done)
+}
+
+fn commit_timeout(broker: &Broker) -> Duration {
+    Duration::from_millis(u64::try_from(broker.config().request_timeout_ms).unwrap_or(0))
+}
+
 /// Java's coordinators throw at a code that they do not expect, and the transaction stays pending for ever. They send the
 /// marker again after this one (`TransactionMarkerRequestCompletionHandler`).
 fn for_coordinators(code: ErrorCode) -> ErrorCode {
@@ -162,8 +201,7 @@ async fn append(broker: &Broker, items: Vec<AppendItem>) -> Vec<Appended> {
     if items.is_empty() {
         return Vec::new();
     }
-    let limit = u64::try_from(broker.config().request_timeout_ms).unwrap_or(0);
-    let within = Some(Duration::from_millis(limit));
+    let within = Some(commit_timeout(broker));
     let shards = broker.shards();
     let pending = match shards.submit_append(items, Origin::Coordinator, within) {
         Ok(Submitted::Queued(pending)) => Ok(pending),

@@ -92,7 +92,7 @@ impl Worker {
                     let waiting = WaitingRequest::new(done, taken.reply, &self.context);
                     self.park_appends(waiting, limit);
                 }
-                _ => taken.reply.send(done),
+                _ => self.finished_appends.push((taken.reply, done)),
             }
         }
         // with its room, for the next ones

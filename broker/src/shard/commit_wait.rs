@@ -31,6 +31,9 @@ pub(super) struct Uncommitted {
     item: usize,
 }
 
+/// The results of one request, which are yet to be sent.
+pub(super) type FinishedAppend = (AppendReply, Vec<Appended>);
+
 /// Appends of one request, some of which other replicas do not have yet.
 pub(super) struct WaitingRequest {
     done: Vec<Appended>,
@@ -73,10 +76,15 @@ impl WaitingRequest {
         self.open == 0
     }
 
-    fn reply(mut self) {
+    fn finish(mut self) -> FinishedAppend {
         let waited = self.begun.elapsed();
         self.done.iter_mut().for_each(|one| one.waited = waited);
-        self.reply.send(self.done);
+        (self.reply, self.done)
+    }
+
+    fn reply(self) {
+        let (reply, appended) = self.finish();
+        reply.send(appended);
     }
 }
 
@@ -164,8 +172,8 @@ impl WaitingAppends {
         self.deadlines.first().map(|(due, _)| *due)
     }
 
-    /// Answers the requests whose last append in this partition is committed, or never will be.
-    pub(super) fn answer(&mut self, partition: &mut Partition) {
+    /// Moves the requests to `finished` whose last append in this partition is committed, or never will be.
+    pub(super) fn decide(&mut self, partition: &mut Partition, finished: &mut Vec<FinishedAppend>) {
         while let Some((append, uncommitted)) = partition.next_committed() {
             let Entry::Occupied(mut waiter) = self.requests.entry(append.waiter) else {
                 continue;
@@ -173,7 +181,7 @@ impl WaitingAppends {
             if waiter.get_mut().0.decided(append.item, uncommitted) {
                 let (request, due) = waiter.remove();
                 self.deadlines.remove(&(due, append.waiter));
-                request.reply();
+                finished.push(request.finish());
             }
         }
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use service_common::allocator::release_free_pages;
 use tokio::sync::oneshot;
 
 use super::command::{Checkpointed, Command};
@@ -112,6 +113,9 @@ pub(super) fn write_checkpoints(
 /// memory card gets no more than this. What is older than a checkpoint is found again in the logs.
 const BYTES_A_SECOND: usize = 16 << 10;
 
+/// Time after a deletion by which metadata and fetch sessions have let go of its partitions too.
+const TRIM_DELAY: Duration = Duration::from_secs(2);
+
 /// A thing to do again and again.
 struct Timer {
     every: Duration,
@@ -187,11 +191,12 @@ pub(super) fn control(
         true => Timer::new(Duration::ZERO, space::LOOK_EVERY),
         false => again(Duration::MAX),
     };
+    let mut trim = again(Duration::MAX);
     let mut retained = None;
     let mut written = Written::new();
     loop {
         let timers = [
-            &retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room,
+            &retention, &flush, &recovery, &starts, &marks, &producers, &crowd, &room, &trim,
         ];
         let next = timers
             .iter()
@@ -322,6 +327,10 @@ pub(super) fn control(
                 tracing::error!("Deletions may be forgotten in a power cut: {e}");
             }
             let _ = done.send(());
+            trim = Timer::new(TRIM_DELAY, Duration::ZERO);
+        }
+        if trim.is_due(now) {
+            release_free_pages();
         }
         removals.begin_due(now);
     }

@@ -39,6 +39,12 @@ impl StandingReads {
         !self.followers.is_empty()
     }
 
+    /// Reports a change that is about to happen to the sessions that have no request waiting.
+    pub(super) fn announce_change(&mut self) {
+        self.followers.retain(StandingRead::report_change);
+        self.consumers.retain(StandingRead::report_change);
+    }
+
     /// Moves the reads of followers to `out`, and with `all` those of consumers too.
     pub(super) fn move_to(&mut self, out: &mut Vec<StandingRead>, all: bool) {
         out.append(&mut self.followers);
@@ -119,18 +125,23 @@ impl Worker {
         self.load_first(cold, again);
     }
 
-    /// Answers the appends and repeats the reads of all partitions that have changed.
+    /// Repeats the reads and answers the appends of all partitions that have changed.
     pub(super) fn wake_waiters(&mut self) {
         let mut reads = std::mem::take(&mut self.concerned_reads);
         while let Some(partition) = self.to_wake.pop() {
             if let Some(hosted) = self.partitions.get_mut(&partition) {
-                self.waiting_appends.answer(hosted);
+                self.waiting_appends
+                    .decide(hosted, &mut self.finished_appends);
                 hosted.take_concerned_reads(&mut reads);
                 self.repeat_reads(&mut reads);
             }
         }
         self.concerned_reads = reads;
-        // last, so that one answer has all partitions that were written together
+        // Sessions know of an append before its producer does: a fetch that follows the answer finds the records.
+        for (reply, appended) in self.finished_appends.drain(..) {
+            reply.send(appended);
+        }
+        // one answer has all partitions that were written together
         self.ready_fetches.drain(..).for_each(|fetch| fetch.wake());
     }
 

@@ -291,6 +291,12 @@ impl Partition {
         (self.newly_committed, self.grown) = (false, false);
     }
 
+    /// Has sessions read this partition with their next request.
+    pub(super) fn announce_change(&mut self) {
+        self.record_idle_followers();
+        self.reads.announce_change();
+    }
+
     /// Counts the last request of each follower's session as a fetch of this partition, where the session did not read it
     /// because it was idle.
     fn record_idle_followers(&mut self) {

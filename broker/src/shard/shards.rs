@@ -2,7 +2,6 @@
 //! answers in order.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -387,14 +386,7 @@ impl Shards {
                 self.send(shard, subscribe).await?;
             }
         }
-        let mut results = poll_fn(|cx| round.poll(cx));
-        if min_bytes > 0 {
-            if let Ok(results) = tokio::time::timeout(wait.max_wait, &mut results).await {
-                return results;
-            }
-            round.expire();
-        }
-        results.await
+        round.wait((min_bytes > 0).then_some(wait.max_wait)).await
     }
 
     /// Offsets by time; the epoch is the reader's, checked if given.
@@ -427,6 +419,23 @@ impl Shards {
             Err(TrySendError::Closed(())) => append.refuse(),
         }
         Ok(())
+    }
+
+    /// Queues the marker of a transaction. Returns false, and never calls `done`, if its shard has no room or has ended.
+    pub fn try_append_marker(
+        &self,
+        item: AppendItem,
+        commit_within: Duration,
+        done: WhenAppended,
+    ) -> bool {
+        let sender = &self.senders[self.index_of(&item.partition)];
+        let append = Command::Append {
+            items: vec![item],
+            origin: Origin::Coordinator,
+            commit_within: Some(commit_within),
+            reply: AppendReply::Call(done),
+        };
+        sender.try_send(append).is_ok()
     }
 
     /// Appends records for a coordinator, and waits for room in the queue.

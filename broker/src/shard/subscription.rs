@@ -2,9 +2,14 @@
 //! for it. The shard reads again when the partition changes, and leaves the result here. A fetch session keeps its
 //! subscription, so a later request names only the partitions that changed or still have records.
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use tokio::time::{Sleep, sleep};
 
 use super::command::ReadItem;
 use super::shards::ShardGone;
@@ -50,6 +55,9 @@ struct State {
     changed: Vec<Slot>,
     last_round: u64,
     round: Option<OpenRound>,
+    /// The timer of the last round stays registered until the next round ends. A timer that is due before all others of its
+    /// thread costs two system calls, and with this one in place the next one is not.
+    last_timer: Option<Pin<Box<Sleep>>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -128,13 +136,9 @@ impl Subscription {
         let round = Round {
             subscription: self.clone(),
             number: state.last_round,
+            replaced: previous.and_then(|round| round.waker),
         };
-        let changed = std::mem::take(&mut state.changed);
-        drop(state);
-        if let Some(waker) = previous.and_then(|round| round.waker) {
-            waker.wake();
-        }
-        (round, changed)
+        (round, std::mem::take(&mut state.changed))
     }
 }
 
@@ -143,6 +147,8 @@ impl Subscription {
 pub struct Round {
     subscription: Arc<Subscription>,
     number: u64,
+    /// The request whose round was still open. It is woken when this one ends, where no session is locked.
+    replaced: Option<Waker>,
 }
 
 impl Round {
@@ -207,6 +213,29 @@ impl Round {
         }
     }
 
+    /// Waits for the results. After `max_wait` they need not be enough.
+    pub(super) async fn wait(
+        &self,
+        max_wait: Option<Duration>,
+    ) -> Result<Vec<(Slot, Found)>, ShardGone> {
+        let mut timer = max_wait.map(|wait| Box::pin(sleep(wait)));
+        let results = poll_fn(|cx| {
+            let results = self.poll(cx);
+            if results.is_pending()
+                && timer
+                    .as_mut()
+                    .is_some_and(|t| t.as_mut().poll(cx).is_ready())
+            {
+                self.expire();
+                return self.poll(cx);
+            }
+            results
+        });
+        let results = results.await;
+        self.subscription.lock().last_timer = timer;
+        results
+    }
+
     /// Returns the results once they are enough for an answer, and ends the round.
     pub fn poll(&self, cx: &mut Context<'_>) -> Poll<Result<Vec<(Slot, Found)>, ShardGone>> {
         let mut state = self.subscription.lock();
@@ -230,6 +259,10 @@ impl Drop for Round {
         let mut state = self.subscription.lock();
         if state.last_round == self.number {
             state.round = None;
+        }
+        drop(state);
+        if let Some(replaced) = self.replaced.take() {
+            replaced.wake();
         }
     }
 }

@@ -16,7 +16,7 @@ use super::append::StagedAppends;
 use super::command::{
     Checkpointed, Command, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
-use super::commit_wait::WaitingAppends;
+use super::commit_wait::{FinishedAppend, WaitingAppends};
 use super::context::ShardContext;
 use super::control::Event;
 use super::flusher::{DiskTask, FlushTask};
@@ -39,6 +39,7 @@ pub(super) struct Worker {
     pub(super) to_wake: Vec<TopicPartition>,
     /// a buffer for the standing reads of one of them
     pub(super) concerned_reads: Vec<StandingRead>,
+    pub(super) finished_appends: Vec<FinishedAppend>,
     /// fetches that can be answered
     pub(super) ready_fetches: Vec<Waker>,
     /// a simulator has no threads that read for the shard
@@ -93,6 +94,7 @@ impl Worker {
             waiting_appends: WaitingAppends::default(),
             to_wake: Vec::new(),
             concerned_reads: Vec::new(),
+            finished_appends: Vec::new(),
             ready_fetches: Vec::new(),
             first_try: Tries::default(),
             scratch: Vec::new(),
@@ -197,7 +199,8 @@ impl Worker {
                 let evicted = self.partitions.remove(&partition);
                 let log = evicted.map(|mut evicted| {
                     evicted.clear_role();
-                    self.waiting_appends.answer(&mut evicted);
+                    self.waiting_appends
+                        .decide(&mut evicted, &mut self.finished_appends);
                     let mut reads = Vec::new();
                     evicted.take_concerned_reads(&mut reads);
                     self.repeat_reads(&mut reads);
@@ -390,6 +393,8 @@ impl Worker {
             return work(Err(not_here(partition)));
         };
         let before = hosted.log.offsets().recovery_point;
+        // `work` answers its caller, whose next fetch has to see the change
+        hosted.announce_change();
         work(Ok(hosted));
         if hosted.log.offsets().recovery_point < before {
             // Truncated: recovery must not trust what the checkpoint still has.

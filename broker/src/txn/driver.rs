@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::records::Compression;
-use tokio::sync::mpsc;
 use tracing::info;
 
 use super::Transactions;
@@ -35,10 +34,10 @@ fn limits(config: &KafkaConfig) -> Config {
 pub(crate) fn start(
     config: &KafkaConfig,
     shards: Shards,
-    markers: mpsc::UnboundedSender<Markers>,
+    markers: Box<dyn Fn(Markers) + Send + Sync>,
 ) -> Arc<Transactions> {
     let others = move |order| match order {
-        Order::Mark(marked) => drop(markers.send(marked)),
+        Order::Mark(marked) => markers(marked),
         Order::Log(line) => info!("{line}"),
     };
     let limit = Duration::from_millis(u64::try_from(config.request_timeout_ms).unwrap_or(0));

@@ -12,6 +12,16 @@ const SETTINGS: [(&str, &str); 2] = [
     ("MALLOC_TRIM_THRESHOLD_", "8388608"),
 ];
 
+/// Returns free pages inside the heap to the system, after many small allocations were freed together. Takes milliseconds.
+#[allow(unsafe_code, reason = "nix does not have malloc_trim")]
+pub fn release_free_pages() {
+    // SAFETY: the call takes no pointers, and locks the heap itself.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        nix::libc::malloc_trim(0)
+    };
+}
+
 /// To be called before anything else is begun. Settings of the operator's own stay in force.
 pub fn give_memory_back() {
     let is_set = |name: &str| std::env::var_os(name).is_some();

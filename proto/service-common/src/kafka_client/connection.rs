@@ -583,10 +583,13 @@ async fn write_calls(
 }
 
 async fn read_answers(
-    mut reader: impl AsyncRead + Unpin,
+    reader: impl AsyncRead + Unpin,
     waiting: &Waiting,
     max_frame: usize,
 ) -> io::Result<()> {
+    /// Answers up to this size arrive with their length in one read.
+    const READ_BYTES: usize = 32 << 10;
+    let mut reader = tokio::io::BufReader::with_capacity(READ_BYTES, reader);
     while let Some(frame) = read_frame(&mut reader, max_frame).await? {
         let id = frame
             .get(..4)

@@ -151,6 +151,7 @@ impl Followers {
     /// To be called when partitions have come or gone.
     pub(super) fn topics_changed(&mut self) {
         let names_were_ids = self.have_ids();
+        self.partitions.shrink_to(self.partitions.len() * 2);
         let all = self.partitions.iter();
         self.topics = all.map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
         if self.have_ids() != names_were_ids {
@@ -464,7 +465,10 @@ impl Followers {
 
     /// Partitions that lack committed records; `None`: there are none.
     pub(super) fn lacking(&self, throttle: &Throttle) -> Option<Lacking> {
-        let all = self.lags().filter(|(_, lacks)| *lacks > 0);
+        let all = self.partitions.iter().filter_map(|(partition, followed)| {
+            let records = followed.lacks().filter(|records| *records > 0)?;
+            Some((partition.clone(), records))
+        });
         let mut lacking: Option<Lacking> = None;
         for worst in all {
             let is_held_back = throttle.concerns(&worst.0.topic, worst.0.partition);

@@ -465,7 +465,6 @@ impl Partition {
     /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
     /// are followers at all.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
-        self.record_idle_followers();
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };

@@ -522,15 +522,19 @@ fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
             "KRaft mode is not served: remove the line to run with ZooKeeper",
         );
     }
-    for (key, what) in [
-        ("zookeeper.metadata.migration.enable", "moving to KRaft"),
-        ("remote.log.storage.system.enable", "tiered storage"),
+    for (key, problem) in [
+        (
+            "zookeeper.metadata.migration.enable",
+            "moving to KRaft is not served by this version: set it to false, or start Apache's 3.9 with this file, as \
+             broker/docs/kraft.md describes",
+        ),
+        (
+            "remote.log.storage.system.enable",
+            "tiered storage is not served by this version: set it to false",
+        ),
     ] {
         if on(key) {
-            return refuse(
-                key,
-                &format!("{what} is not served by this version: set it to false"),
-            );
+            return refuse(key, problem);
         }
     }
     const BUILDER: &str =

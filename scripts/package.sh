@@ -3,6 +3,7 @@
 # and Raspberry Pi OS, 11 or later, and a .tar.gz with an install.sh for other systems with glibc 2.31 or later.
 #
 #   scripts/package.sh [amd64|arm64|armhf]
+#   scripts/package.sh image [amd64|arm64|armhf]    container images instead: zk-server_MACHINE.oci.tar, broker_MACHINE.oci.tar
 #
 # arm64 is a Raspberry Pi with a 64-bit system, armhf one with a 32-bit system (Pi 2 or later). Without a word it is this
 # machine. What the build lacks is fetched to target/packages/tools.
@@ -17,15 +18,22 @@ cd "$root"
 . scripts/setup.sh
 # shellcheck source=scripts/package/toolchain.sh
 . scripts/package/toolchain.sh
+# shellcheck source=scripts/package/image.sh
+. scripts/package/image.sh
 
+wants_images=
+if [ "${1:-}" = image ]; then
+  wants_images=yes
+  shift
+fi
 case ${1:-} in
   -h | --help)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0"
     exit 0
     ;;
 esac
-if ! name_machine "${1:-$(dpkg --print-architecture 2> /dev/null || uname -m)}"; then
-  echo "usage: scripts/package.sh [amd64|arm64|armhf]" >&2
+if [ $# -gt 1 ] || ! name_machine "${1:-$(dpkg --print-architecture 2> /dev/null || uname -m)}"; then
+  echo "usage: scripts/package.sh [image] [amd64|arm64|armhf]" >&2
   exit 2
 fi
 
@@ -49,9 +57,12 @@ build() {
 # What people read, with the folders that its links name.
 documents() { # folder
   install -D -m 644 -t "$1" README.md SECURITY.md LICENSE
-  for page in zk-server broker scripts; do install -D -m 644 -t "$1/$page" "$page/README.md"; done
+  for page in zk-server broker scripts; do
+    install -D -m 644 -t "$1/$page" "$page/README.md"
+    [ ! -d "$page/docs" ] || install -D -m 644 -t "$1/$page/docs" "$page"/docs/*.md
+  done
   mkdir -p "$1/conf"
-  cp -r conf/{cluster,monitoring} "$1/conf/"
+  cp -r conf/{cluster,monitoring,compose.yaml} "$1/conf/"
 }
 
 manual() { # page name, its source, what it is about, other names...
@@ -97,7 +108,7 @@ Architecture: $machine
 Maintainer: ${DEBFULLNAME:-$(id -un)} <${DEBEMAIL:-$(id -un)@$(uname -n)}>
 Installed-Size: $(du -sk --exclude=DEBIAN "$tree" | cut -f1)
 Depends: libc6 (>= $libc), passwd
-Suggests: bash-completion
+Suggests: bash-completion, libgssapi-krb5-2
 Conflicts: zookeeperd
 Section: net
 Priority: optional
@@ -127,6 +138,10 @@ work=$(mktemp -d "$out/.work.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 umask 022
+if [ -n "$wants_images" ]; then
+  images
+  exit
+fi
 # A trial is not worth the minute.
 level=6
 [ -z "${PACKAGE_BINARIES:-}" ] || level=1

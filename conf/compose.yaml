@@ -1,0 +1,103 @@
+# Three ZooKeeper servers and three brokers on one machine. scripts/docs/containers.md says how to build the images.
+#
+#   docker compose -f conf/compose.yaml up -d --wait
+#
+# Clients on this machine connect to localhost:19092, 29092 and 39092. Other containers connect to kafka1:9092 and so on.
+name: zookeeper-kafka
+
+x-service: &service
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  restart: unless-stopped
+  # The images have the same check, but podman does not read it there.
+  healthcheck:
+    test: [CMD, /opt/container/health]
+    interval: 10s
+    timeout: 8s
+    start_period: 60s
+
+x-zookeeper: &zookeeper
+  image: localhost/zk-server:latest
+
+x-zookeeper-environment: &zookeeper-environment
+  ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
+  ZOO_AUTOPURGE_PURGEINTERVAL: "24"
+
+x-kafka: &kafka
+  image: localhost/broker:latest
+  # A broker hands its partitions over before it ends.
+  stop_grace_period: 60s
+  depends_on:
+    zoo1: {condition: service_healthy}
+    zoo2: {condition: service_healthy}
+    zoo3: {condition: service_healthy}
+
+x-kafka-environment: &kafka-environment
+  KAFKA_ZOOKEEPER_CONNECT: zoo1:2181,zoo2:2181,zoo3:2181
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,HOST:PLAINTEXT
+  KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
+  KAFKA_DEFAULT_REPLICATION_FACTOR: "3"
+  KAFKA_MIN_INSYNC_REPLICAS: "2"
+
+services:
+  zoo1:
+    <<: [*service, *zookeeper]
+    hostname: zoo1
+    environment:
+      <<: *zookeeper-environment
+      ZOO_MY_ID: "1"
+    volumes: ["zoo1-data:/data", "zoo1-datalog:/datalog"]
+  zoo2:
+    <<: [*service, *zookeeper]
+    hostname: zoo2
+    environment:
+      <<: *zookeeper-environment
+      ZOO_MY_ID: "2"
+    volumes: ["zoo2-data:/data", "zoo2-datalog:/datalog"]
+  zoo3:
+    <<: [*service, *zookeeper]
+    hostname: zoo3
+    environment:
+      <<: *zookeeper-environment
+      ZOO_MY_ID: "3"
+    volumes: ["zoo3-data:/data", "zoo3-datalog:/datalog"]
+  kafka1:
+    <<: [*service, *kafka]
+    hostname: kafka1
+    environment:
+      <<: *kafka-environment
+      KAFKA_BROKER_ID: "1"
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka1:9092,HOST://localhost:19092
+    ports: ["127.0.0.1:19092:19092"]
+    volumes: ["kafka1-data:/var/lib/kafka/data"]
+  kafka2:
+    <<: [*service, *kafka]
+    hostname: kafka2
+    environment:
+      <<: *kafka-environment
+      KAFKA_BROKER_ID: "2"
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka2:9092,HOST://localhost:29092
+    ports: ["127.0.0.1:29092:29092"]
+    volumes: ["kafka2-data:/var/lib/kafka/data"]
+  kafka3:
+    <<: [*service, *kafka]
+    hostname: kafka3
+    environment:
+      <<: *kafka-environment
+      KAFKA_BROKER_ID: "3"
+      KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka3:9092,HOST://localhost:39092
+    ports: ["127.0.0.1:39092:39092"]
+    volumes: ["kafka3-data:/var/lib/kafka/data"]
+
+volumes:
+  zoo1-data:
+  zoo1-datalog:
+  zoo2-data:
+  zoo2-datalog:
+  zoo3-data:
+  zoo3-datalog:
+  kafka1-data:
+  kafka2-data:
+  kafka3-data:

@@ -1,0 +1,217 @@
+# shellcheck shell=bash
+# Sourced by package.sh, never run: the container images of both services. Each is an OCI layout in a tar file, with the
+# manifest.json that Docker before version 25 reads. Neither root nor a container engine is needed.
+# shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
+
+# The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
+# Health checks of users call nc, and `kubectl cp` calls tar.
+image_packages=(base-files bash coreutils dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 netcat-openbsd sed tar)
+# The user of the official image of ZooKeeper, of Confluent's images and of Apache's image of Kafka.
+image_user=1000
+
+# Refuses programs for another processor: an image with them would fail only at its start.
+check_programs() {
+  local program expected
+  case $machine in
+    amd64) expected=62 ;;
+    arm64) expected=183 ;;
+    armhf) expected=40 ;;
+  esac
+  for program in zk-server broker kafka-tools; do
+    # e_machine of the ELF header
+    [ "$(od -An -tu2 -j18 -N2 "$binaries/$program" 2> /dev/null | tr -d ' ')" != "$expected" ] || continue
+    echo "$binaries/$program is missing, or is not a program for $machine." >&2
+    exit 1
+  done
+}
+
+# Unpacks Debian's packages into the tar file $1. They come from this machine's sources, with package lists of our own.
+fetch_debian_layer() {
+  local apt=$work/apt tree=$work/debian package folder
+  if ! command -v apt-get > /dev/null; then
+    echo "There is no apt-get here to fetch the system of the images: run this on Debian." >&2
+    exit 1
+  fi
+  echo "Fetching Debian's packages for $machine (30 MB) ..." >&2
+  mkdir -p "$apt"/{lists/partial,cache/archives/partial}
+  : > "$apt/status"
+  cat > "$apt/apt.conf" <<CONF
+Dir::State::lists "$apt/lists";
+Dir::State::status "$apt/status";
+Dir::State::extended_states "$apt/extended_states";
+Dir::Cache "$apt/cache";
+APT::Architecture "$machine";
+APT::Architectures { "$machine"; };
+APT::Sandbox::User "root";
+Acquire::Languages "none";
+Debug::NoLocking "true";
+CONF
+  # The options override files in apt.conf.d, which are read later: one cache serves all three commands.
+  local get=(env -C "$apt/cache/archives" "APT_CONFIG=$apt/apt.conf" apt-get -q=2 -o Dir::Cache::pkgcache=pkgcache.bin
+    -o Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false)
+  # An unreachable source may be one that is not needed.
+  "${get[@]}" update >&2 || true
+  # The time zones come without their dependency, debconf.
+  { "${get[@]}" install -y --download-only --no-install-recommends "${image_packages[@]}" && "${get[@]}" download tzdata; } \
+    > "$apt/log" || {
+    cat "$apt/log" >&2
+    exit 1
+  }
+
+  for folder in bin sbin lib lib64; do
+    mkdir -p "$tree/usr/$folder"
+    ln -s "usr/$folder" "$tree/$folder"
+  done
+  mkdir -p "$tree/var/lib/dpkg/status.d"
+  for package in "$apt"/cache/archives/*.deb; do
+    dpkg-deb --fsys-tarfile "$package" | tar -C "$tree" -xp --keep-directory-symlink --no-same-owner
+    # Scanners for vulnerabilities read the versions there.
+    dpkg-deb --field "$package" > "$tree/var/lib/dpkg/status.d/$(basename "${package%_*_*}")"
+  done
+  rm -rf "$tree"/usr/share/{man,info,locale,lintian,zoneinfo/right} "$tree"/usr/lib/*/gconv
+  find "$tree/usr/share/doc" ! -type d ! -type l ! -name copyright -delete
+  # The packages' installation scripts would create these two.
+  ln -s nc.openbsd "$tree/usr/bin/nc"
+  printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' > "$tree/etc/nsswitch.conf"
+  pack_layer "$tree" 0 . > "$1.new"
+  mv "$1.new" "$1"
+}
+
+# Prints a tar file whose bytes depend only on the files.
+pack_layer() { # tree owner path...
+  tar -C "$1" --sort=name --numeric-owner --owner="$2" --group=0 --mtime="@$image_time" -c "${@:3}"
+}
+
+# Moves a file into the layout, and prints its descriptor without the braces.
+add_blob() { # layout file media-type
+  local digest size
+  digest=$(sha256sum < "$2" | cut -d' ' -f1)
+  size=$(stat -c %s "$2")
+  mv "$2" "$1/blobs/sha256/$digest"
+  printf '"mediaType":"application/vnd.oci.image.%s","size":%s,"digest":"sha256:%s"' "$3" "$size" "$digest"
+}
+
+# Prints its arguments as the keys of a JSON object without the braces.
+json_keys() {
+  local keys
+  printf -v keys '"%s":{},' "$@"
+  echo "${keys%,}"
+}
+
+# Lays out the files of service $1 in the tree $2. Sets variables, ports, volumes and writable.
+service_files() {
+  local service=$1 tree=$2 link links
+  mkdir -p "$tree"/{etc,opt/container}
+  mv "$work/opt/$service" "$tree/opt/"
+  install -m 644 scripts/package/image/common.sh "$tree/opt/container/"
+  install -m 755 "scripts/package/image/$service-start" "$tree/opt/container/start"
+  install -m 755 "scripts/package/image/$service-health" "$tree/opt/container/health"
+  install -D -m 644 LICENSE "$tree/usr/share/doc/$name/copyright"
+  printf '%s\n' root:x:0:0::/root:/bin/bash "$service:x:$image_user:$image_user::/opt/$service:/bin/bash" > "$tree/etc/passwd"
+  printf '%s\n' root:x:0: "$service:x:$image_user:" > "$tree/etc/group"
+  # Kerberos keeps its replay cache in /var/tmp by default, which may be read-only.
+  variables="\"PATH=/opt/$service/bin:/usr/sbin:/usr/bin\",\"LANG=C.UTF-8\",\"KRB5RCACHEDIR=/dev/shm\""
+  # Bitnami's folder is not a volume: it would hide a volume at /bitnami.
+  case $service in
+    zookeeper)
+      # Without USER the scripts ask for the name of a user that may have none.
+      variables+=',"ZOOCFGDIR=/dev/shm/zookeeper","USER=zookeeper"'
+      ports=(2181/tcp 2888/tcp 3888/tcp 8080/tcp)
+      volumes=(/data /datalog /var/lib/zookeeper/data /var/lib/zookeeper/log)
+      writable=(conf logs etc/zookeeper/secrets)
+      links=(docker-entrypoint.sh)
+      ;;
+    kafka)
+      ports=(9092/tcp)
+      volumes=(/var/lib/kafka/data)
+      writable=(etc/kafka/secrets mnt/shared/config)
+      links=(etc/kafka/docker/run)
+      ;;
+  esac
+  writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
+  # Commands in users' compose files call these.
+  for link in "${links[@]}" etc/confluent/docker/run "opt/bitnami/scripts/$service/run.sh"; do
+    mkdir -p "$(dirname "$tree/$link")"
+    ln -s /opt/container/start "$tree/$link"
+  done
+  mkdir -p "$tree/opt/bitnami/$service"
+  ln -s "/opt/$service/bin" "$tree/opt/bitnami/$service/bin"
+  # Group 0 may write too: a container that is started as another user has that group.
+  (cd "$tree" && mkdir -p "${writable[@]}" && chmod 775 "${writable[@]}")
+}
+
+image() { # program service
+  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable
+  local platform layer blob layers= digests= files= config manifest
+  service_files "$2" "$tree"
+  mkdir -p "$layout/blobs/sha256"
+  cp "$debian_layer" "$work/layer1"
+  pack_layer "$tree" 0 . > "$work/layer2"
+  pack_layer "$tree" "$image_user" --no-recursion "${writable[@]}" > "$work/layer3"
+  # The layers are not compressed, so the digest of each is also its diff ID.
+  for layer in "$work"/layer{1,2,3}; do
+    blob=$(add_blob "$layout" "$layer" layer.v1.tar)
+    layers+=",{$blob}" digests+=",${blob##*\"digest\":}" files+=",\"blobs/sha256/${blob##*sha256:}"
+  done
+  case $machine in
+    armhf) platform='"os":"linux","architecture":"arm","variant":"v7"' ;;
+    *) platform="\"os\":\"linux\",\"architecture\":\"$machine\"" ;;
+  esac
+  cat > "$work/config" <<JSON
+{
+  $platform,
+  "created": "$(date -u -d "@$image_time" +%FT%TZ)",
+  "config": {
+    "User": "$image_user:$image_user",
+    "Env": [$variables],
+    "Entrypoint": ["/opt/container/start"],
+    "WorkingDir": "/opt/$2",
+    "ExposedPorts": {$(json_keys "${ports[@]}")},
+    "Volumes": {$(json_keys "${volumes[@]}")},
+    "StopSignal": "SIGTERM",
+    "Healthcheck": {
+      "Test": ["CMD", "/opt/container/health"],
+      "Interval": 10000000000, "Timeout": 8000000000, "StartPeriod": 60000000000, "Retries": 3
+    },
+    "Labels": {"org.opencontainers.image.title": "$1", "org.opencontainers.image.version": "$version"}
+  },
+  "rootfs": {"type": "layers", "diff_ids": [${digests#,}]},
+  "history": [{"comment": "Debian"}, {"comment": "$1"}, {"comment": "folders of the user"}]
+}
+JSON
+  config=$(add_blob "$layout" "$work/config" config.v1+json)
+  echo "{\"schemaVersion\":2,\"mediaType\":\"application/vnd.oci.image.manifest.v1+json\",\"config\":{$config},\"layers\":[${layers#,}]}" \
+    > "$work/manifest"
+  manifest=$(add_blob "$layout" "$work/manifest" manifest.v1+json)
+  cat > "$layout/index.json" <<JSON
+{
+  "schemaVersion": 2,
+  "mediaType": "application/vnd.oci.image.index.v1+json",
+  "manifests": [{
+    $manifest,
+    "platform": {$platform},
+    "annotations": {"io.containerd.image.name": "$tag", "org.opencontainers.image.ref.name": "$tag"}
+  }]
+}
+JSON
+  echo '{"imageLayoutVersion":"1.0.0"}' > "$layout/oci-layout"
+  echo "[{\"Config\":\"blobs/sha256/${config##*sha256:},\"RepoTags\":[\"$tag\"],\"Layers\":[${files#,}]}]" > "$layout/manifest.json"
+  pack_layer "$layout" 0 blobs index.json manifest.json oci-layout > "$out/$1_$machine.oci.tar"
+  echo "$out/$1_$machine.oci.tar"
+}
+
+images() {
+  check_programs
+  image_time=$(git log -1 --format=%ct 2> /dev/null || date +%s)
+  debian_layer=$tools/debian-$machine.tar
+  mkdir -p "$tools"
+  # Another build may be fetching the same.
+  exec 9> "$debian_layer.lock"
+  flock 9
+  # A layer is kept for a day, so that new images have Debian's security updates.
+  [ -n "$(find "$debian_layer" -mtime -1 -newer scripts/package/image.sh 2> /dev/null)" ] || fetch_debian_layer "$debian_layer"
+  exec 9>&-
+  scripts/install.sh --prefix "$work/opt" --binaries "$binaries" > /dev/null
+  image zk-server zookeeper
+  image broker kafka
+}

@@ -94,7 +94,7 @@ stage_integration() {
     grep -vE "^(${long_programs// /|})$tab" <<< "$programs"
   } | run_all $((threads + 1)) --test-threads=1
 }
-long_programs='tutorials zk_ensemble broker_live_swap broker_mixed_clusters broker_transactions broker_streams kafka_tools zk_sync zk_oracle'
+long_programs='tutorials zk_ensemble broker_kraft_exit broker_live_swap broker_mixed_clusters broker_transactions broker_streams kafka_tools zk_sync zk_oracle'
 
 # A fault or an invariant that was never exercised fails it, as an error does.
 stage_simulation() {
@@ -137,12 +137,13 @@ stage_quick() {
 
 # The packages for all machines. Each is installed, used, upgraded and removed on a Debian of its machine, and its programs
 # stand tests; what is not for this processor runs in an emulator. The tutorials run from the package for amd64.
+# The container images of each machine run too.
 stage_packages() {
   local machine package folder=$target/packages tests=$root/integration-tests/packages
   command -v debootstrap > /dev/null && command -v qemu-arm-static > /dev/null &&
     [ -d /usr/aarch64-linux-gnu/lib ] && [ -d /usr/arm-linux-gnueabihf/lib ] ||
     install_packages 'Other machines are needed.' debootstrap qemu-user-static libc6-{arm64,armhf}-cross || return 1
-  build_tests "$logs/programs" --test released --test broker_start --test tutorials || return 1
+  build_tests "$logs/programs" --test released --test broker_start --test tutorials --test containers || return 1
   for machine in $machines; do
     package=$folder/trial/zookeeper-kafka_$machine.deb
     PACKAGE_PROFILE=quickstart PACKAGE_DIR=$folder/trial scripts/package.sh "$machine" &&
@@ -150,7 +151,10 @@ stage_packages() {
       "$tests/debian" "$machine" "$folder/debian-$machine" || return 1
     line "${machine}_walk" "$root" "$tests/debian" |
       run_all 1 "$machine" "$folder/debian-$machine" "$tests/walk-by-hand" "$package"
-    sed "/^tutorials$tab/d; s/^/${machine}_/" "$logs/programs" | TEST_BIN_DIR=$folder/$machine run_all 1 --test-threads=1
+    PACKAGE_PROFILE=quickstart PACKAGE_DIR=$folder/images-$machine scripts/package.sh image "$machine" || return 1
+    line "${machine}_containers" "$root" "$tests/emulated" |
+      TEST_IMAGES=$folder/images-$machine run_all 1 "$machine" "$(grep "^containers$tab" "$logs/programs" | cut -f 3)"
+    sed "/^tutorials$tab/d; /^containers$tab/d; s/^/${machine}_/" "$logs/programs" | TEST_BIN_DIR=$folder/$machine run_all 1 --test-threads=1
     [ "$machine" != amd64 ] ||
       grep "^tutorials$tab" "$logs/programs" | TEST_PREFIX=$folder/amd64/package/opt run_all 1 "--test-threads=$threads"
   done

@@ -1,0 +1,216 @@
+//! Events of the history, and the sessions, groups and partitions that they concern.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::text;
+
+/// Bytes of the partitions that one event lists. An event with more concerns every partition, as far as is known.
+const MAX_LISTED_BYTES: usize = 256 << 10;
+/// Partitions or topics that a sentence names.
+const MAX_NAMED: usize = 3;
+
+/// Kind of an event. The names in JSON stay the same in later versions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    Start,
+    Stop,
+    /// the process stood still
+    Stall,
+    Session,
+    Znode,
+    /// leader, followers and quorum of the ensemble
+    Ensemble,
+    Controller,
+    /// a broker joined or left the cluster
+    Broker,
+    /// the leader of a partition
+    Leader,
+    Isr,
+    Group,
+    Retention,
+    /// deletion of a topic
+    Deletion,
+    /// a kind of a later version
+    #[serde(other)]
+    Other,
+}
+
+/// Partitions by topic. A topic without partitions stands for all of its partitions.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Partitions(BTreeMap<String, BTreeSet<i32>>);
+
+impl Partitions {
+    pub fn add(&mut self, topic: &str, partition: i32) {
+        match self.0.get_mut(topic) {
+            Some(partitions) => drop(partitions.insert(partition)),
+            None => drop(self.0.insert(topic.to_owned(), [partition].into())),
+        }
+    }
+
+    pub fn add_topic(&mut self, topic: &str) {
+        self.0.entry(topic.to_owned()).or_default();
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Number of partitions; a whole topic counts once.
+    pub fn len(&self) -> usize {
+        self.0.values().map(|all| all.len().max(1)).sum()
+    }
+
+    pub(super) fn contains(&self, topic: &str, partition: Option<i32>) -> bool {
+        let has =
+            |all: &BTreeSet<i32>| all.is_empty() || partition.is_none_or(|p| all.contains(&p));
+        self.0.get(topic).is_some_and(has)
+    }
+
+    /// Removes the topics beyond [`MAX_LISTED_BYTES`]. Returns whether there were any.
+    fn truncate(&mut self) -> bool {
+        let mut bytes = 0;
+        self.0.retain(|topic, partitions| {
+            bytes += topic.len() + 6 + 6 * partitions.len();
+            bytes <= MAX_LISTED_BYTES
+        });
+        bytes > MAX_LISTED_BYTES
+    }
+}
+
+/// `t-0, t-1, u-0 and 47 more`
+impl fmt::Display for Partitions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = self.0.iter().flat_map(|(topic, partitions)| {
+            let whole = partitions.is_empty().then(|| topic.clone());
+            let each = partitions.iter().map(move |p| format!("{topic}-{p}"));
+            whole.into_iter().chain(each)
+        });
+        let names: Vec<String> = names.take(MAX_NAMED).collect();
+        f.write_str(&text::list(&names, self.len()))
+    }
+}
+
+/// Subjects of an event, by which questions find it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Subjects {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) session: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) group: Option<String>,
+    #[serde(skip_serializing_if = "Partitions::is_empty")]
+    pub(super) partitions: Partitions,
+    /// there were more partitions than are listed
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_truncated: bool,
+}
+
+/// An event to record.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Event {
+    pub(super) kind: Kind,
+    pub(super) sentence: String,
+    pub(super) ask: Option<String>,
+    pub(super) subjects: Subjects,
+}
+
+impl Event {
+    /// Escapes control characters in `sentence`, and limits its length.
+    pub fn new(kind: Kind, sentence: &str) -> Self {
+        Self {
+            kind,
+            sentence: text::sentence(sentence),
+            ask: None,
+            subjects: Subjects::default(),
+        }
+    }
+
+    pub fn sentence(&self) -> &str {
+        &self.sentence
+    }
+
+    #[must_use]
+    pub fn of_session(mut self, session: i64) -> Self {
+        self.subjects.session = Some(session);
+        self
+    }
+
+    #[must_use]
+    pub fn of_group(mut self, group: &str) -> Self {
+        self.subjects.group = Some(group.to_owned());
+        self
+    }
+
+    #[must_use]
+    pub fn of_partitions(mut self, mut partitions: Partitions) -> Self {
+        self.subjects.is_truncated = partitions.truncate();
+        self.subjects.partitions = partitions;
+        self
+    }
+
+    /// Names the server that has recorded the reason, as it names itself: `broker 2`.
+    #[must_use]
+    pub fn known_to(mut self, server: String) -> Self {
+        self.ask = Some(server);
+        self
+    }
+}
+
+/// A recorded event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// milliseconds since 1970, of the last repeat
+    pub at_ms: i64,
+    /// time of the first occurrence
+    pub first_ms: i64,
+    /// occurrences, 1 without repeats
+    pub count: u64,
+    /// the server that recorded it
+    pub server: String,
+    pub kind: Kind,
+    pub sentence: String,
+    /// the server that has the reason, if that is another one
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ask: Option<String>,
+}
+
+impl Entry {
+    pub fn new(at_ms: i64, server: &str, kind: Kind, sentence: &str) -> Self {
+        Self {
+            at_ms,
+            first_ms: at_ms,
+            count: 1,
+            server: server.to_owned(),
+            kind,
+            sentence: text::sentence(sentence),
+            ask: None,
+        }
+    }
+
+    /// Local time: `2026-11-21 13:08:14`.
+    pub fn time(&self) -> String {
+        text::time(self.at_ms)
+    }
+
+    /// Sentence with the number of repeats, without control characters.
+    pub fn text(&self) -> String {
+        let sentence = text::escape(&self.sentence);
+        match self.count {
+            0 | 1 => sentence,
+            count => format!(
+                "{sentence} ({count} times since {})",
+                text::time(self.first_ms)
+            ),
+        }
+    }
+
+    /// Whether both are the same event, or one counts further repeats of the other.
+    pub fn is_same_event(&self, other: &Self) -> bool {
+        (self.first_ms, &self.sentence, &self.server)
+            == (other.first_ms, &other.sentence, &other.server)
+    }
+}

@@ -3,6 +3,7 @@ pub mod allocator;
 pub mod complaints;
 pub mod console;
 pub mod folders;
+pub mod history;
 pub mod http;
 pub mod jps;
 pub mod kafka_client;

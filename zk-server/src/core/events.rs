@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::auth::sasl::LoginFailure;
+use crate::session::expiry::Expiry;
 
 /// Something an operator should read; the driver logs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +13,8 @@ pub enum Event {
     SessionExpired {
         session: i64,
     },
+    /// The end of an expired session is applied here.
+    Expiry(Box<Expiry>),
     /// A line of the audit log.
     Audit {
         text: String,

@@ -167,6 +167,12 @@ impl SessionTracker {
         }
     }
 
+    /// Timeout of a session that only this server knows.
+    pub fn local_timeout_ms(&self, id: i64) -> Option<i32> {
+        let session = self.sessions.get(&id).filter(|s| s.local);
+        session.map(|s| s.timeout_ms)
+    }
+
     pub fn is_local(&self, id: i64) -> bool {
         self.sessions.get(&id).is_some_and(|s| s.local)
     }

@@ -1,4 +1,9 @@
-//! Log lines for the events of the pure machines, in the words that operators of Java's servers look for.
+//! Log lines for the events of the pure machines, in the words that operators of Java's servers look for, and their entries in
+//! the history.
+
+use std::sync::PoisonError;
+
+use service_common::history::{self, Kind, text};
 
 use crate::config::Role;
 use crate::core::Event;
@@ -27,6 +32,9 @@ impl CoreEvent {
 }
 
 pub(super) fn report(event: CoreEvent, ensemble: Option<&Ensemble>, now: Now) {
+    if let (CoreEvent::Peer(event), Some(ensemble)) = (&event, ensemble) {
+        record_role(event, ensemble, now);
+    }
     match event {
         CoreEvent::Server(event) | CoreEvent::Peer(PeerEvent::Server(event)) => {
             report_server(&event)
@@ -37,6 +45,18 @@ pub(super) fn report(event: CoreEvent, ensemble: Option<&Ensemble>, now: Now) {
             }
         }
         CoreEvent::Peer(event) => report_peer(&event, ensemble),
+    }
+}
+
+fn record_role(event: &PeerEvent, ensemble: &Ensemble, now: Now) {
+    if matches!(event, PeerEvent::Server(_)) {
+        return;
+    }
+    let report = ensemble.leader_report.lock();
+    let mut report = report.unwrap_or_else(PoisonError::into_inner);
+    let name = |id| ensemble.name_of(id);
+    if let Some(sentence) = report.note(event, (ensemble.me(), now.mono_us), &name) {
+        history::record(history::Event::new(Kind::Ensemble, &sentence));
     }
 }
 
@@ -285,14 +305,30 @@ fn report_server(event: &Event) {
         Event::SessionExpired { session } => {
             tracing::info!("Expiring session 0x{session:x}, timeout exceeded");
         }
+        Event::Expiry(expiry) => {
+            let event = history::Event::new(Kind::Session, &expiry.to_string());
+            let event = event.of_session(expiry.session);
+            history::record(match expiry.server_to_ask() {
+                Some(id) => event.known_to(format!("server {id}")),
+                None => event,
+            });
+        }
         Event::Audit { text, failed: true } => tracing::error!(target: AUDIT, "{text}"),
         Event::Audit { text, .. } => tracing::info!(target: AUDIT, "{text}"),
         Event::Quota(quota) => tracing::warn!("Quota exceeded: {quota}"),
         Event::ReconfigRefused { why } => tracing::warn!("Reconfig is refused: {why}"),
-        Event::Stalled { ms } => tracing::warn!(
-            "This server stood still for {ms} ms (a slow disk, a paused machine or a clock that \
-             jumped); sessions were given the time back"
-        ),
+        Event::Stalled { ms } => {
+            tracing::warn!(
+                "This server stood still for {ms} ms (a slow disk, a paused machine or a clock that \
+                 jumped); sessions were given the time back"
+            );
+            let sentence = format!(
+                "This server stood still for {}: its disk was slow, or its machine was paused. That time does not count \
+                 towards the timeouts of its sessions.",
+                text::duration(*ms)
+            );
+            history::record(history::Event::new(Kind::Stall, &sentence));
+        }
         Event::ClientAhead { client, seen, ours } => tracing::info!(
             "Refusing the client {client} as it has seen zxid 0x{seen:x} our last zxid is 0x{ours:x} \
              client must try another server"

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
+use service_common::history::{self, Kind};
 use service_common::logging::STARTUP;
 
 use crate::election::links::Contact;
@@ -193,7 +194,13 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
             contacts: &ensemble.election.contacts(),
             looking_since,
         };
-        match report.look(reachability, clock.now().mono_us) {
+        let has_warned = report.lost.is_some() || report.stuck.is_some();
+        let line = report.look(reachability, clock.now().mono_us);
+        // The history gets the beginning and the end.
+        if let (Some(Line::Warn(text)), false) | (Some(Line::Info(text)), _) = (&line, has_warned) {
+            history::record(history::Event::new(Kind::Ensemble, &format!("{text}.")));
+        }
+        match line {
             Some(Line::Warn(text)) => tracing::warn!("{text}"),
             // Whoever reads the warning on the console must find its end there.
             Some(Line::Info(text)) => tracing::info!(target: STARTUP, "{text}"),

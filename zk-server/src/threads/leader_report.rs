@@ -1,0 +1,87 @@
+//! Sentences for the history about the leader of the ensemble: which server leads, instead of which one, and why. Pure.
+
+use std::collections::BTreeSet;
+
+use service_common::history::text::duration;
+
+use crate::peer::PeerEvent;
+use crate::zab;
+
+/// Roles of this server, as far as the next sentence needs them.
+#[derive(Debug, Default)]
+pub(super) struct LeaderReport {
+    /// result of the last election
+    elected: Option<i64>,
+    /// leader and epoch in which this server served last
+    served: Option<(i64, i64)>,
+    /// reason and time of the end of that role
+    ended: Option<(String, u64)>,
+    /// learners that serve under this leader
+    learners: BTreeSet<i64>,
+}
+
+impl LeaderReport {
+    /// Takes an event of server `me`. `name` gives a server's id and address.
+    pub(super) fn note(
+        &mut self,
+        event: &PeerEvent,
+        (me, now_us): (i64, u64),
+        name: &dyn Fn(i64) -> String,
+    ) -> Option<String> {
+        match event {
+            PeerEvent::Leading { .. } => self.elected = Some(me),
+            PeerEvent::Following { leader, .. } | PeerEvent::Observing { leader, .. } => {
+                self.elected = Some(*leader);
+            }
+            PeerEvent::Serving { epoch } => return self.serving(*epoch, now_us, name),
+            // A role in which it never served explains nothing.
+            PeerEvent::Abandoned { reason } if self.ended.is_none() => {
+                let (leader, _) = self.served?;
+                let reason = reason.trim_end_matches('.');
+                let what = match leader == me {
+                    true => format!("gave up the leadership: {reason}"),
+                    false => format!("lost its leader, server {leader}: {reason}"),
+                };
+                let sentence = format!("Server {me} {what}.");
+                self.ended = Some((sentence.clone(), now_us));
+                self.learners.clear();
+                return Some(sentence);
+            }
+            PeerEvent::Zab(zab::Event::LearnerSynced { server }) => {
+                self.learners.insert(*server);
+            }
+            PeerEvent::Zab(zab::Event::LearnerClosed {
+                server: Some(server),
+                reason,
+                ..
+            }) => {
+                let reason = reason.trim_end_matches('.');
+                let sentence =
+                    || format!("Server {me} lost its learner, {}: {reason}.", name(*server));
+                return self.learners.remove(server).then(sentence);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn serving(&mut self, epoch: i64, now_us: u64, name: &dyn Fn(i64) -> String) -> Option<String> {
+        let leader = self.elected?;
+        let previous = self.served.replace((leader, epoch));
+        let is = format!("The leader of the ensemble is {}", name(leader));
+        let (Some(previous), Some((reason, since_us))) = (previous, self.ended.take()) else {
+            return Some(format!(
+                "{is}, in epoch 0x{epoch:x}: the first that this process knows."
+            ));
+        };
+        let change = match previous {
+            _ if previous == (leader, epoch) => "as before".to_owned(),
+            (former, _) if former == leader => "elected again".to_owned(),
+            (former, _) => format!("instead of server {former}"),
+        };
+        let waited = duration(now_us.saturating_sub(since_us) / 1000);
+        Some(format!(
+            "{is}, in epoch 0x{epoch:x}, {change}. {reason} Its clients waited {waited}."
+        ))
+    }
+}

@@ -158,7 +158,9 @@ impl Place {
                 // Apache's makes empty folders also for a question. Its server logs to the console alone.
                 if path.is_dir() {
                     folders.push(path);
-                } else if path.extension().is_none_or(|end| end != "log") {
+                } else if path.extension().is_none_or(|end| end != "log")
+                    && !path.ends_with(service_common::history::FILE)
+                {
                     found.push(name.display().to_string());
                 }
             }

@@ -7,6 +7,7 @@ pub mod commit_processor_stats;
 pub mod conn;
 pub(crate) mod containers;
 pub mod events;
+mod expiries;
 pub(crate) mod forwards;
 mod growth;
 mod idle_connections;

@@ -10,6 +10,7 @@ use hashbrown::HashMap;
 use proto::zk::OpCode;
 
 use crate::image::Image;
+use crate::session::expiry::LastConnections;
 use crate::session::{SessionAges, SessionTracker, id};
 use crate::tree::Database;
 use crate::watch::Watches;
@@ -62,6 +63,7 @@ pub struct Server {
     pub(crate) conns: Conns,
     by_id: HashMap<ConnId, u32>,
     pub(crate) by_session: HashMap<i64, u32>,
+    pub(crate) last_connections: LastConnections,
     pub(crate) proposals: Proposals,
     /// the last zxid given to a write
     pub(crate) last_assigned: i64,
@@ -207,6 +209,7 @@ impl Server {
             conns: Conns::default(),
             by_id: HashMap::new(),
             by_session: HashMap::new(),
+            last_connections: LastConnections::new(),
             proposals: Proposals::default(),
             last_assigned,
             last_logged: last_assigned,
@@ -279,7 +282,7 @@ impl Server {
             Input::Frames { conn, frames } => self.frames(conn, &frames, out),
             Input::Disconnected { conn } => {
                 if let Some(&slot) = self.by_id.get(&conn) {
-                    self.forget(slot);
+                    self.forget(slot, false);
                 }
             }
             Input::Drained { conn } => self.drained(conn, out),
@@ -458,7 +461,7 @@ impl Server {
         self.send(slot, out);
         if let Some(conn) = self.conns.get(slot).map(|conn| conn.id) {
             out.push(Output::Close { conn });
-            self.forget(slot);
+            self.forget(slot, true);
         }
     }
 
@@ -471,7 +474,7 @@ impl Server {
     }
 
     /// Drops a connection; its session lives on, its writes go on without a reply.
-    fn forget(&mut self, slot: u32) {
+    fn forget(&mut self, slot: u32, is_closed_by_server: bool) {
         let Some(conn) = self.conns.slots.try_remove(slot as usize) else {
             return;
         };
@@ -482,6 +485,7 @@ impl Server {
         }
         if self.by_session.get(&conn.session) == Some(&slot) {
             self.by_session.remove(&conn.session);
+            self.note_closed_connection(&conn, is_closed_by_server);
         }
         self.watches.remove_watcher(slot);
         for waiting in conn.queue.iter() {
@@ -496,6 +500,9 @@ impl Server {
         for session in self.tracker.expire() {
             self.stats.sessions_expired += 1;
             self.event(Event::SessionExpired { session });
+            if let Some(timeout_ms) = self.tracker.local_timeout_ms(session) {
+                self.note_expiry(session, timeout_ms);
+            }
             self.end_session(session, out);
         }
     }

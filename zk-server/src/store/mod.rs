@@ -10,6 +10,7 @@
 //! | [`txnlog`] | appending, group commit, padding | `FileTxnLog`, `FilePadding` |
 //! | [`reader`] | reading logs, telling a torn tail from damage | `FileTxnIterator` |
 //! | [`scan`] | the records of all files after a zxid | |
+//! | [`log_search`] | the life of a znode or a session | |
 //! | [`snapshot`] | writing and loading snapshots | `FileSnap`, `SnapStream` |
 //! | [`recover`] | what a start does | `FileTxnSnapLog.restore` |
 //! | [`damaged_snapshots`] | what is left when snapshots are damaged | |
@@ -38,6 +39,7 @@ pub mod facade;
 #[cfg(test)]
 mod golden_tests;
 pub mod lock;
+pub mod log_search;
 pub mod names;
 #[cfg(test)]
 mod order_tests;

@@ -158,6 +158,7 @@ pub struct Ensemble {
     differences: Mutex<BTreeMap<i64, String>>,
     /// who came to the quorum port and is no server
     pub(super) host_warnings: HostWarnings,
+    pub(super) leader_report: Mutex<super::leader_report::LeaderReport>,
 }
 
 impl Ensemble {
@@ -171,6 +172,7 @@ impl Ensemble {
             figures: Mutex::default(),
             differences: Mutex::default(),
             host_warnings: HostWarnings::default(),
+            leader_report: Mutex::default(),
         }
     }
 

@@ -18,6 +18,7 @@ mod disk_watchdog;
 pub mod ensemble;
 mod events;
 mod jobs;
+mod leader_report;
 pub mod log;
 #[cfg(test)]
 mod log_tests;
@@ -28,3 +29,4 @@ pub(crate) mod prepare;
 mod quorum_report;
 pub mod start;
 mod throttled_image;
+pub mod why;

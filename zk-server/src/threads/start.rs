@@ -91,6 +91,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
     secure_bound.set(port_of(secure_client.as_ref()));
     let admin = bind_admin(&config).await;
     let queue = Arc::new(LogQueue::default());
+    super::why::open_history(&config);
     let core = if config.members.distributed {
         let (queue, descriptors) = (queue.clone(), descriptors.clone());
         member::core(&config, &mut worker, loaded, clock, queue, descriptors).await?
@@ -275,6 +276,7 @@ impl Running {
     pub fn stop(self) {
         self.net.core.close_all();
         self.log.stop();
+        service_common::history::close();
     }
 }
 

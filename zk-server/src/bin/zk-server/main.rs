@@ -11,6 +11,7 @@
 mod cleanup;
 mod snapshot;
 mod txnlog;
+mod why;
 
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -94,6 +95,7 @@ fn server_main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Some("--check") => check(&arguments[1..], flags),
+        Some("--why") => why::main(&arguments[1..]),
         Some("--value") => value(&arguments[1..]),
         Some(option) if option.starts_with(['-', '\u{2013}', '\u{2014}']) => {
             print_error(&format_args!("unknown option {option}\n{USAGE}"));

@@ -36,6 +36,9 @@ impl Server {
             mut requester,
         } = proposal;
         let ephemerals = self.ephemerals_to_note(op, session);
+        if op == OpCode::CloseSession {
+            self.note_close_session(session, &record);
+        }
         let mut delivery = Delivery {
             watches: &mut self.watches,
             conns: &mut self.conns,

@@ -133,6 +133,7 @@ impl Server {
 
     /// The session belongs to this connection. Unlike Java only for one who knows the password.
     pub(crate) fn take_over(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
+        self.last_connections.remove(&session);
         if let Some(old) = self.by_session.insert(session, slot) {
             self.close(old, out);
             self.by_session.insert(session, slot);

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::kafka::ErrorCode;
 use tracing::{info, warn};
 
+use super::changes::Absence;
 use super::context::LiveBroker;
 use super::event::Effect;
 use super::machine::Controller;
@@ -101,6 +102,16 @@ impl Controller {
 
     fn brokers_gone(&mut self, gone: &[i32], come: &[LiveBroker], out: &mut Vec<Effect>) {
         for id in gone {
+            let absence = if self.context.shutting_down.contains(id) {
+                Absence::ShutDown
+            } else if self.context.dead.contains_key(id) {
+                Absence::Died
+            } else if come.iter().any(|broker| broker.id == *id) {
+                Absence::Restarted
+            } else {
+                Absence::SessionEnded
+            };
+            self.changes.broker_left(*id, absence);
             self.context.brokers.remove(id);
             self.context.shutting_down.remove(id);
             self.deletions.broker_gone(*id);
@@ -140,6 +151,7 @@ impl Controller {
         let existing: Vec<i32> = self.context.brokers.keys().copied().collect();
         let new: Vec<i32> = come.iter().map(|broker| broker.id).collect();
         for broker in come {
+            self.changes.broker_joined(broker.id);
             out.push(Effect::AddBroker(broker.clone()));
             self.context.brokers.insert(broker.id, broker);
         }

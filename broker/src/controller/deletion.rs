@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::changes::DeletionStep;
 use super::event::{Effect, Write};
 use super::machine::Controller;
 use crate::names::TopicPartition;
@@ -71,12 +72,18 @@ impl Controller {
                     self.deletions
                         .topics
                         .insert(key.clone(), Deletion::default());
+                    self.changes.deletion(&name, DeletionStep::Began);
                     // everybody forgets the topic before its data goes
                     let all = self.partitions_of(&key);
                     self.batch
                         .metadata(self.context.brokers.keys().copied(), all);
                 }
-                _ => out.push(Effect::Write(Write::DeleteRequest(name))),
+                known => {
+                    if known.is_some() {
+                        self.changes.deletion(&name, DeletionStep::Disabled);
+                    }
+                    out.push(Effect::Write(Write::DeleteRequest(name)));
+                }
             }
         }
         self.resume_deletions(out);
@@ -147,6 +154,10 @@ impl Controller {
                     ids.join(", ")
                 );
             }
+            if !away.is_empty() && away != deletion.awaited {
+                let step = DeletionStep::Waits(away.iter().copied().collect());
+                self.changes.deletion(name, step);
+            }
             deletion.awaited = away;
             if !left && !deletion.removing {
                 deletion.removing = true;
@@ -170,6 +181,9 @@ impl Controller {
             if error == ErrorCode::NONE || error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
                 deletion.asked.remove(&(tp.partition, broker));
                 deletion.done.insert((tp.partition, broker));
+            } else {
+                let step = DeletionStep::Refused(broker, error.0);
+                self.changes.deletion(&tp.topic, step);
             }
         }
         self.resume_deletions(out);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use proto::kafka::{ErrorCode, Str, Uuid};
+use service_common::history;
 use service_common::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
@@ -301,9 +302,17 @@ impl<W: BrokerTransport> ActiveController<W> {
         block.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 
+    /// Carries out effects, and records the changes in the history, also those before a failure.
+    async fn carry_out(&mut self, effects: Vec<Effect>) -> Result<(), Lost> {
+        let done = self.carry_out_all(effects).await;
+        let events = self.controller.changes.take_events();
+        events.into_iter().for_each(history::record);
+        done
+    }
+
     /// Carries out effects in order, but writes together after all others; their results are an event, whose effects
     /// come after.
-    async fn carry_out(&mut self, mut effects: Vec<Effect>) -> Result<(), Lost> {
+    async fn carry_out_all(&mut self, mut effects: Vec<Effect>) -> Result<(), Lost> {
         while !effects.is_empty() {
             let (mut writes, mut events) = (Vec::new(), Vec::new());
             for effect in std::mem::take(&mut effects) {

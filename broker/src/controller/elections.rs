@@ -126,7 +126,9 @@ impl Controller {
         for (broker, (total, elsewhere)) in by_broker {
             let imbalanced = elsewhere.len() * 100 > total * self.rules.imbalance_percentage;
             if imbalanced && self.context.is_live(broker) {
+                self.changes.is_balancing = true;
                 self.elect(&elsewhere, Election::Preferred, out);
+                self.changes.is_balancing = false;
             }
         }
     }

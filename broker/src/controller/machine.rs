@@ -9,6 +9,7 @@ use std::sync::Arc;
 use proto::kafka::{Str, Uuid};
 
 use super::batch::{Batch, Sender};
+use super::changes::{Changes, DeletionStep};
 use super::context::{ClusterState, Leadership, Partition};
 use super::deletion::Deletions;
 use super::election::{self, NO_LEADER, RECOVERING};
@@ -50,6 +51,7 @@ pub struct Controller {
     pub(super) requested: Requested,
     /// leaders that were elected outside the ISR
     pub(super) unclean_elections: u64,
+    pub(super) changes: Changes,
 }
 
 impl Controller {
@@ -63,6 +65,7 @@ impl Controller {
             rewrites: BTreeMap::new(),
             requested: Requested::default(),
             unclean_elections: 0,
+            changes: Changes::default(),
         };
         for broker in loaded.brokers {
             out.push(Effect::AddBroker(broker.clone()));
@@ -320,6 +323,9 @@ impl Controller {
         write: Option<Write>,
         out: &mut Vec<Effect>,
     ) {
+        if let Some(Write::SetState(_, state, _)) = &write {
+            self.note_proposed(tp, state);
+        }
         if let (Some(write), Some(partition)) = (write, self.context.partition_mut(tp)) {
             partition.writing = true;
             out.push(Effect::Write(write));
@@ -424,6 +430,12 @@ impl Controller {
     }
 
     fn written(&mut self, write: Write, outcome: WriteResult, out: &mut Vec<Effect>) {
+        if let Write::SetState(tp, wanted, _) = &write {
+            // A write whose answer was lost finds its own state.
+            let is_found = matches!(&outcome, WriteResult::State(found, _) if found == wanted);
+            let is_done = matches!(outcome, WriteResult::Done(_));
+            self.changes.written(tp, is_done || is_found);
+        }
         match (write, outcome) {
             (Write::CreateState(tp, state), WriteResult::Done(version)) => {
                 self.lead(&tp, state, version, true, out);
@@ -461,6 +473,7 @@ impl Controller {
             }
             (Write::SetTopic(name, ..), WriteResult::Topic(None)) => self.topic_gone(&name),
             (Write::DeleteTopic(name), WriteResult::Done(_) | WriteResult::Topic(None)) => {
+                self.changes.deletion(&name, DeletionStep::Done);
                 self.topic_gone(&name);
             }
             // the request to delete it has gone: it begins anew

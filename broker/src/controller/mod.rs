@@ -13,6 +13,7 @@
 //! | `elections` | elections that somebody asks for |
 //! | `reassignment` | partitions that move to other brokers |
 //! | `batch` | requests to brokers, collected while one event is handled |
+//! | `changes` | its changes with their causes, for the history |
 //! | `driver` | carries effects out |
 //! | `znodes` | what it reads in ZooKeeper |
 //! | `writes`, `writer` | what goes there in one multi, and how |
@@ -25,6 +26,7 @@
 
 mod batch;
 mod brokers;
+mod changes;
 pub(crate) mod channel;
 mod context;
 mod deletion;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use proto::kafka::error::ErrorCode;
+use service_common::history::text;
 
 use super::coordinator::GroupCoordinator;
 use super::effect::{AppendId, Config, Content, JoinReply, Notice, Now, Record, Reply, Token};
@@ -77,7 +78,22 @@ impl GroupContext {
 
     pub(super) fn log(&mut self, group: &Arc<str>, message: String) {
         let group = group.clone();
-        self.out.ask(Notice { group, message });
+        self.out.ask(Notice {
+            group,
+            message,
+            sentence: None,
+        });
+    }
+
+    /// Logs a step of a rebalance, and adds it to the history. `what` follows the group's name there.
+    pub(super) fn log_step(&mut self, group: &Arc<str>, message: String, what: &str) {
+        let sentence = Some(format!("Group {} {what}.", text::name(group)));
+        let group = group.clone();
+        self.out.ask(Notice {
+            group,
+            message,
+            sentence,
+        });
     }
 
     pub(super) fn new_member_id(&mut self, prefix: &str) -> String {

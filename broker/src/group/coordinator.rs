@@ -500,10 +500,7 @@ fn leave_one(
         }
         who.member_id.as_str().into()
     };
-    let why = format!(
-        "member {id} left; client reason: {}",
-        reason.unwrap_or("not provided")
-    );
+    let why = group.explain(&id, "left", reason);
     group.remove_and_rebalance(&id, &why, ctx);
     ErrorCode::NONE
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::records::Compression;
+use service_common::history::{self, Event, Kind, text};
 use tracing::info;
 
 use super::Groups;
@@ -41,9 +42,19 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
         |now| GroupCoordinator::new(limits, now, random_id),
         compression,
         Box::new(log),
-        Box::new(|Notice { group, message }| info!("group {group}: {message}")),
+        Box::new(report),
     );
     let count = config.offsets_topic_num_partitions;
     groups.ask(|coordinator, _| coordinator.set_partition_count(count));
     groups
+}
+
+fn report(notice: Notice) {
+    info!(
+        "{}",
+        text::escape(&format!("group {}: {}", notice.group, notice.message))
+    );
+    if let Some(sentence) = notice.sentence {
+        history::record(Event::new(Kind::Group, &sentence).of_group(&notice.group));
+    }
 }

@@ -271,4 +271,6 @@ pub enum Reply {
 pub struct Notice {
     pub group: Arc<str>,
     pub message: String,
+    /// for the history, if it concerns a rebalance
+    pub sentence: Option<String>,
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proto::buf::{ReadError, Reader};
 use proto::kafka::error::ErrorCode;
+use service_common::history::text;
 
 use super::context::GroupContext;
 use super::effect::{JoinReply, JoinRequest, Record, SyncReply, Token};
@@ -17,6 +18,9 @@ use super::timers::Timer;
 /// Time that a new member may wait for its first rebalance without a heartbeat, as its heartbeats
 /// begin only afterwards.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: u64 = 5 * 60 * 1000;
+
+/// Members that a sentence names.
+const MAX_NAMED_MEMBERS: usize = 3;
 
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
@@ -109,14 +113,15 @@ impl Group {
             GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
             | GroupState::Stable => {
-                let why = if self.state == GroupState::Stable && self.is_leader(&id) {
-                    "leader joins again"
-                } else {
-                    "member joins again"
+                let what = match same {
+                    true => "joined again as the leader, which it does to assign partitions again",
+                    false => {
+                        "joined again with another subscription or other partitions of its own"
+                    }
                 };
-                let reason = request.reason.clone();
+                let why = self.explain(&id, what, request.reason.as_deref());
                 self.update(&id, Some(token), request, ctx);
-                self.maybe_prepare_rebalance(&explain(why, &id, reason.as_deref()), ctx);
+                self.maybe_prepare_rebalance(&why, ctx);
             }
             GroupState::Empty | GroupState::Dead => {
                 ctx.reply_join(token, &id, ErrorCode::UNKNOWN_MEMBER_ID);
@@ -153,7 +158,7 @@ impl Group {
             timer_at_ms: None,
         });
         self.touch_for(&id, NEW_MEMBER_JOIN_TIMEOUT_MS, ctx);
-        let why = explain("new member", &id, request.reason.as_deref());
+        let why = self.explain(&id, "joined", request.reason.as_deref());
         self.maybe_prepare_rebalance(&why, ctx);
     }
 
@@ -216,11 +221,11 @@ impl Group {
                 self.appends.insert(append, then);
             }
             GroupState::Stable => {
-                let why = explain("static member changed protocols", &new, reason.as_deref());
+                let why = self.explain(&new, "restarted with other protocols", reason.as_deref());
                 self.maybe_prepare_rebalance(&why, ctx);
             }
             GroupState::CompletingRebalance => {
-                let why = explain("static member joins again", &new, reason.as_deref());
+                let why = self.explain(&new, "restarted during a rebalance", reason.as_deref());
                 self.prepare_rebalance(&why, ctx);
             }
             // The rebalance under way takes it in.
@@ -306,7 +311,7 @@ impl Group {
                 initial: None,
             }
         };
-        ctx.log(
+        ctx.log_step(
             &self.id,
             format!(
                 "Preparing to rebalance group {} in state {} with old generation {} (reason: {why})",
@@ -314,6 +319,7 @@ impl Group {
                 self.state.name(),
                 self.generation
             ),
+            &format!("began a rebalance: {why}"),
         );
         self.transition(GroupState::PreparingRebalance, ctx);
         self.wait_for_joins(wait, ctx);
@@ -377,14 +383,19 @@ impl Group {
             .filter(|m| m.awaiting_join.is_none() && m.group_instance_id.is_none())
             .map(|m| m.id.clone())
             .collect();
-        for id in &gone {
-            self.remove(id);
-        }
         if !gone.is_empty() {
-            ctx.log(
+            ctx.log_step(
                 &self.id,
                 format!("removed members that did not join in time: {gone:?}"),
+                &format!(
+                    "removed {}, which did not join again within the rebalance timeout of {} (max.poll.interval.ms)",
+                    self.name_members(&gone),
+                    text::duration(self.rebalance_timeout_ms())
+                ),
             );
+        }
+        for id in &gone {
+            self.remove(id);
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
             ctx.log(
@@ -413,12 +424,13 @@ impl Group {
         self.protocol = None;
         self.subscribed_topics = self.topics_of_members();
         self.transition(GroupState::Empty, ctx);
-        ctx.log(
+        ctx.log_step(
             &self.id,
             format!(
                 "Group {} with generation {} is now empty",
                 self.id, self.generation
             ),
+            &format!("is empty in generation {}", self.generation),
         );
         let value = Some(self.stored(|_| Bytes::new()));
         let record = Record::Group {
@@ -433,13 +445,18 @@ impl Group {
         self.protocol = self.select_protocol();
         self.subscribed_topics = self.topics_of_members();
         self.transition(GroupState::CompletingRebalance, ctx);
-        ctx.log(
+        ctx.log_step(
             &self.id,
             format!(
                 "Stabilized group {} generation {} with {} members",
                 self.id,
                 self.generation,
                 self.members.len()
+            ),
+            &format!(
+                "has {} in generation {}",
+                text::count(self.members.len(), "member"),
+                self.generation
             ),
         );
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
@@ -506,7 +523,11 @@ impl Group {
             GroupState::Stable | GroupState::CompletingRebalance => {
                 self.maybe_prepare_rebalance(why, ctx)
             }
-            GroupState::PreparingRebalance => self.try_complete_join(ctx),
+            GroupState::PreparingRebalance => {
+                let what = format!("lost a member during its rebalance: {why}");
+                ctx.log_step(&self.id, why.to_owned(), &what);
+                self.try_complete_join(ctx);
+            }
             GroupState::Empty | GroupState::Dead => {}
         }
     }
@@ -516,13 +537,31 @@ impl Group {
             self.try_complete_join(ctx);
         }
     }
-}
 
-fn explain(what: &str, member: &str, reason: Option<&str>) -> String {
-    format!(
-        "{what} {member}; client reason: {}",
-        reason.unwrap_or("not provided")
-    )
+    /// `member app-1 at 10.0.0.7`
+    fn name_member(&self, id: &str) -> String {
+        let host = self
+            .members
+            .get(id)
+            .map(|member| member.client_host.trim_start_matches('/'));
+        let at = host.map_or_else(String::new, |host| format!(" at {}", text::name(host)));
+        format!("member {}{at}", text::name(id))
+    }
+
+    pub(super) fn name_members(&self, ids: &[Arc<str>]) -> String {
+        let named = ids.iter().take(MAX_NAMED_MEMBERS);
+        let names: Vec<String> = named.map(|id| self.name_member(id)).collect();
+        text::list(&names, ids.len())
+    }
+
+    /// Reason for a rebalance: the action of a member, and the reason that its client has sent (KIP-800).
+    pub(super) fn explain(&self, id: &str, what: &str, reason: Option<&str>) -> String {
+        let member = self.name_member(id);
+        match reason.filter(|reason| !reason.is_empty()) {
+            Some(reason) => format!("{member} {what} (its reason: \"{}\")", text::name(reason)),
+            None => format!("{member} {what}"),
+        }
+    }
 }
 
 /// The topics of a `ConsumerProtocolSubscription` of any version: they come first.

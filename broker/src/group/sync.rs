@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
+use service_common::history::text;
 
 use super::context::GroupContext;
 use super::effect::{Record, Reply, SyncReply, SyncRequest, Token};
@@ -162,10 +163,14 @@ impl Group {
             return;
         }
         let late: Vec<Arc<str>> = self.pending_sync.drain().collect();
+        let why = format!(
+            "{} did not ask for an assignment in time",
+            self.name_members(&late)
+        );
         for id in &late {
             self.remove(id);
         }
-        self.prepare_rebalance(&format!("members {late:?} did not sync in time"), ctx);
+        self.prepare_rebalance(&why, ctx);
     }
 
     pub(super) fn heartbeat(
@@ -218,8 +223,12 @@ impl Group {
             };
             return ctx.timers.set(member.deadline_ms, timer);
         }
-        let timeout = member.session_timeout_ms;
-        let why = format!("nothing was heard of member {id} for its session timeout, {timeout} ms");
+        let timeout = text::duration(member.session_timeout_ms.unsigned_abs().into());
+        let what = match member.is_new {
+            true => "waited too long for its first rebalance".to_owned(),
+            false => format!("sent no heartbeat for its session timeout of {timeout}"),
+        };
+        let why = self.explain(id, &what, None);
         self.remove_and_rebalance(id, &why, ctx);
     }
 }

@@ -11,6 +11,33 @@ use super::file::Disk;
 use super::partition_log::{FileToDelete, Log};
 use super::segment::Segment;
 
+/// Limit beyond which segments are deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Limit {
+    LogStart,
+    /// `retention.bytes`
+    Bytes(u64),
+    /// `retention.ms`
+    Age(i64),
+}
+
+/// Reason why the oldest segment is still there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kept {
+    /// the next pass deletes it
+    Due,
+    /// due, but not wholly below the high watermark
+    Unreplicated,
+    Empty,
+    /// `cleanup.policy` is without `delete`
+    Policy,
+    /// `retention.ms` is -1
+    Unlimited,
+    Young {
+        newest_ms: i64,
+    },
+}
+
 impl Log {
     /// Moves the log's start up (DeleteRecords, retention, a follower after its leader).
     pub fn advance_log_start(&mut self, offset: i64) -> Result<bool, LogError> {
@@ -34,13 +61,85 @@ impl Log {
 
     /// Applies retention; returns how many segments went.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        self.check_usable()?;
-        let mut deleted = self.delete_below_start(now_ms)?;
-        if self.config.delete {
-            deleted += self.delete_by_size(now_ms)?;
-            deleted += self.delete_by_time(now_ms)?;
+        let limits = self.limits().into_iter();
+        limits.map(|limit| self.delete_beyond(limit, now_ms)).sum()
+    }
+
+    /// Limits in force, in the order in which they are applied.
+    pub(super) fn limits(&self) -> Vec<Limit> {
+        let config = &self.config;
+        let mut limits = vec![Limit::LogStart];
+        if config.delete {
+            limits.extend(u64::try_from(config.retention_bytes).ok().map(Limit::Bytes));
+            limits.extend((config.retention_ms >= 0).then_some(Limit::Age(config.retention_ms)));
         }
-        Ok(deleted)
+        limits
+    }
+
+    pub(super) fn delete_beyond(&mut self, limit: Limit, now_ms: i64) -> Result<usize, LogError> {
+        self.check_usable()?;
+        let (mut count, mut size) = (0, self.size());
+        while count < self.segments.len()
+            && self.is_replicated(count)
+            && self.is_beyond(limit, (count, size), now_ms)?
+        {
+            size -= self.segments[count].size();
+            count += 1;
+        }
+        let reason = match limit {
+            Limit::LogStart => "log start offset",
+            Limit::Bytes(_) => "log retention size",
+            Limit::Age(_) => "log retention time",
+        };
+        self.delete_first(count, now_ms, reason)
+    }
+
+    /// Whether segment `i` is beyond a limit. `size`: of the log from that segment on.
+    fn is_beyond(
+        &mut self,
+        limit: Limit,
+        (i, size): (usize, u64),
+        now_ms: i64,
+    ) -> Result<bool, LogError> {
+        Ok(match limit {
+            _ if self.is_last_and_empty(i) => false,
+            Limit::LogStart => {
+                let next = self.segments.get(i + 1);
+                next.is_some_and(|next| next.base_offset <= self.log_start)
+            }
+            Limit::Bytes(max) => size - self.segments[i].size() >= max,
+            Limit::Age(ms) => now_ms.saturating_sub(self.newest_ms(i)?) > ms,
+        })
+    }
+
+    fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
+        let newest = self.segments[i].largest_timestamp(Disk::Wait);
+        self.guard(newest)
+    }
+
+    /// Judges the oldest segment by the rules of [`Self::delete_old_segments`].
+    pub(super) fn why_kept(&mut self, now_ms: i64) -> Result<Kept, LogError> {
+        self.check_usable()?;
+        for limit in self.limits() {
+            if self.is_beyond(limit, (0, self.size()), now_ms)? {
+                let is_replicated = self.is_replicated(0);
+                return Ok(if is_replicated {
+                    Kept::Due
+                } else {
+                    Kept::Unreplicated
+                });
+            }
+        }
+        Ok(if self.is_last_and_empty(0) {
+            Kept::Empty
+        } else if !self.config.delete {
+            Kept::Policy
+        } else if self.config.retention_ms < 0 {
+            Kept::Unlimited
+        } else {
+            let newest_ms = self.newest_ms(0)?;
+            Kept::Young { newest_ms }
+        })
     }
 
     /// Whether segment `i` lies below the high watermark as a whole.
@@ -54,58 +153,6 @@ impl Log {
 
     fn is_last_and_empty(&self, i: usize) -> bool {
         i + 1 == self.segments.len() && self.segments[i].size() == 0
-    }
-
-    fn delete_below_start(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        let mut count = 0;
-        while self.is_replicated(count)
-            && self
-                .segments
-                .get(count + 1)
-                .is_some_and(|next| next.base_offset <= self.log_start)
-        {
-            count += 1;
-        }
-        self.delete_first(count, now_ms, "log start offset")
-    }
-
-    fn delete_by_size(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        let Ok(max) = u64::try_from(self.config.retention_bytes) else {
-            return Ok(0);
-        };
-        let Some(mut excess) = self.size().checked_sub(max) else {
-            return Ok(0);
-        };
-        let mut count = 0;
-        while count < self.segments.len()
-            && self.is_replicated(count)
-            && !self.is_last_and_empty(count)
-        {
-            let Some(left) = excess.checked_sub(self.segments[count].size()) else {
-                break;
-            };
-            excess = left;
-            count += 1;
-        }
-        self.delete_first(count, now_ms, "log retention size")
-    }
-
-    fn delete_by_time(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        if self.config.retention_ms < 0 {
-            return Ok(0);
-        }
-        let mut count = 0;
-        while count < self.segments.len()
-            && self.is_replicated(count)
-            && !self.is_last_and_empty(count)
-        {
-            let newest = self.segments[count].largest_timestamp(Disk::Wait);
-            if now_ms.saturating_sub(self.guard(newest)?) <= self.config.retention_ms {
-                break;
-            }
-            count += 1;
-        }
-        self.delete_first(count, now_ms, "log retention time")
     }
 
     fn delete_first(&mut self, count: usize, now_ms: i64, reason: &str) -> Result<usize, LogError> {

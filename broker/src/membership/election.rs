@@ -2,6 +2,7 @@
 //! step. Mirrors KafkaController.elect and KafkaZkClient.registerControllerAndIncrementControllerEpoch.
 
 use proto::zk::ErrorCode;
+use service_common::history::{self, Event, Kind};
 use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use tracing::info;
 
@@ -97,4 +98,40 @@ pub async fn try_become_controller(
             epoch_version: stat.version + 1,
         });
     }
+}
+
+/// Records why broker `id` was elected. `former`: the last controller that it knew.
+pub(super) async fn record_election(
+    client: &ZkClient,
+    (id, epoch): (i32, i32),
+    former: Option<i32>,
+    dead: Option<DeadController>,
+) {
+    let why = match (dead, former) {
+        (Some(dead), _) => format!(
+            "the previous one, broker {}, died (it refused connections, or no broker got an answer from its machine)",
+            dead.id
+        ),
+        (None, None) => "the cluster had none when this broker joined".to_owned(),
+        (None, Some(former)) if former == id => {
+            "it was the controller before, and had resigned or lost its ZooKeeper session, or /controller was deleted".to_owned()
+        }
+        (None, Some(former)) => {
+            let what = match client.exists(&paths::broker_id(former), false).await {
+                Ok(None) => "stopped or lost its ZooKeeper session",
+                _ => "lost /controller: a client deleted it, or that broker resigned or restarted",
+            };
+            format!("the previous one, broker {former}, {what} (zkWhy.sh --znode /controller has the reason)")
+        }
+    };
+    let sentence = format!("Broker {id} became the controller in epoch {epoch}: {why}.");
+    history::record(Event::new(Kind::Controller, &sentence));
+}
+
+/// Records that this broker has lost its session, and with it its registration and any controllership.
+pub(super) fn record_expiry(session: i64) {
+    let sentence = format!(
+        "The ZooKeeper session of this broker expired, so it registers again (zkWhy.sh --session 0x{session:x} has the reason)."
+    );
+    history::record(Event::new(Kind::Broker, &sentence).of_session(session));
 }

@@ -1,7 +1,9 @@
-//! Log lines about replicas that leave and join the ISR: a line for a broker, however many partitions it
-//! concerns. Pure; the texts are ours.
+//! Log lines and events of the history about replicas that leave and join the ISR: one for a broker, however many
+//! partitions it concerns. Pure; the texts are ours.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use service_common::history::{Event, Kind, Partitions, text};
 
 use crate::names::TopicPartition;
 use crate::partition::isr::Lagging;
@@ -13,6 +15,9 @@ pub(crate) struct IsrReport {
     back: BTreeMap<i32, usize>,
     /// partitions that continue without a broker
     without: BTreeMap<i32, BTreeSet<TopicPartition>>,
+    /// replicas that this leader took out, by broker and by whether they were silent; with the one furthest behind
+    removed: BTreeMap<(i32, bool), (Partitions, Lagging)>,
+    added: BTreeMap<i32, Partitions>,
 }
 
 impl IsrReport {
@@ -26,8 +31,23 @@ impl IsrReport {
         }
     }
 
+    /// Takes replicas that left at this leader's request. The controller records those that it takes out itself.
+    pub(crate) fn removed(&mut self, partition: &TopicPartition, all: &[Lagging]) {
+        for lagging in all {
+            let removed = self.removed.entry((lagging.replica, is_silent(lagging)));
+            let (partitions, worst) = removed.or_insert((Partitions::default(), *lagging));
+            partitions.add(&partition.topic, partition.partition);
+            if lagging.records > worst.records {
+                *worst = *lagging;
+            }
+        }
+        self.left(partition, all);
+    }
+
     /// A replica is in sync. Counts if it was not.
     pub(crate) fn joined(&mut self, partition: &TopicPartition, broker: i32) {
+        let added = self.added.entry(broker).or_default();
+        added.add(&partition.topic, partition.partition);
         let Some(without) = self.without.get_mut(&broker) else {
             return;
         };
@@ -38,6 +58,32 @@ impl IsrReport {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.left.is_empty() && self.back.is_empty()
+    }
+
+    pub(crate) fn has_events(&self) -> bool {
+        !self.removed.is_empty() || !self.added.is_empty()
+    }
+
+    pub(crate) fn take_events(&mut self) -> Vec<Event> {
+        let removed = std::mem::take(&mut self.removed).into_iter();
+        let removed = removed.map(|((broker, _), (partitions, worst))| {
+            let sentence = format!(
+                "Broker {broker} left the ISR of {partitions}: {}",
+                why_removed(&worst)
+            );
+            (sentence, partitions)
+        });
+        let added = std::mem::take(&mut self.added).into_iter();
+        let added = added.map(|(broker, partitions)| {
+            (
+                format!("Broker {broker} caught up and joined the ISR of {partitions}."),
+                partitions,
+            )
+        });
+        let event = |(sentence, partitions): (String, Partitions)| {
+            Event::new(Kind::Isr, &sentence).of_partitions(partitions)
+        };
+        removed.chain(added).map(event).collect()
     }
 
     /// Of those who left, and of those who are back.
@@ -68,9 +114,33 @@ fn plural(count: usize) -> String {
     }
 }
 
+/// Whether most of its time behind the leader passed without a fetch.
+fn is_silent(lagging: &Lagging) -> bool {
+    lagging.silent_ms >= lagging.behind_ms / 2
+}
+
+fn why_removed(worst: &Lagging) -> String {
+    let time = |ms: i64| match seconds(ms) {
+        Some(_) => format!("for {}", text::duration(ms.unsigned_abs())),
+        None => "since this broker became the leader".to_owned(),
+    };
+    let behind = worst.records.filter(|records| *records > 0);
+    let behind = behind.map_or_else(String::new, |records| {
+        format!(", and was up to {records} records behind")
+    });
+    match is_silent(worst) {
+        true => format!(
+            "it had not fetched {}{behind}. Was it stopped, paused, or cut off from the leader?",
+            time(worst.silent_ms)
+        ),
+        false => format!(
+            "it fetched, but had not caught up {}{behind}. Is its disk or the network too slow, or is replication throttled?",
+            time(worst.behind_ms)
+        ),
+    }
+}
+
 fn of_left(broker: i32, all: &[(TopicPartition, Lagging)]) -> String {
-    // most of the time behind was silence
-    let is_silent = |lagging: &Lagging| lagging.silent_ms >= lagging.behind_ms / 2;
     let is_silent = all.iter().all(|(_, lagging)| is_silent(lagging));
     let worst = all.iter().max_by_key(|(_, lagging)| lagging.records);
     let Some((partition, worst)) = worst else {
@@ -170,7 +240,12 @@ mod tests {
     #[test]
     fn one_that_is_slow_is_not_taken_for_stopped() {
         let mut report = IsrReport::default();
-        report.left(&TopicPartition::new("t", 0), &[lagging(Some(1200), 5)]);
+        report.removed(&TopicPartition::new("t", 0), &[lagging(Some(1200), 5)]);
+        assert_eq!(
+            report.take_events()[0].sentence(),
+            "Broker 3 left the ISR of t-0: it fetched, but had not caught up for 30 s, and was up to 1200 records behind. \
+             Is its disk or the network too slow, or is replication throttled?"
+        );
         let line = report.take_lines().0.remove(0);
         let begin = "broker 3 fetches, but has not caught up for 30 s: t-0 goes on without it; it lacks 1200 \
                      records. Its disk or the network";

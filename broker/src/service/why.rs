@@ -1,0 +1,104 @@
+//! Answers questions to a running broker: its history, then the present state and the broker that knows more.
+
+use service_common::history::{self, Answer, Question, text};
+
+use super::Broker;
+use super::metadata_report::broker_name;
+use crate::clock::now_ms;
+use crate::metadata::{ClusterImage, OFFSETS_TOPIC};
+use crate::names::TopicPartition;
+
+/// Partitions whose state an answer about a whole topic describes.
+const MAX_DESCRIBED_PARTITIONS: usize = 5;
+
+/// Answers a question to this broker.
+pub async fn answer(broker: &Broker, question: &Question) -> Answer {
+    let asked = question.clone();
+    let search = move || Answer::new(history::search(&asked));
+    let mut answer = history::run_search(Box::new(search)).await;
+    let image = broker.metadata.load_full();
+    match question {
+        Question::Recent => {}
+        Question::Controller => answer.note(&controller(&image)),
+        Question::Group(group) => answer.note(&coordinator(broker, &image, group)),
+        Question::Topic(topic, partition) => {
+            describe_topic(broker, &image, (topic, *partition), &mut answer).await;
+            answer.note(&controller(&image));
+        }
+        Question::Session(_) | Question::Znode(_) | Question::Leader => {
+            answer.note("ZooKeeper's servers record this: ask one with zkWhy.sh.");
+        }
+    }
+    answer
+}
+
+fn controller(image: &ClusterImage) -> String {
+    match image.controller_id {
+        Some(id) => format!(
+            "The controller is {}. It records why leaders move and why deletions wait.",
+            broker_name(image, id)
+        ),
+        None => "No controller is known.".to_owned(),
+    }
+}
+
+fn coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> String {
+    let groups = broker.groups.get();
+    let partition = groups.and_then(|groups| groups.ask(|machine, _| machine.partition_for(group)));
+    let state = partition.and_then(|partition| image.partition(OFFSETS_TOPIC, partition));
+    let group = text::name(group);
+    match state
+        .map(|state| state.leader)
+        .filter(|leader| *leader >= 0)
+    {
+        Some(id) => format!(
+            "The coordinator of group {group} is {}. It records the rebalances.",
+            broker_name(image, id)
+        ),
+        None => format!("Group {group} has no coordinator."),
+    }
+}
+
+async fn describe_topic(
+    broker: &Broker,
+    image: &ClusterImage,
+    (topic, wanted): (&str, Option<i32>),
+    answer: &mut Answer,
+) {
+    let Some(known) = image.topic(topic) else {
+        let topic = text::name(topic);
+        return answer.note(&format!(
+            "Topic {topic} does not exist, or is being deleted."
+        ));
+    };
+    let count = text::count(known.partitions.len(), "partition");
+    let all = known.partitions.values();
+    let states: Vec<_> = all
+        .filter(|state| wanted.is_none_or(|index| index == state.index))
+        .collect();
+    for state in states.iter().take(MAX_DESCRIBED_PARTITIONS) {
+        let tp = TopicPartition::new(topic, state.index);
+        let leader = match state.leader {
+            ..0 => "no broker".to_owned(),
+            id => broker_name(image, id),
+        };
+        let (replicas, isr) = (&state.replicas, &state.isr);
+        answer.note(&format!(
+            "{tp} is led by {leader}, with replicas {replicas:?} and ISR {isr:?}."
+        ));
+        let kept = broker
+            .shards()
+            .with(tp, |hosted| hosted.log.explain_kept(now_ms()));
+        // Only a broker with a replica knows its segments.
+        if let Ok(Ok(kept)) = kept.await {
+            answer.note(&format!("On broker {}, {kept}", broker.id));
+        }
+    }
+    if states.is_empty() {
+        answer.note(&format!("Topic {topic} has only {count}."));
+    } else if states.len() > MAX_DESCRIBED_PARTITIONS {
+        answer.note(&format!(
+            "Topic {topic} has {count}: name one to see its state."
+        ));
+    }
+}

@@ -40,6 +40,7 @@ pub(crate) async fn shut_down(
         let epoch = broker.epoch();
         let _ = tokio::task::spawn_blocking(move || logs.close(epoch)).await;
     }
+    let _ = tokio::task::spawn_blocking(service_common::history::close).await;
 }
 
 /// Asks the controller to move leaderships away. One that cannot be had is no reason to stay.

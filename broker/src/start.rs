@@ -357,6 +357,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
         boot.distrust();
     }
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
+    service_common::history::open(&first_dir, &format!("broker {id}"));
     let failures = logs.failures();
     boot.leave_out(failures.clone());
     let (sender, commands) = mpsc::channel(16);

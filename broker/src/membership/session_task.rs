@@ -222,6 +222,7 @@ impl ClusterMembership {
                         client.session().id,
                         since.elapsed().as_millis()
                     );
+                    election::record_expiry(client.session().id);
                     self.broker.zk.set(None);
                     Seen::Ended
                 }
@@ -615,6 +616,8 @@ impl ClusterMembership {
             let death = controller_watch::death(client.clone(), self.broker.clone());
             return Ok(Controllership::Elsewhere(Box::pin(death)));
         };
+        let former = self.broker.metadata.load().controller_id;
+        election::record_election(client, (self.broker.id, epoch), former, dead).await;
         reload_topics(client, &self.broker).await?;
         let active = ActiveController::begin(
             client.clone(),

@@ -351,7 +351,11 @@ impl Broker {
                 ..UpdateMetadataResponse::default()
             };
         }
+        let before = self.metadata.load_full();
         let deleted = self.metadata.update(request);
+        for event in super::metadata_report::changes(self.id, &before, &self.metadata.load()) {
+            service_common::history::record(event);
+        }
         let live = self.metadata.load().nodes.keys().copied().collect();
         self.shards.set_live_brokers(live);
         let logged = self.logged_dead_coordinators.lock();

@@ -136,12 +136,14 @@ impl IsrSender {
 
     /// Logs once all has come together that belongs together.
     fn log_report(&mut self) {
-        if self.report.is_empty() {
+        if self.report.is_empty() && !self.report.has_events() {
             return;
         }
         let now = Instant::now();
         if now >= *self.report_due.get_or_insert(now + REPORT_WINDOW) {
             self.report_due = None;
+            let events = self.report.take_events().into_iter();
+            events.for_each(service_common::history::record);
             let (left, back) = self.report.take_lines();
             left.iter().for_each(|line| warn!(target: LOGGER, "{line}"));
             back.iter().for_each(|line| info!(target: LOGGER, "{line}"));
@@ -179,7 +181,7 @@ impl IsrSender {
                         }
                         ChangeKind::Leave(gone) => {
                             meters.shrinks.add(1);
-                            self.report.left(&partition, &gone);
+                            self.report.removed(&partition, &gone);
                         }
                     }
                     debug!(target: LOGGER, "[{partition}] ISR updated to {isr:?}");

@@ -10,6 +10,7 @@
 //! | `lost_logs` | partitions whose logs are on no disk here |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
+//! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
 mod access_control;
@@ -20,8 +21,10 @@ pub mod coordinators;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
+mod metadata_report;
 mod txn_markers;
 mod txn_verification;
+pub mod why;
 mod write_markers;
 
 pub use access_control::AccessControl;

@@ -240,9 +240,11 @@ impl Worker {
                 }
             }
             Command::CheckFollowers => self.check_followers(),
-            Command::Retain => self.each_log("retention", |log, now| {
-                log.delete_old_segments(now).map(drop)
-            }),
+            Command::Retain => {
+                let report = crate::log::RetentionReport::default();
+                self.each_log("retention", |log, now| report.apply(log, now));
+                report.record();
+            }
             Command::FlushDue => self.each_log("flush", Log::queue_due_flush),
             Command::ExpireProducers => {
                 let set_by = self.clock_was_set_by();

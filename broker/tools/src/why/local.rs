@@ -1,0 +1,186 @@
+//! Asks the servers of this machine. Events come from their files. `zk-server` searches its transaction log, and a running
+//! broker adds its present state at `metrics.http.port`.
+#![allow(clippy::disallowed_methods, reason = "starts zk-server")]
+
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use service_common::history::{self, Answer, Question};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use super::Asked;
+use crate::Failure;
+use crate::doctor::facts::{ConfigFile, Kind};
+use crate::doctor::machine;
+
+const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_ANSWER_BYTES: u64 = 8 << 20;
+const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
+
+/// Returns a result for each server that records such events; at least one.
+pub(super) async fn ask(configs: &[String], question: &Question, count: usize) -> Vec<Asked> {
+    let paths = match configs {
+        [] => machine::installed(),
+        named => named.to_vec(),
+    };
+    let wanted = match question {
+        Question::Recent => None,
+        Question::Session(_) | Question::Znode(_) | Question::Leader => Some(Kind::ZooKeeper),
+        Question::Controller | Question::Topic(..) | Question::Group(_) => Some(Kind::Broker),
+    };
+    let mut asked = Vec::new();
+    for path in &paths {
+        match machine::config_file(path) {
+            Ok(file) if wanted.is_some_and(|kind| kind != file.kind) => {}
+            Ok(file) => {
+                let folders = folders(&file);
+                let has_run = folders
+                    .iter()
+                    .any(|folder| Path::new(folder).try_exists().unwrap_or(true));
+                match file.kind {
+                    // An installation has the files of both services, also where only one runs.
+                    _ if !has_run && configs.is_empty() && wanted.is_none() => {}
+                    _ if !has_run => asked.push(Err(Failure(format!(
+                        "{path}: {} does not exist: has this server run on this machine?",
+                        folders.join(",")
+                    )))),
+                    Kind::Broker => asked.push(ask_broker(&file, &folders, question, count).await),
+                    _ => asked.push(ask_zookeeper(&folders, question, count)),
+                }
+            }
+            Err(failure) => asked.push(Err(failure)),
+        }
+    }
+    if asked.is_empty() {
+        let files = match wanted {
+            Some(Kind::Broker) => "server.properties",
+            Some(_) => "zoo.cfg",
+            None => "zoo.cfg or server.properties",
+        };
+        asked.push(Err(Failure(format!(
+            "No {files} of a server on this machine was found: name it with --config FILE, or other machines with --ssh"
+        ))));
+    }
+    asked
+}
+
+fn folders(file: &ConfigFile) -> Vec<String> {
+    let folders: Vec<String> = file
+        .data_folders()
+        .into_iter()
+        .map(|(_, folder)| folder)
+        .collect();
+    match file.kind {
+        Kind::Broker if folders.is_empty() => vec![DEFAULT_LOG_DIR.to_owned()],
+        _ => folders,
+    }
+}
+
+/// Reads the history in each folder: a broker writes to the first of its directories that works.
+fn read(folders: &[String], question: &Question, count: usize) -> Asked {
+    let (mut answer, mut failures) = (Answer::default(), Vec::new());
+    for folder in folders {
+        match history::read(Path::new(folder), question, count) {
+            Ok(events) => answer.merge(Answer::new(events)),
+            Err(error) => {
+                let advice = match error.kind() {
+                    io::ErrorKind::PermissionDenied => {
+                        ": run this as the server's user, or with sudo"
+                    }
+                    _ => "",
+                };
+                failures.push(format!("{folder}/{}: {error}{advice}", history::FILE));
+            }
+        }
+    }
+    if failures.len() == folders.len() {
+        return Err(Failure(failures.join("; ")));
+    }
+    failures.iter().for_each(|failure| answer.note(failure));
+    Ok(answer)
+}
+
+/// `folders`: `dataDir`, and `dataLogDir` if it is set.
+fn ask_zookeeper(folders: &[String], question: &Question, count: usize) -> Asked {
+    let (Some(data_dir), Some(log_dir)) = (folders.first(), folders.last()) else {
+        return Err(Failure::new("dataDir is not set"));
+    };
+    let recorded = read(&folders[..1], question, count)?;
+    if !matches!(question, Question::Session(_) | Question::Znode(_)) {
+        return Ok(recorded);
+    }
+    let program = std::env::current_exe()?.with_file_name("zk-server");
+    let mut command = Command::new(&program);
+    command.args(["--why", data_dir, log_dir]);
+    for (name, value) in question.to_pairs() {
+        command.arg(name).arg(value);
+    }
+    let failed = |why: String| Failure(format!("{}: {why}", program.display()));
+    let output = command
+        .output()
+        .map_err(|error| failed(error.to_string()))?;
+    let answer = serde_json::from_slice(&output.stdout);
+    answer.map_err(|_| failed(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
+}
+
+async fn ask_broker(
+    file: &ConfigFile,
+    folders: &[String],
+    question: &Question,
+    count: usize,
+) -> Asked {
+    let recorded = read(folders, question, count);
+    let port = file
+        .value("metrics.http.port")
+        .and_then(|port| port.parse().ok());
+    let host = file
+        .value("metrics.http.host")
+        .filter(|host| !service_common::listen::is_every_interface(host));
+    let live = match port {
+        Some(port @ 1..) => {
+            let host = host.unwrap_or("127.0.0.1");
+            let answer = tokio::time::timeout(BROKER_TIMEOUT, get(host, port, question)).await;
+            let answer = answer.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            answer.map_err(|error| format!("{host}:{port} does not answer ({error})"))
+        }
+        _ => Err("metrics.http.port is not set".to_owned()),
+    };
+    match (recorded, live) {
+        // Memory has the events that a full disk has not taken.
+        (Ok(mut answer), Ok(live)) => {
+            answer.merge(live);
+            Ok(answer)
+        }
+        (Err(_), Ok(live)) => Ok(live),
+        (Ok(mut answer), Err(why)) => {
+            if matches!(question, Question::Topic(..)) {
+                answer.note(&format!(
+                    "Only a running broker knows why it keeps segments, and {why}."
+                ));
+            }
+            Ok(answer)
+        }
+        (Err(failure), Err(_)) => Err(failure),
+    }
+}
+
+async fn get(host: &str, port: u16, question: &Question) -> io::Result<Answer> {
+    let mut socket = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
+    // HTTP/1.0 has no chunks, and ends the body with the connection.
+    let request = format!(
+        "GET /why?{} HTTP/1.0\r\nHost: localhost\r\n\r\n",
+        question.to_query()
+    );
+    socket.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    socket
+        .take(MAX_ANSWER_BYTES)
+        .read_to_string(&mut response)
+        .await?;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+    let status = head.lines().next().unwrap_or("no HTTP");
+    serde_json::from_str(body).map_err(|_| io::Error::other(history::text::name(status)))
+}

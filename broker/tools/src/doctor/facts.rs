@@ -23,7 +23,7 @@ pub(super) fn is_secret(key: &str) -> bool {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// `zoo.cfg`
     ZooKeeper,
     /// `server.properties`
@@ -34,8 +34,8 @@ pub(super) enum Kind {
 
 /// One configuration file: keys, values and lines.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct ConfigFile {
-    pub(super) kind: Kind,
+pub(crate) struct ConfigFile {
+    pub(crate) kind: Kind,
     pub(super) path: String,
     pub(super) entries: Vec<(String, String, u32)>,
     /// a server refuses to start with it
@@ -65,7 +65,7 @@ impl ConfigFile {
     }
 
     /// The value without blanks around it; `None` also for an empty one.
-    pub(super) fn value(&self, key: &str) -> Option<&str> {
+    pub(crate) fn value(&self, key: &str) -> Option<&str> {
         let value = self.entry(key)?.1.trim();
         Some(value).filter(|value| !value.is_empty())
     }
@@ -100,7 +100,7 @@ impl ConfigFile {
     }
 
     /// The folders that hold data.
-    pub(super) fn data_folders(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn data_folders(&self) -> Vec<(&'static str, String)> {
         let keys: &[&'static str] = match self.kind {
             Kind::ZooKeeper => &["dataDir", "dataLogDir"],
             Kind::Broker => &["log.dirs", "log.dir"],

@@ -24,7 +24,7 @@ const MAX_COMPARED_FILES: usize = 10_000;
 const LOW_VOLTAGE: u64 = 0x1_0001;
 
 /// The configuration of the installation that this program belongs to.
-pub(super) fn installed() -> Vec<String> {
+pub(crate) fn installed() -> Vec<String> {
     let program = std::env::current_exe().and_then(|path| path.canonicalize());
     let Ok(program) = program else {
         return Vec::new();
@@ -48,7 +48,7 @@ fn read(path: &str) -> Result<Properties, Failure> {
 }
 
 /// A `zoo.cfg`, `server.properties` or `myid`, by its name and its keys.
-pub(super) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
+pub(crate) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
     if Path::new(path)
         .file_name()
         .is_some_and(|name| name == "myid")

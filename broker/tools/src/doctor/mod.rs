@@ -3,10 +3,10 @@
 
 mod bundle;
 mod checks;
-mod facts;
+pub(crate) mod facts;
 mod finding;
-mod machine;
-mod remote;
+pub(crate) mod machine;
+pub(crate) mod remote;
 mod servers;
 #[cfg(test)]
 mod tests;

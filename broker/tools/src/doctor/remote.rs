@@ -12,7 +12,7 @@ use crate::Failure;
 /// A machine that is off holds up the others no longer.
 const CONNECT: &str = "ConnectTimeout=5";
 
-fn ssh(host: &str, command: &str) -> Result<Output, Failure> {
+pub(crate) fn ssh(host: &str, command: &str) -> Result<Output, Failure> {
     let mut ssh = Command::new("ssh");
     ssh.args(["-o", "BatchMode=yes", "-o", CONNECT, "--", host, command]);
     let done = ssh.stdin(Stdio::null()).output();
@@ -31,19 +31,24 @@ fn ssh(host: &str, command: &str) -> Result<Output, Failure> {
 }
 
 /// Where this installation has the script; the other machines have it there as well.
-fn script() -> Result<String, Failure> {
+pub(crate) fn script(name: &str) -> Result<String, Failure> {
     let program = std::env::current_exe()?.canonicalize()?;
     let home = program
         .ancestors()
         .nth(2)
         .unwrap_or(Path::new("/opt/kafka"));
-    let script = home.join("bin/kafka-doctor.sh").display().to_string();
-    Ok(format!("'{}'", script.replace('\'', "'\\''")))
+    let script = home.join("bin").join(name).display().to_string();
+    Ok(quote(&script))
+}
+
+/// Quotes one word for the shell of the other machine.
+pub(crate) fn quote(word: &str) -> String {
+    format!("'{}'", word.replace('\'', "'\\''"))
 }
 
 /// The facts of a machine, its clock in the time of this one.
 pub(super) fn look(host: &str) -> Result<Machine, Failure> {
-    let facts = ssh(host, &format!("{} --facts", script()?))?;
+    let facts = ssh(host, &format!("{} --facts", script("kafka-doctor.sh")?))?;
     let facts = serde_json::from_slice(&facts.stdout);
     let mut machine: Machine =
         facts.map_err(|error| Failure(format!("the answer of {host} cannot be read: {error}")))?;

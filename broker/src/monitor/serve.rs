@@ -48,6 +48,16 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
 }
 
 async fn answer(broker: Arc<Broker>, lags: Arc<LagReader>, request: Request) -> Response {
+    if request.path == "/why" && request.peer.ip().is_loopback() && request.forwarded_for.is_none()
+    {
+        return match service_common::history::Question::parse(&request.query) {
+            Ok(question) => {
+                let answer = crate::service::why::answer(&broker, &question).await;
+                Response::new(200, "application/json", answer.to_json())
+            }
+            Err(mistake) => Response::new(400, "text/plain", mistake),
+        };
+    }
     if request.path != "/metrics" {
         return Response::not_found();
     }

@@ -48,7 +48,7 @@ impl Simulated for GroupCoordinator {
         Answer::Group(reply)
     }
 
-    fn carry_out(world: &mut World, _: usize, Notice { group, message }: Notice) {
+    fn carry_out(world: &mut World, _: usize, Notice { group, message, .. }: Notice) {
         world.log(|| format!("group {group}: {message}"));
     }
 }

@@ -1,5 +1,6 @@
 //! Stories of the controller: brokers and tools act, effects are checked; writes succeed at once.
 
+mod changes;
 mod deaths;
 mod elections;
 mod reassignment;

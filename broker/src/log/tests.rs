@@ -17,6 +17,7 @@ mod decompression_cost;
 mod files;
 mod kills;
 mod producers;
+mod retention;
 
 const NOW: i64 = 1_700_000_000_000;
 

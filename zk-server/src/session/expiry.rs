@@ -75,12 +75,12 @@ impl Expiry {
                  earlier. Was the client late, or the link to the leader slow?"
             ),
             Some(ago) if connection.is_closed_by_server => format!(
-                "this server had closed its connection {ago} earlier, and the client did not reconnect within the timeout of \
-                 {timeout}. The log of this server may have the reason."
+                "this server had closed its connection {ago} earlier, and the client did not reconnect. It was silent for \
+                 {silent}, and the timeout is {timeout}. The log of this server may have the reason."
             ),
             Some(ago) => format!(
-                "its connection had ended {ago} earlier, and the client did not reconnect within the timeout of {timeout}. Was \
-                 the client killed, or did it end without closing its session?"
+                "its connection had ended {ago} earlier, and the client did not reconnect. It was silent for {silent}, and the \
+                 timeout is {timeout}. Was the client killed, or did it end without closing its session?"
             ),
         }
     }

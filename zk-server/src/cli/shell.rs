@@ -97,7 +97,8 @@ pub fn run(args: &[String]) -> ! {
     std::process::exit(code)
 }
 
-fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
+/// Collects the settings of a connection: servers, timeout, TLS and login.
+pub(super) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failure> {
     let settings =
         Settings::collect(arguments.client_configuration.as_deref()).map_err(|message| {
             Failure {
@@ -121,11 +122,6 @@ fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
         let text = &arguments.timeout;
         Failure::new(format!("-timeout {text} is not a number of milliseconds"))
     })?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("no runtime: {error}")))?;
     let timeout = Duration::from_millis(timeout.max(0).unsigned_abs().into());
     let mut config = ClientConfig::new(&arguments.server, timeout);
     config.read_only = arguments.read_only;
@@ -133,6 +129,16 @@ fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
     config.tls = tls.map(Arc::new);
     config.login = login;
     config.max_frame = settings.max_buffer.unwrap_or(config.max_frame);
+    Ok(config)
+}
+
+fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
+    let config = client_config(arguments)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::new(format!("no runtime: {error}")))?;
 
     out!("Connecting to {}", arguments.server);
     let at_prompt = arguments.command.is_empty();

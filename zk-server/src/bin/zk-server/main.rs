@@ -43,6 +43,7 @@ const INVALID: u8 = 2;
 fn main() -> ExitCode {
     match own_name().as_str() {
         "zk-cli" => zk_server::cli::run(&service_common::console::arguments()),
+        "zk-backup" => zk_server::cli::backup::run(&service_common::console::arguments()),
         "zk-cleanup" => cleanup::main(),
         "zk-snapshot" => snapshot::main(),
         "zk-txnlog" => txnlog::main(),
@@ -50,7 +51,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Name that this program was started by. Each tool has a short program of its own, which starts this one.
+/// Name that this program was started by. A tool's script, or a short program of its own, starts this one.
 fn own_name() -> String {
     let path = std::env::args_os().next().unwrap_or_default();
     let name = Path::new(&path).file_name().unwrap_or_default();

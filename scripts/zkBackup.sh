@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# Backs up the znodes, shows them at a past moment, and restores them; --help lists the options.
+ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
+if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
+  . "$ZOOBINDIR/../libexec/zkEnv.sh"
+else
+  . "$ZOOBINDIR/zkEnv.sh"
+fi
+program=$(zoo_binary zk-server) || exit 1
+exec -a zk-backup "$program" --zoo-cfg "$ZOOCFG" "$@"

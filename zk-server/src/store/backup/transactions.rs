@@ -1,0 +1,130 @@
+//! The records of logs that a server may still write, up to the last whole one.
+
+use proto::buf::Reader;
+use proto::zk::OpCode;
+use proto::zk::txn::TxnHeader;
+
+use super::{BackupError, Folders};
+use crate::ids::Zxid;
+use crate::store::error::StoreError;
+use crate::store::names::Named;
+use crate::store::reader::{Entry, FOREIGN, LogReader, Step};
+use crate::store::real::RealDisk;
+use crate::store::scan::{DamagedFile, LogScan, ScanStep};
+use crate::tree::txn::{Body, Record, TxnError};
+
+#[derive(Debug)]
+pub struct Transactions(LogScan<'static>);
+
+impl Transactions {
+    pub fn after(folders: &Folders, zxid: Zxid) -> Result<Self, BackupError> {
+        Ok(Self(LogScan::new(&RealDisk, &folders.log_dir, zxid)?))
+    }
+
+    /// Returns the next record, or `None` after the last whole one.
+    pub fn advance(&mut self) -> Result<Option<Entry<'_>>, BackupError> {
+        match self.0.advance()? {
+            ScanStep::Entry => Ok(self.0.entry().map(|(_, entry)| entry)),
+            ScanStep::End => Ok(None),
+            ScanStep::Damaged(damaged) if damaged.newest && is_unfinished(&damaged)? => Ok(None),
+            ScanStep::Damaged(damaged) => Err(BackupError::Refused(format!(
+                "{} is damaged at offset {}: {}. The last good transaction is {:#x}. Use the files of another member",
+                damaged.file.path.display(),
+                damaged.damage.offset,
+                damaged.damage.why,
+                damaged.last_good.0
+            ))),
+        }
+    }
+
+    /// Pairs of zxids of one epoch between which transactions are missing.
+    pub fn gaps(&self) -> &[(Zxid, Zxid)] {
+        self.0.gaps()
+    }
+}
+
+/// Whether the damaged record was being written when it was read, or when the server ended.
+fn is_unfinished(damaged: &DamagedFile) -> Result<bool, StoreError> {
+    let open = || LogReader::open(&RealDisk, &damaged.file.path);
+    let Ok(mut reader) = open()? else {
+        return Ok(damaged.damage.why != FOREIGN);
+    };
+    let tail = reader.tail(damaged.damage, damaged.last_good)?;
+    if tail.records_after == 0 || tail.hole {
+        return Ok(true);
+    }
+    // Later records exist, so a record that was being written is whole by now.
+    let Ok(mut reader) = open()? else {
+        return Ok(false);
+    };
+    loop {
+        match reader.advance()? {
+            Step::Entry if reader.entry().offset < damaged.damage.offset => {}
+            Step::Entry | Step::End(_) => return Ok(true),
+            Step::Damaged(_) => return Ok(false),
+        }
+    }
+}
+
+/// The transactions on both sides of a point in the logs.
+#[derive(Debug, Default)]
+pub(super) struct Neighbours {
+    pub(super) last: Option<TxnHeader>,
+    pub(super) next: Option<TxnHeader>,
+}
+
+/// Finds the point at which `is_before` turns false. Reads the first record of later files, and one file whole.
+pub(super) fn neighbours(
+    folders: &Folders,
+    is_before: &dyn Fn(&TxnHeader) -> bool,
+) -> Result<Neighbours, BackupError> {
+    let mut found = Neighbours::default();
+    for file in folders.logs()?.iter().rev() {
+        match first_header(file)? {
+            Some(first) if is_before(&first) => {
+                found.last = Some(first);
+                let mut transactions = Transactions::after(folders, Zxid(first.zxid))?;
+                while let Some(entry) = transactions.advance()? {
+                    if !is_before(&entry.header) {
+                        found.next = Some(entry.header);
+                        break;
+                    }
+                    found.last = Some(entry.header);
+                }
+                break;
+            }
+            Some(first) => found.next = Some(first),
+            None => {}
+        }
+    }
+    Ok(found)
+}
+
+fn first_header(file: &Named) -> Result<Option<TxnHeader>, StoreError> {
+    let Ok(mut reader) = LogReader::open(&RealDisk, &file.path)? else {
+        return Ok(None);
+    };
+    Ok((reader.advance()? == Step::Entry).then(|| reader.entry().header))
+}
+
+/// Returns the operations of a record. A multi that has failed has none.
+pub fn operations<'a>(entry: &Entry<'a>) -> Result<Vec<Body<'a>>, BackupError> {
+    let read = || -> Result<_, TxnError> {
+        match Record::read(entry.bytes)?.body {
+            Body::Multi(parts) if parts.iter().any(|(op, _)| *op == OpCode::Error.code()) => {
+                Ok(Vec::new())
+            }
+            Body::Multi(parts) => parts
+                .into_iter()
+                .map(|(op, bytes)| Body::read(op, &mut Reader::new(bytes)))
+                .collect(),
+            body => Ok(vec![body]),
+        }
+    };
+    read().map_err(|why| unreadable(entry, &why))
+}
+
+pub(super) fn unreadable(entry: &Entry<'_>, why: &TxnError) -> BackupError {
+    let zxid = entry.header.zxid;
+    BackupError::Refused(format!("The transaction {zxid:#x} cannot be read: {why}"))
+}

@@ -14,6 +14,7 @@
 //! | `tree` | walks over a subtree |
 //! | `text` | Stats, dates, events, hex dumps, as Java prints them |
 //! | `fail` | why a command failed, and its exit code |
+//! | `backup` | `zkBackup.sh`, which connects in the same way |
 
 #![allow(
     clippy::disallowed_methods,
@@ -40,6 +41,7 @@ macro_rules! err {
 
 mod access;
 mod arguments;
+pub mod backup;
 mod ensemble;
 mod fail;
 mod history_expansion;

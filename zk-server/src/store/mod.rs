@@ -22,6 +22,7 @@
 //! | [`epochs`] | `currentEpoch`, `acceptedEpoch` | `QuorumPeer` |
 //! | [`orders`] | carrying out what the core asks for | `SyncRequestProcessor` |
 //! | [`toolkit`] | what the command line tools print | `TxnLogToolkit`, `SnapshotFormatter` |
+//! | [`backup`] | copies of a running server's files, and its znodes at a past moment | |
 //! | [`facade`] | [`Store`]: all of it for the log thread | `FileTxnSnapLog` |
 
 #![allow(
@@ -29,6 +30,7 @@
     reason = "this module is the driver of the data files"
 )]
 
+pub mod backup;
 pub mod cut;
 mod damaged_snapshots;
 pub mod disk;

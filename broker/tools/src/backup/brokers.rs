@@ -1,0 +1,343 @@
+//! Requests of `kafka-backup` to the cluster. Each is retried while leaders and coordinators change. Prints nothing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use broker_common::clock::Clock;
+use bytes::Bytes;
+use proto::kafka::messages::create_topics::{
+    CreatableTopic, CreatableTopicResult, CreateTopicsRequest,
+};
+use proto::kafka::messages::describe_configs::DescribeConfigsResourceResult;
+use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
+use proto::kafka::messages::list_groups::ListGroupsRequest;
+use proto::kafka::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use proto::kafka::messages::metadata::MetadataResponse;
+use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use proto::kafka::{ErrorCode, Records, Str};
+use service_common::kafka_client::offsets::{Committer, TopicPartition, commit, committed};
+use service_common::kafka_client::{CallError, Cluster, Connection};
+
+use crate::configs::resource::{self, Resource};
+use crate::{Failure, errors};
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Time to retry after one request has used the whole timeout: a dead broker leads many partitions.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time that a broker may take to replicate records or to create a topic.
+const BROKER_TIMEOUT_MS: i32 = 30_000;
+/// The last version of Fetch that names topics.
+const MAX_FETCH_VERSION: i16 = 12;
+
+/// Failure of one attempt.
+struct Setback {
+    message: String,
+    is_retriable: bool,
+}
+
+impl From<CallError> for Setback {
+    fn from(error: CallError) -> Self {
+        Self {
+            is_retriable: !error.is_final() && !matches!(error, CallError::Unsupported { .. }),
+            message: error.to_string(),
+        }
+    }
+}
+
+impl From<ErrorCode> for Setback {
+    fn from(code: ErrorCode) -> Self {
+        Self {
+            message: errors::message(code, None),
+            is_retriable: code.is_retriable(),
+        }
+    }
+}
+
+fn check(code: ErrorCode) -> Result<(), Setback> {
+    match code {
+        ErrorCode::NONE => Ok(()),
+        code => Err(code.into()),
+    }
+}
+
+/// An answer that leaves out the partition.
+const NO_ANSWER: ErrorCode = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+
+pub(super) struct Brokers {
+    cluster: Cluster,
+    timeout: Duration,
+    leaders: HashMap<TopicPartition, i32>,
+}
+
+impl Brokers {
+    pub(super) fn new(cluster: Cluster, timeout: Duration) -> Self {
+        Self {
+            cluster,
+            timeout,
+            leaders: HashMap::new(),
+        }
+    }
+
+    async fn retry<T>(
+        &mut self,
+        attempt: impl AsyncFn(&mut Self) -> Result<T, Setback>,
+    ) -> Result<T, Failure> {
+        let clock = Clock::start();
+        loop {
+            let setback = match attempt(self).await {
+                Ok(answer) => return Ok(answer),
+                Err(setback) => setback,
+            };
+            if !setback.is_retriable {
+                return Err(Failure(setback.message));
+            }
+            self.leaders.clear();
+            if Duration::from_millis(clock.uptime_ms()) >= self.timeout {
+                self.timeout = self.timeout.min(SHORT_TIMEOUT);
+                return Err(Failure(setback.message));
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    async fn leader(&mut self, partition: &TopicPartition) -> Result<Connection, Setback> {
+        if !self.leaders.contains_key(partition) {
+            let name = &partition.0;
+            for topic in self.cluster.metadata(Some(&[name.as_str()])).await?.topics {
+                check(topic.error_code)?;
+                let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
+                let led = led.map(|one| ((name.clone(), one.partition_index), one.leader_id));
+                self.leaders.extend(led);
+            }
+        }
+        let leader = self.leaders.get(partition).copied();
+        let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+        Ok(self.cluster.broker(leader).await?)
+    }
+
+    async fn coordinator(&mut self, group: &str) -> Result<Connection, Setback> {
+        let found = self.cluster.coordinator(group, Duration::ZERO).await?;
+        found.map_err(|(code, _)| code.into())
+    }
+
+    /// Returns the metadata of one topic, or of all.
+    pub(super) async fn metadata(
+        &mut self,
+        topic: Option<&str>,
+    ) -> Result<MetadataResponse, Failure> {
+        let names = topic.map(|name| [name]);
+        self.retry(async |this| {
+            let names = names.as_ref().map(|names| &names[..]);
+            let metadata = this.cluster.metadata(names).await?;
+            // A broker that has just started knows no brokers and no topics.
+            match metadata.brokers.is_empty() {
+                true => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
+                false => Ok(metadata),
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn configs(
+        &mut self,
+        topic: &str,
+    ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
+        resource::describe(&mut self.cluster, Resource::Topic, topic).await
+    }
+
+    /// Sets keys of a topic, and deletes those without a value.
+    pub(super) async fn alter_configs(
+        &mut self,
+        topic: &str,
+        changes: Vec<(&str, Option<String>)>,
+    ) -> Result<(), Failure> {
+        resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await
+    }
+
+    /// Returns the offset of `EARLIEST`, or the high watermark for `LATEST`.
+    pub(super) async fn offset(
+        &mut self,
+        partition: &TopicPartition,
+        timestamp: i64,
+    ) -> Result<i64, Failure> {
+        let request = ListOffsetsRequest {
+            replica_id: -1,
+            topics: vec![ListOffsetsTopic {
+                name: partition.0.clone(),
+                partitions: vec![ListOffsetsPartition {
+                    partition_index: partition.1,
+                    timestamp,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        self.retry(async |this| {
+            let response = this.leader(partition).await?.call(&request).await?;
+            let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
+            let answer = answers.next().ok_or(NO_ANSWER)?;
+            check(answer.error_code)?;
+            Ok(answer.offset)
+        })
+        .await
+    }
+
+    /// Fetches at least one batch from an offset below the high watermark on. Returns `None` if it is out of range.
+    pub(super) async fn fetch(
+        &mut self,
+        partition: &TopicPartition,
+        fetch_offset: i64,
+        max_bytes: i32,
+    ) -> Result<Option<Bytes>, Failure> {
+        let request = FetchRequest {
+            max_wait_ms: 500,
+            min_bytes: 1,
+            max_bytes,
+            topics: vec![FetchTopic {
+                topic: partition.0.clone(),
+                partitions: vec![FetchPartition {
+                    partition: partition.1,
+                    fetch_offset,
+                    partition_max_bytes: max_bytes,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        self.retry(async |this| {
+            let leader = this.leader(partition).await?;
+            let version = leader.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
+            let response = leader.call_in(version, &request).await?;
+            check(response.error_code)?;
+            let mut answers = response.responses.iter().flat_map(|one| &one.partitions);
+            let answer = answers.next().ok_or(NO_ANSWER)?;
+            if answer.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
+                return Ok(None);
+            }
+            check(answer.error_code)?;
+            let records = answer.records.bytes().filter(|bytes| !bytes.is_empty());
+            let records = records.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
+            Ok(Some(records.clone()))
+        })
+        .await
+    }
+
+    pub(super) async fn groups(&mut self) -> Result<BTreeSet<Str>, Failure> {
+        self.retry(async |this| {
+            let mut groups = BTreeSet::new();
+            for broker in this.cluster.metadata(Some(&[])).await?.brokers {
+                let broker = this.cluster.broker(broker.node_id).await?;
+                let response = broker.call(&ListGroupsRequest::default()).await?;
+                check(response.error_code)?;
+                groups.extend(response.groups.into_iter().map(|group| group.group_id));
+            }
+            Ok(groups)
+        })
+        .await
+    }
+
+    pub(super) async fn committed(
+        &mut self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        self.retry(async |this| {
+            let coordinator = this.coordinator(group).await?;
+            Ok(committed(&coordinator, group, None, false).await??)
+        })
+        .await
+    }
+
+    pub(super) async fn commit(
+        &mut self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<(), Failure> {
+        self.retry(async |this| {
+            let coordinator = this.coordinator(group).await?;
+            let refused = commit(&coordinator, &Committer::outside(group), offsets).await?;
+            match refused.first().map(|(_, code)| *code) {
+                None => Ok(()),
+                Some(ErrorCode::UNKNOWN_MEMBER_ID) => Err(ErrorCode::NON_EMPTY_GROUP.into()),
+                Some(code) => Err(code.into()),
+            }
+        })
+        .await
+    }
+
+    /// Creates a topic, or only validates it. It is not retried: a second attempt could take another client's topic
+    /// for its own.
+    pub(super) async fn create(
+        &mut self,
+        topic: CreatableTopic,
+        validate_only: bool,
+    ) -> Result<CreatableTopicResult, Failure> {
+        let request = CreateTopicsRequest {
+            topics: vec![topic],
+            timeout_ms: BROKER_TIMEOUT_MS,
+            validate_only,
+            ..Default::default()
+        };
+        let answered = self.cluster.call_controller(&request, |response| {
+            let mut codes = response.topics.iter().map(|topic| topic.error_code);
+            codes.any(|code| code == ErrorCode::NOT_CONTROLLER)
+        });
+        let result = answered.await?.topics.pop();
+        result.ok_or_else(|| Failure::of_code(NO_ANSWER, None))
+    }
+
+    /// Returns the id and epoch of an idempotent producer.
+    pub(super) async fn producer_id(&mut self) -> Result<(i64, i16), Failure> {
+        let request = InitProducerIdRequest {
+            transaction_timeout_ms: i32::MAX,
+            ..Default::default()
+        };
+        self.retry(async |this| {
+            let response = this.cluster.any().await?.call(&request).await?;
+            check(response.error_code)?;
+            Ok((response.producer_id, response.producer_epoch))
+        })
+        .await
+    }
+
+    /// Appends a batch to all replicas in sync. Returns its offset, unless the answer of an earlier attempt had it.
+    pub(super) async fn produce(
+        &mut self,
+        partition: &TopicPartition,
+        batch: Bytes,
+    ) -> Result<Option<i64>, Failure> {
+        let request = ProduceRequest {
+            acks: -1,
+            timeout_ms: BROKER_TIMEOUT_MS,
+            topic_data: vec![TopicProduceData {
+                name: partition.0.clone(),
+                partition_data: vec![PartitionProduceData {
+                    index: partition.1,
+                    records: Records::Bytes(batch),
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        self.retry(async |this| {
+            let response = this.leader(partition).await?.call(&request).await?;
+            let topics = response.responses.iter();
+            let answer = topics.flat_map(|topic| &topic.partition_responses).next();
+            let answer = answer.ok_or(NO_ANSWER)?;
+            match answer.error_code {
+                ErrorCode::NONE => Ok(Some(answer.base_offset)),
+                ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
+                code => Err(Setback {
+                    message: errors::message(code, answer.error_message.as_ref()),
+                    ..code.into()
+                }),
+            }
+        })
+        .await
+    }
+}

@@ -1,0 +1,419 @@
+//! One incremental backup: fetches the batches after those that the backup has, up to the high watermarks.
+//!
+//! The groups' offsets are read before the high watermarks of their topics, so no group is ahead of its topic.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use broker_common::clock::{Clock, now_ms};
+use broker_common::names::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use proto::kafka::messages::metadata::MetadataResponseTopic;
+use proto::kafka::{ErrorCode, Str};
+use proto::records::{Batch, Batches};
+use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+
+use super::brokers::Brokers;
+use super::manifest::{Backup, Partition, State, Topic};
+use super::segments::Writer;
+use crate::Failure;
+use crate::options::TopicFilter;
+
+const MAX_FETCH_BYTES: i32 = 4 << 20;
+/// Time after which the finished topics are written to the manifest. An interrupted run loses the others.
+const SAVE_INTERVAL_MS: u64 = 5_000;
+/// Source of a key that is set for the topic itself (Java: `ConfigSource.TOPIC_CONFIG`).
+const TOPIC_CONFIG: i8 = 1;
+
+/// Committed offsets by group and partition.
+type GroupOffsets = BTreeMap<String, BTreeMap<usize, i64>>;
+
+/// A topic of the cluster, with the offsets to copy.
+struct Source {
+    name: Str,
+    id: Option<String>,
+    time_ms: i64,
+    configs: BTreeMap<String, String>,
+    is_compacted: bool,
+    replicas: Vec<Vec<i32>>,
+    /// log start offset to high watermark; `None` for a partition that has failed
+    ranges: Vec<Option<Range<i64>>>,
+}
+
+impl Source {
+    fn partition(&self, index: usize) -> TopicPartition {
+        (self.name.clone(), index as i32)
+    }
+}
+
+struct Run<'a> {
+    brokers: &'a mut Brokers,
+    backup: &'a mut Backup,
+    /// by topic
+    groups: BTreeMap<Str, GroupOffsets>,
+    failures: usize,
+    topics: usize,
+    bytes: u64,
+}
+
+pub(super) async fn run(
+    brokers: &mut Brokers,
+    backup: &mut Backup,
+    filter: Option<&TopicFilter>,
+) -> Result<i32, Failure> {
+    let metadata = brokers.metadata(None).await?;
+    check_cluster(backup, metadata.cluster_id.as_deref())?;
+    let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
+    let mut topics = metadata.topics;
+    topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
+    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    let listed: BTreeSet<&str> = topics.iter().map(name_of).collect();
+    for topic in &mut backup.manifest.topics {
+        let name = topic.name.as_str();
+        if topic.state == State::Current && is_wanted(name) && !listed.contains(name) {
+            println!("The cluster no longer has {name}. The backup keeps it.");
+            topic.state = State::Deleted;
+        }
+    }
+    let mut run = Run {
+        brokers,
+        backup,
+        groups: BTreeMap::new(),
+        failures: 0,
+        topics: 0,
+        bytes: 0,
+    };
+    if topics.is_empty() && filter.is_some() {
+        run.report("--topic", &Failure::new("no topic matches it"));
+    }
+    run.copy_all(&topics).await?;
+    run.backup.save()?;
+    let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
+    println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
+    if run.failures > 0 {
+        return Err(Failure(format!(
+            "The backup is incomplete: {} part(s) have failed, and stay as the previous run left them.",
+            run.failures
+        )));
+    }
+    Ok(0)
+}
+
+fn name_of(topic: &MetadataResponseTopic) -> &str {
+    topic.name.as_deref().unwrap_or_default()
+}
+
+fn id_of(topic: &MetadataResponseTopic) -> Option<String> {
+    (!topic.topic_id.is_zero()).then(|| topic.topic_id.to_string())
+}
+
+fn check_cluster(backup: &mut Backup, id: Option<&str>) -> Result<(), Failure> {
+    match (&backup.manifest.cluster_id, id) {
+        (Some(known), Some(id)) if known != id => Err(Failure(format!(
+            "{} is a backup of the cluster {known}, and this is the cluster {id}. Keep it, and name a new folder",
+            backup.dir().display()
+        ))),
+        (None, Some(id)) => {
+            backup.manifest.cluster_id = Some(id.to_owned());
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Run<'_> {
+    fn report(&mut self, part: &str, failure: &Failure) {
+        eprintln!("{part}: {failure}");
+        self.failures += 1;
+    }
+
+    /// Reports the failure of a part of the backup. The other parts continue.
+    fn note<T>(&mut self, part: &str, result: Result<T, Failure>) -> Option<T> {
+        result.map_err(|failure| self.report(part, &failure)).ok()
+    }
+
+    async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), Failure> {
+        let mut offsets_topic = None;
+        if let Some(topic) = topics.iter().find(|topic| name_of(topic) == OFFSETS_TOPIC) {
+            let source = self.inspect(topic).await;
+            offsets_topic = self.note(OFFSETS_TOPIC, source);
+        }
+        self.read_groups().await;
+        let earlier_failures = self.failures;
+        let mut since_save = Clock::start();
+        for topic in topics.iter().filter(|one| name_of(one) != OFFSETS_TOPIC) {
+            let source = self.inspect(topic).await;
+            if let Some(source) = self.note(name_of(topic), source) {
+                self.copy_topic(source).await?;
+            }
+            if since_save.uptime_ms() >= SAVE_INTERVAL_MS {
+                self.backup.save()?;
+                since_save = Clock::start();
+            }
+        }
+        // Its commits may name any offset of the other topics, so it waits until the backup has them all.
+        if let Some(source) = offsets_topic.filter(|_| self.failures == earlier_failures) {
+            self.backup.save()?;
+            self.copy_topic(source).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_groups(&mut self) {
+        let groups = self.brokers.groups().await;
+        for group in self.note("The list of groups", groups).unwrap_or_default() {
+            let offsets = self.brokers.committed(&group).await;
+            let offsets = self.note(&format!("Group {group:?}"), offsets);
+            for ((topic, partition), offset) in offsets.unwrap_or_default() {
+                let of_topic = self.groups.entry(topic).or_default();
+                let of_group = of_topic.entry(group.to_string()).or_default();
+                of_group.insert(partition as usize, offset);
+            }
+        }
+    }
+
+    async fn inspect(&mut self, topic: &MetadataResponseTopic) -> Result<Source, Failure> {
+        let name = name_of(topic);
+        if !names::TopicPartition::new(name, 0).names_a_folder() {
+            return Err(Failure::of_code(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
+        }
+        if topic.partitions.is_empty() {
+            return Err(Failure::of_code(topic.error_code, None));
+        }
+        let mut partitions: Vec<_> = topic.partitions.iter().collect();
+        partitions.sort_by_key(|partition| partition.partition_index);
+        let mut source = Source {
+            name: name.into(),
+            id: id_of(topic),
+            time_ms: now_ms(),
+            configs: BTreeMap::new(),
+            is_compacted: false,
+            replicas: partitions.iter().map(|p| p.replica_nodes.clone()).collect(),
+            ranges: Vec::new(),
+        };
+        for config in self.brokers.configs(name).await? {
+            let Some(value) = config.value else { continue };
+            source.is_compacted |= config.name == "cleanup.policy" && value.contains("compact");
+            // Brokers before 1.1 name no source.
+            let is_set = config.config_source < 0 && !config.is_default;
+            if is_set || config.config_source == TOPIC_CONFIG {
+                source.configs.insert(config.name.into(), value.into());
+            }
+        }
+        for index in 0..partitions.len() {
+            let range = self.range(&source.partition(index)).await;
+            let range = self.note(&format!("{name}-{index}"), range);
+            source.ranges.push(range);
+        }
+        Ok(source)
+    }
+
+    async fn range(&mut self, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
+        let start = self.brokers.offset(partition, EARLIEST).await?;
+        Ok(start..self.brokers.offset(partition, LATEST).await?)
+    }
+
+    /// Returns the generation that `source` continues, or a new one.
+    async fn generation_of(&mut self, source: &mut Source) -> Result<Topic, Failure> {
+        let mut generation = 1;
+        if let Some(known) = self.backup.newest(&source.name).cloned() {
+            generation = known.generation + 1;
+            if known.state != State::Replaced {
+                let Some(why) = self.difference(&known, source).await else {
+                    return Ok(known);
+                };
+                println!(
+                    "{} {why}. The backup keeps its former records as generation {}.",
+                    known.name, known.generation
+                );
+                self.backup.retire(known)?;
+            }
+        }
+        Ok(Topic {
+            name: source.name.to_string(),
+            generation,
+            ..Topic::default()
+        })
+    }
+
+    /// Returns why `source` does not continue the logs of `known`.
+    async fn difference(&mut self, known: &Topic, source: &mut Source) -> Option<String> {
+        let has_other_id = known.id.is_some() && source.id.is_some() && known.id != source.id;
+        if has_other_id || source.ranges.len() < known.partitions.len() {
+            return Some("was deleted and created again".to_owned());
+        }
+        for (index, partition) in known.partitions.iter().enumerate() {
+            let continues = self.continues(source, index, partition).await;
+            match self.note(&format!("{}-{index}", known.name), continues) {
+                Some(true) => {}
+                Some(false) => {
+                    return Some(format!(
+                        "has lost records of partition {index} that the backup has"
+                    ));
+                }
+                None => source.ranges[index] = None,
+            }
+        }
+        None
+    }
+
+    /// Whether the leader still has the backup's last batch, as far as retention and compaction have left it.
+    async fn continues(
+        &mut self,
+        source: &Source,
+        index: usize,
+        known: &Partition,
+    ) -> Result<bool, Failure> {
+        let Some(range) = &source.ranges[index] else {
+            return Ok(true);
+        };
+        if range.end < known.end_offset {
+            return Ok(false);
+        }
+        let Some(tail) = known.tail.filter(|tail| tail.next_offset > range.start) else {
+            return Ok(true);
+        };
+        let partition = source.partition(index);
+        let fetched = self.brokers.fetch(&partition, tail.next_offset - 1, 1);
+        let Some(bytes) = fetched.await? else {
+            return Ok(true);
+        };
+        let batch = Batch::first(&bytes).map_err(|error| Failure(error.to_string()))?;
+        let header = batch.ok_or_else(no_whole_batch)?.header;
+        Ok(match header.next_offset() == tail.next_offset {
+            true if source.is_compacted => header.leader_epoch == tail.leader_epoch,
+            true => header.crc == tail.crc,
+            false => source.is_compacted && header.offset >= tail.next_offset,
+        })
+    }
+
+    async fn copy_topic(&mut self, mut source: Source) -> Result<(), Failure> {
+        let mut before = self.generation_of(&mut source).await?;
+        before.id.clone_from(&source.id);
+        let count = source.ranges.len();
+        before.partitions.resize_with(count, Partition::default);
+        let mut topic = before.clone();
+        for (index, range) in source.ranges.iter().enumerate() {
+            let mut copied = None;
+            if let Some(range) = range {
+                let result = self.copy_partition(&before, index, range.clone()).await;
+                copied = self.note(&format!("{}-{index}", source.name), result);
+            }
+            if copied.is_none() {
+                self.roll_back(&before, index);
+            }
+            topic.partitions[index] = Partition {
+                replicas: source.replicas[index].clone(),
+                has_failed: copied.is_none(),
+                ..copied.unwrap_or_else(|| before.partitions[index].clone())
+            };
+        }
+        // Fetches name the topic, so they may have reached a new topic of that name.
+        let is_unchanged = self.check_unchanged(&source).await;
+        if self.note(&source.name, is_unchanged).is_none() {
+            (0..count).for_each(|index| self.roll_back(&before, index));
+            return Ok(());
+        }
+        // Groups that the cluster no longer lists stay: their coordinator may be offline.
+        for (group, mut offsets) in self.groups.remove(&source.name).unwrap_or_default() {
+            offsets.retain(|index, _| *index < count);
+            for (index, offset) in &mut offsets {
+                *offset = topic.partitions[*index].end_offset.min(*offset);
+            }
+            topic.groups.insert(group, offsets);
+        }
+        self.topics += 1;
+        self.bytes += topic.bytes() - before.bytes();
+        self.backup.put(Topic {
+            state: State::Current,
+            time_ms: source.time_ms,
+            configs: source.configs,
+            ..topic
+        });
+        Ok(())
+    }
+
+    async fn check_unchanged(&mut self, source: &Source) -> Result<(), Failure> {
+        let metadata = self.brokers.metadata(Some(&source.name)).await?;
+        let mut topics = metadata.topics.iter();
+        match topics.any(|topic| !topic.partitions.is_empty() && id_of(topic) == source.id) {
+            true => Ok(()),
+            false => Err(Failure::new("it was deleted during the backup")),
+        }
+    }
+
+    /// Removes the records of this run. If that fails too, the manifest does not count them.
+    fn roll_back(&self, topic: &Topic, index: usize) {
+        let dir = self.backup.partition_dir(topic, index);
+        let partition = topic.partitions[index].clone();
+        let _ = Writer::open(&dir, partition, topic.id.as_deref()).and_then(Writer::finish);
+    }
+
+    async fn copy_partition(
+        &mut self,
+        topic: &Topic,
+        index: usize,
+        mut range: Range<i64>,
+    ) -> Result<Partition, Failure> {
+        let partition = (Str::from(&topic.name), index as i32);
+        let dir = self.backup.partition_dir(topic, index);
+        let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
+        loop {
+            let position = writer.partition.end_offset;
+            if position < range.start {
+                if writer.partition.tail.is_some() {
+                    eprintln!(
+                        "{}-{index}: the offsets {position} to {} were deleted before a backup had them",
+                        topic.name,
+                        range.start - 1
+                    );
+                }
+                writer.skip_to(range.start)?;
+                continue;
+            }
+            if position >= range.end {
+                return writer.finish();
+            }
+            let fetched = self.brokers.fetch(&partition, position, MAX_FETCH_BYTES);
+            let Some(bytes) = fetched.await? else {
+                range.start = self.brokers.offset(&partition, EARLIEST).await?;
+                if range.start <= position {
+                    return Err(Failure::of_code(ErrorCode::OFFSET_OUT_OF_RANGE, None));
+                }
+                continue;
+            };
+            append(&mut writer, &bytes, range.end)?;
+            if writer.partition.end_offset == position {
+                return Err(no_whole_batch());
+            }
+        }
+    }
+}
+
+fn no_whole_batch() -> Failure {
+    Failure::new("the leader sent no whole batch")
+}
+
+/// Appends the fetched batches below `end`.
+fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<(), Failure> {
+    for batch in Batches::new(bytes) {
+        let position = writer.partition.end_offset;
+        let damaged = |why: String| Failure(format!("the batch at offset {position}: {why}"));
+        let batch = batch.map_err(|why| damaged(why.to_string()))?;
+        batch.check_crc().map_err(|why| damaged(why.to_string()))?;
+        let header = &batch.header;
+        if header.next_offset() <= position {
+            continue;
+        }
+        if header.offset >= end {
+            // Compaction has removed the rest.
+            writer.partition.end_offset = position.max(end);
+            break;
+        }
+        let tail = writer.partition.tail;
+        if tail.is_some_and(|tail| header.offset < tail.next_offset) {
+            return Err(damaged("it overlaps the previous one".to_owned()));
+        }
+        writer.append(&batch)?;
+    }
+    Ok(())
+}

@@ -8,6 +8,7 @@
 
 mod acls;
 mod api_versions;
+mod backup;
 mod configs;
 pub mod consumer;
 mod consumer_perf;
@@ -87,7 +88,7 @@ impl From<io::Error> for Failure {
 }
 
 /// Each tool, and the classes that have been its main class in Java, which `kafka-run-class.sh` gets.
-const TOOLS: [(&str, &[&str]); 23] = [
+const TOOLS: [(&str, &[&str]); 24] = [
     (
         "kafka-topics",
         &[
@@ -208,6 +209,7 @@ const TOOLS: [(&str, &[&str]); 23] = [
     ),
     // of this repository alone
     ("kafka-doctor", &[]),
+    ("kafka-backup", &[]),
 ];
 
 /// Runs the tool of that name, or of that class of Java's, on this thread; its exit code.
@@ -254,6 +256,7 @@ async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
         "kafka-acls" => acls::run(args).await,
         "zookeeper-security-migration" => security_migration::run(args).await,
         "kafka-doctor" => doctor::run(args).await,
+        "kafka-backup" => backup::run(args).await,
         "--classes" => {
             let classes = TOOLS.iter().flat_map(|(_, classes)| classes.iter());
             classes.for_each(|class| println!("{class}"));

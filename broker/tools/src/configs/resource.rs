@@ -40,7 +40,7 @@ fn failure(error: ErrorCode, message: Option<&Str>) -> Failure {
     Failure::of_code(error, message.filter(|message| !message.is_empty()))
 }
 
-pub(super) async fn describe(
+pub(crate) async fn describe(
     cluster: &mut Cluster,
     resource: Resource,
     name: &str,

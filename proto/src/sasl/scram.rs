@@ -302,7 +302,8 @@ impl ScramServer {
         let Some((before, nonce, proof)) = client_final(&message) else {
             return private("Invalid SCRAM client final message format");
         };
-        if nonce != self.nonce {
+        // librdkafka 2.0 repeats its own part in front, and Apache's broker accepts that. The proof covers all of it.
+        if !nonce.ends_with(&self.nonce) {
             return private("Invalid client nonce in the final client message.");
         }
         let (mechanism, credential) = (self.mechanism, self.credential);

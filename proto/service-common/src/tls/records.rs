@@ -24,6 +24,9 @@ trait Connection {
         &'c mut self,
         received: &'i mut [u8],
     ) -> UnbufferedStatus<'c, 'i, Self::Data>;
+
+    /// Whether records wait to be encoded.
+    fn has_output(&self) -> bool;
 }
 
 impl Connection for UnbufferedServerConnection {
@@ -35,6 +38,10 @@ impl Connection for UnbufferedServerConnection {
     ) -> UnbufferedStatus<'c, 'i, Self::Data> {
         self.process_tls_records(received)
     }
+
+    fn has_output(&self) -> bool {
+        self.wants_write()
+    }
 }
 
 impl Connection for UnbufferedClientConnection {
@@ -45,6 +52,10 @@ impl Connection for UnbufferedClientConnection {
         received: &'i mut [u8],
     ) -> UnbufferedStatus<'c, 'i, Self::Data> {
         self.process_tls_records(received)
+    }
+
+    fn has_output(&self) -> bool {
+        self.wants_write()
     }
 }
 
@@ -70,6 +81,8 @@ pub struct Records {
     side: Side,
     /// received bytes that are no whole record yet
     pending: Vec<u8>,
+    /// rustls gets no further bytes after an error: it would fail on the same ones again
+    has_failed: bool,
 }
 
 impl std::fmt::Debug for Records {
@@ -93,6 +106,7 @@ impl Records {
         Ok(Self {
             side: Side::Server(UnbufferedServerConnection::new(config)?),
             pending: Vec::new(),
+            has_failed: false,
         })
     }
 
@@ -105,6 +119,7 @@ impl Records {
         Ok(Self {
             side: Side::Client(Box::new(connection)),
             pending: Vec::new(),
+            has_failed: false,
         })
     }
 
@@ -132,9 +147,11 @@ impl Records {
         plain: &mut Vec<u8>,
         out: &mut Vec<u8>,
     ) -> Result<Progress, Error> {
+        self.check_usable()?;
         if self.pending.is_empty() {
             let (taken, progress) = self.side.process(received, plain, out);
             self.pending = received[taken..].to_vec();
+            self.has_failed = progress.is_err();
             return progress;
         }
         let mut all = std::mem::take(&mut self.pending);
@@ -146,17 +163,29 @@ impl Records {
             all = Vec::new();
         }
         self.pending = all;
+        self.has_failed = progress.is_err();
         progress
+    }
+
+    fn check_usable(&self) -> Result<(), Error> {
+        match self.has_failed {
+            true => Err(Error::General("the connection has failed".to_owned())),
+            false => Ok(()),
+        }
     }
 
     /// Seals bytes for the other side, and adds them to `out`.
     pub fn seal(&mut self, content: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
+        self.check_usable()?;
         self.side
             .write(&mut self.pending, Content::Bytes(content), out)
     }
 
     /// Adds the record that ends the stream to `out`.
     pub fn close(&mut self, out: &mut Vec<u8>) {
+        if self.has_failed {
+            return;
+        }
         // Whoever is gone needs none.
         let _ = self.side.write(&mut self.pending, Content::Close, out);
     }
@@ -235,6 +264,9 @@ fn process(
     let mut taken = 0;
     let mut failure = None;
     loop {
+        if let Some(error) = failure.take_if(|_| !connection.has_output()) {
+            return (taken, Err(error));
+        }
         let UnbufferedStatus { mut discard, state } = connection.process(&mut bytes[taken..]);
         let mut progress = None;
         match state {

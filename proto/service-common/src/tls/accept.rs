@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible, ServerConfig};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, mpsc, oneshot};
 
 use super::certificate;
 use super::records::{Progress, Records};
@@ -17,8 +17,12 @@ use super::settings::Settings;
 use super::verify::Untrusted;
 use crate::complaints::Complaints;
 
-/// Handshakes that may be under way. Further clients are closed, and come again.
+/// Handshakes that may be under way. A further client replaces one that has stalled, or is closed and comes again.
 const MAX_HANDSHAKES: usize = 2000;
+/// A handshake has stalled when its client has sent nothing for this time.
+const STALLED_AFTER: Duration = Duration::from_secs(1);
+/// Time that a client waits for the place of a stalled handshake.
+const PLACE_WAIT: Duration = Duration::from_millis(100);
 /// A handshake that takes longer is given up, however busy this server is.
 const MAX_DURATION: Duration = Duration::from_secs(30);
 /// Bytes read by one call.
@@ -34,6 +38,8 @@ pub struct Acceptor {
     places: Semaphore,
     /// handshakes that may be under way
     limit: usize,
+    /// asks a stalled handshake for its place; `None` with a configured limit, which closes new clients as in Java
+    place_wanted: Option<Notify>,
     silence: Duration,
     complaints: Complaints,
 }
@@ -80,6 +86,7 @@ impl Acceptor {
         silence: Duration,
         limit: Option<usize>,
     ) -> Result<Self, String> {
+        let place_wanted = limit.is_none().then(Notify::new);
         let limit = limit.unwrap_or(MAX_HANDSHAKES).min(MAX_HANDSHAKES);
         let live = Live::new(name, settings, Settings::server)?;
         let (arithmetic, jobs) = mpsc::channel(MAX_HANDSHAKES);
@@ -92,6 +99,7 @@ impl Acceptor {
             arithmetic,
             places: Semaphore::new(limit),
             limit,
+            place_wanted,
             silence,
             complaints: Complaints::default(),
         })
@@ -104,9 +112,7 @@ impl Acceptor {
 
     /// Does the handshake on a socket from which nothing was read yet.
     pub async fn accept(&self, stream: &TcpStream) -> Result<Accepted, Refusal> {
-        let Ok(_place) = self.places.try_acquire() else {
-            return Err(Refusal::Crowded);
-        };
+        let _place = self.take_place().await.ok_or(Refusal::Crowded)?;
         match tokio::time::timeout(MAX_DURATION, self.shake_hands(stream)).await {
             Ok(accepted) => accepted,
             Err(_) => Err(Refusal::Failed(format!(
@@ -116,12 +122,40 @@ impl Acceptor {
         }
     }
 
+    async fn take_place(&self) -> Option<SemaphorePermit<'_>> {
+        if let Ok(place) = self.places.try_acquire() {
+            return Some(place);
+        }
+        self.place_wanted.as_ref()?.notify_one();
+        let place = tokio::time::timeout(PLACE_WAIT, self.places.acquire()).await;
+        place.ok()?.ok()
+    }
+
+    /// Returns when the calling handshake has stalled, and another client needs its place.
+    async fn replaced(&self) {
+        let Some(wanted) = &self.place_wanted else {
+            return std::future::pending().await;
+        };
+        tokio::time::sleep(STALLED_AFTER).await;
+        loop {
+            wanted.notified().await;
+            // a notification may be left from an earlier crowd
+            if self.places.available_permits() == 0 {
+                return;
+            }
+        }
+    }
+
     async fn shake_hands(&self, stream: &TcpStream) -> Result<Accepted, Refusal> {
         let broken = |error: Error| Refusal::Failed(self.explain(&error));
         let mut records = Box::new(Records::new(self.live.config()).map_err(broken)?);
         let mut is_first = true;
         loop {
-            let received = self.read(stream, is_first).await?;
+            let received = tokio::select! {
+                biased;
+                received = self.read(stream, is_first) => received?,
+                () = self.replaced() => return Err(Refusal::Crowded),
+            };
             if is_first && received[0] != HANDSHAKE {
                 return Err(Refusal::Failed(without_tls(&received)));
             }

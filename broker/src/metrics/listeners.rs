@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use service_common::tls::Acceptor;
 use tokio::sync::Semaphore;
 
 /// Connections of one listener.
@@ -14,6 +15,8 @@ pub struct ListenerMeters {
     closed: AtomicU64,
     /// nanoseconds in which a limit kept it from accepting
     blocked_ns: AtomicU64,
+    /// of a listener with TLS
+    tls: OnceLock<Arc<Acceptor>>,
 }
 
 /// Counts a connection from its making to its drop.
@@ -40,6 +43,15 @@ impl ListenerMeters {
 
     pub(crate) fn blocked_ns(&self) -> u64 {
         self.blocked_ns.load(Ordering::Relaxed)
+    }
+
+    pub fn set_tls(&self, acceptor: Arc<Acceptor>) {
+        let _ = self.tls.set(acceptor);
+    }
+
+    /// Whole days until the first certificate of the listener expires.
+    pub(crate) fn certificate_days_left(&self) -> Option<i64> {
+        self.tls.get()?.live().days_left()
     }
 
     /// Accepted since the start, and closed again.

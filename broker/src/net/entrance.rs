@@ -13,6 +13,7 @@ use super::secure::Secure;
 use super::tls::Tls;
 use crate::config::{EndPoint, KafkaConfig};
 use crate::handlers::Peer;
+use crate::metrics::ListenerMeters;
 use crate::security::Principal;
 use crate::service::Broker;
 
@@ -83,9 +84,9 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
 
 impl Entrance {
     /// Has changed files read again, and certificates that end soon warned about.
-    pub(super) fn watch(&self) {
+    pub(super) fn watch(&self, meters: &ListenerMeters) {
         if let Some(secure) = &self.secure {
-            secure.watch();
+            secure.watch(meters);
         }
     }
 

@@ -244,12 +244,13 @@ impl Net {
             );
             let name: Arc<str> = point.name.as_str().into();
             let entrance = self.entrances.get(&point.name).cloned();
+            let meters = broker.metrics.listeners.register(&name);
             if let Some(entrance) = &entrance {
-                entrance.watch();
+                entrance.watch(&meters);
             }
             let acceptor = Acceptor {
                 entrance,
-                meters: broker.metrics.listeners.register(&name),
+                meters,
                 name,
                 broker: broker.clone(),
                 rules: rules.clone(),

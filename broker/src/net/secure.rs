@@ -2,6 +2,7 @@
 //! org.apache.kafka.common.network.SslChannelBuilder.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use service_common::names::canonical_host_name;
@@ -11,6 +12,7 @@ use tracing::{debug, warn};
 
 use crate::clock::now_ms;
 use crate::config::{EndPoint, KafkaConfig, SecurityProtocol};
+use crate::metrics::ListenerMeters;
 use crate::security::{Principal, PrincipalRules};
 
 /// A client that sends nothing for so long during its handshake is closed.
@@ -23,7 +25,7 @@ const ENDING_DAYS: i64 = 30;
 pub(super) struct Secure {
     listener: String,
     protocol: SecurityProtocol,
-    acceptor: Acceptor,
+    acceptor: Arc<Acceptor>,
     /// `None`: a login names the client, and its certificate does not
     rules: Option<PrincipalRules>,
 }
@@ -39,13 +41,14 @@ impl Secure {
         Ok(Self {
             listener: point.name.clone(),
             protocol: point.protocol,
-            acceptor,
+            acceptor: Arc::new(acceptor),
             rules: (!point.protocol.has_sasl()).then_some(rules),
         })
     }
 
-    /// Has changed files read again, and certificates that end soon warned about.
-    pub(super) fn watch(&self) {
+    /// Has changed files read again, and certificates that end soon warned about and measured.
+    pub(super) fn watch(&self, meters: &ListenerMeters) {
+        meters.set_tls(self.acceptor.clone());
         self.acceptor.live().watch();
     }
 

@@ -48,6 +48,11 @@ impl PeerTls {
         self.connector.live().watch();
     }
 
+    /// Whole days until this server's certificate expires.
+    pub fn days_left(&self) -> Option<i64> {
+        self.acceptor.live().days_left()
+    }
+
     /// Certificates of this server.
     pub fn certificates(&self) -> Vec<Summary> {
         self.acceptor.live().certificates()

@@ -8,6 +8,7 @@ use crate::service::Broker;
 
 pub(super) fn network(broker: &Broker, out: &mut Out) {
     connections(broker, out);
+    certificates(broker, out);
     threads(broker, out);
     if let Some((size, used)) = broker.metrics.listeners.memory() {
         out.gauge(
@@ -49,6 +50,20 @@ fn connections(broker: &Broker, out: &mut Out) {
         "Nanoseconds in which a listener took no connection because of a limit",
         blocked,
     );
+}
+
+/// Apache's broker has no such metric.
+fn certificates(broker: &Broker, out: &mut Out) {
+    let listeners = broker.metrics.listeners.all();
+    let days = listeners.iter().filter_map(|(name, meters)| {
+        let days = meters.certificate_days_left()?;
+        Some(Metric::gauge(days as f64).labelled("listener", name))
+    });
+    let days: Vec<Metric> = days.collect();
+    if !days.is_empty() {
+        let help = "Whole days until the certificate of a listener expires";
+        out.gauges("kafka_server_tls_certificate_days_left", help, days);
+    }
 }
 
 fn average(shares: &[f64]) -> f64 {

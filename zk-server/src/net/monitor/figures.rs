@@ -134,7 +134,10 @@ impl Figures {
             }
         });
         let mut member = Member::of(net).map_or_else(Vec::new, |member| member.gauges(net));
-        let days_left = net.secure.as_ref().and_then(Secure::days_left);
+        let for_clients = net.secure.as_ref().and_then(Secure::days_left);
+        let ensemble = net.core.ensemble();
+        let for_servers = ensemble.and_then(|ensemble| ensemble.quorum.certificate_days_left());
+        let days_left = for_clients.into_iter().chain(for_servers).min();
         member.extend(days_left.map(|days| ("tls_certificate_days_left", Value::Int(days))));
         Self {
             server: ServerStats::of(net),

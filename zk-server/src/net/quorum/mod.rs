@@ -115,6 +115,11 @@ impl QuorumNet {
         let _ = self.core.set(Arc::downgrade(core));
     }
 
+    /// Whole days until the certificate for other servers expires.
+    pub fn certificate_days_left(&self) -> Option<i64> {
+        self.settings.tls.as_ref()?.days_left()
+    }
+
     fn core(&self) -> Option<Arc<Core>> {
         self.core.get().and_then(Weak::upgrade)
     }

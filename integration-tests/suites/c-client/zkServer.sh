@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Stands for tests/zkServer.sh of Apache's C client: an ensemble of three, of which the client knows the first, on the
 # port that its tests name. With startCleanReadOnly the first is alone, and serves reads only.
+# `startRequireSASLAuth [JAAS-FILE [true]]` serves only clients that log in, with `true` as that server alone.
 set -euo pipefail
 run=${RUN_DIR:?}
 mkdir -p "$run"
@@ -55,6 +56,23 @@ case $1 in
     local=true
     start 1
     wanted=isro answer='ro'
+    ;;
+  startRequireSASLAuth)
+    stop
+    flags+=' -Dzookeeper.sessionRequireClientSASLAuth=true'
+    flags+=' -Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider'
+    # Unlike Apache's, this server refuses to start when no client could log in.
+    echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_other="unused"; };' > "$run/other.jaas"
+    flags+=" -Djava.security.auth.login.config=${2:-$run/other.jaas}"
+    if [ -n "${3:-}" ]; then
+      flags+=' -Dreadonlymode.enabled=true'
+      local=true
+      start 1
+      wanted=isro answer='ro'
+    else
+      start 1 2 3
+      wanted=srvr answer='Mode: '
+    fi
     ;;
   stop) stop; exit 0 ;;
   *) echo "$1 is not served here" >&2; exit 2 ;;

@@ -52,7 +52,7 @@ PYTHON
 # judge RESULTS [OPTION...]: compares with the lists beside the run script, prints the closing line, sets the exit status.
 judge() { python3 "$suites/lib/judge.py" "$suites/$suite" "$@"; }
 
-# free_ports FROM: the first of 15 ports in a row that are free now, out of the thousand from FROM on.
+# free_ports FROM: the first of 18 ports in a row that are free now, out of the thousand from FROM on.
 free_ports() {
   python3 - "$1" <<'PYTHON'
 import random, socket, sys
@@ -64,7 +64,7 @@ def free(port):
         except OSError:
             return False
 first = int(sys.argv[1])
-print(next(p for p in iter(lambda: random.randrange(first, first + 1000, 20), 0) if all(free(p + i) for i in range(15))))
+print(next(p for p in iter(lambda: random.randrange(first, first + 1000, 20), 0) if all(free(p + i) for i in range(18))))
 PYTHON
 }
 

@@ -75,6 +75,7 @@ zookeeper_lines() {
   cat <<LINES
 secureClientPort=2281
 clientPortAddress=127.0.0.1
+admin.serverAddress=127.0.0.1
 ssl.keyStore.location=$tls/server.pem
 ssl.trustStore.location=$tls/authority.pem
 sslQuorum=true

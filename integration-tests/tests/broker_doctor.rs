@@ -3,17 +3,36 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use integration_tests::broker::BrokerConfig;
+use integration_tests::broker::{BrokerConfig, RawKafka};
+use integration_tests::certificates::Authority;
 use integration_tests::proc::{Finished, Port, binary, repo_root, run, target_dir, wait_until};
-use integration_tests::zk::ZkConfig;
+use integration_tests::zk::{ZkClient, ZkConfig};
+use proto::jute::Jute;
+use proto::kafka::ErrorCode;
+use proto::records::{BatchBuilder, BatchOptions};
+use proto::zk::OpCode;
+use proto::zk::acl::Acl;
+use proto::zk::request::CreateRequest;
 use serde_json::Value;
 
 /// Checks that look at the machine that runs the tests, which may lack resources.
-const OF_THIS_MACHINE: [&str; 6] = ["disk", "fs-errors", "power", "files", "swap", "oom"];
+const OF_THIS_MACHINE: [&str; 9] = [
+    "disk",
+    "fs-errors",
+    "power",
+    "files",
+    "swap",
+    "oom",
+    "fsync",
+    "wear",
+    "volatile",
+];
 
 fn doctor(arguments: &[&str]) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
@@ -41,7 +60,6 @@ fn ids(all: &[&str]) -> BTreeSet<String> {
 
 #[test]
 fn running_servers_are_looked_at() {
-    // what lies in /tmp is a finding
     let dir = tempfile::tempdir_in(target_dir()).unwrap();
     let zk_dir = dir.path().join("zk");
     let mut zookeeper = ZkConfig::new(&zk_dir)
@@ -58,6 +76,146 @@ fn running_servers_are_looked_at() {
     assert_eq!(findings(&look), (ids(&["brokers"]), 2));
     zookeeper.process.kill();
     assert_eq!(findings(&look), (ids(&["brokers", "quorum"]), 2));
+}
+
+#[track_caller]
+fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+}
+
+#[test]
+fn records_znodes_and_certificates_are_read() {
+    let dir = tempfile::tempdir_in(target_dir()).unwrap();
+    let zk_dir = dir.path().join("zk");
+    let zookeeper = ZkConfig::new(&zk_dir)
+        .line("autopurge.purgeInterval=24")
+        .property("jute.maxbuffer", "100000")
+        .start_ours();
+    // The file turns the AdminServer on after the start, so that this test opens no port to other machines.
+    let zoo = zk_dir.join("zoo.cfg");
+    let text = std::fs::read_to_string(&zoo).unwrap();
+    std::fs::write(&zoo, text.replace("admin.enableServer=false\n", "")).unwrap();
+
+    let ca = Authority::new(&dir.path().join("tls"));
+    ca.certify("old", "/CN=old", "IP:127.0.0.1", 5);
+    let store = ca.pkcs12("old", "geheim", "");
+    let folder = dir.path().join("broker");
+    let broker = BrokerConfig::new(&folder, 0, &zookeeper.connect_string(), &[]);
+    let (config, tls) = (folder.join("server.properties"), Port::reserve());
+    let text = format!(
+        "{}listeners=PLAINTEXT://{},SSL://{}\nlistener.name.ssl.ssl.keystore.location={}\nssl.keystore.password=geheim\n",
+        std::fs::read_to_string(&config).unwrap(),
+        broker.addr(),
+        tls.addr(),
+        store.display()
+    );
+    std::fs::write(&config, text).unwrap();
+    let mut process = broker.start();
+    let mut producer = RawKafka::connect(broker.addr()).unwrap();
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    for (topic, time) in [("ahead", now_ms + 7_200_000), ("fresh", now_ms)] {
+        producer.await_leaders(topic);
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(time, None, Some(&[0; 1000]), std::iter::empty());
+        let batch = batch.build().unwrap();
+        wait_until("the record to be taken", || {
+            producer.append(topic, batch.clone()).error_code == ErrorCode::NONE
+        });
+    }
+    // a kilobyte a day for a hundred million years
+    let mut keep = Command::new(binary("kafka-tools"));
+    keep.args(["kafka-configs", "--bootstrap-server", &broker.bootstrap()]);
+    let change = "--alter --entity-type topics --entity-name fresh --add-config retention.ms=9000000000000000000";
+    keep.args(change.split(' '));
+    run(keep, b"").success();
+    let mut client = ZkClient::connect(zookeeper.addr(), 40_000).unwrap();
+    let large = CreateRequest {
+        path: "/admin/large",
+        data: Some(&[0; 90_000]),
+        acl: vec![Acl::OPEN],
+        flags: 0,
+    };
+    assert_eq!(client.call(OpCode::Create, &large.to_vec()).unwrap().0, 0);
+
+    let look = ["--config", zoo.to_str().unwrap(), config.to_str().unwrap()];
+    wait_until("the retention to be known", || {
+        findings(&look).0.contains("disk-plan")
+    });
+    let expected = ids(&["admin", "cert", "disk-plan", "future", "znode"]);
+    assert_eq!(findings(&look).0, expected);
+    let parts = [
+        "the certificate CN=old in ",
+        "old.p12 expires in 4 days",
+        "ahead has a record whose time",
+        "most for fresh",
+        "/admin/large has 87 KB of data, and jute.maxbuffer allows 97 KB",
+    ];
+    assert_contains(&doctor(&look).stdout, &parts);
+    let restart = doctor(&[&look[..], &["--restart", "0", "--wait"]].concat());
+    assert_eq!(restart.status.code(), Some(1));
+    let part = "each stop of broker 0 stops acks=all on ahead-0, fresh-0";
+    assert_contains(&restart.stdout, &[part]);
+
+    // A finding needs five minutes, so the facts are compared.
+    process.stop();
+    let mut client = ZkClient::connect(zookeeper.addr(), 40_000).unwrap();
+    assert_eq!(client.create("/admin/delete_topics/ahead", 0).unwrap(), 0);
+    let text = doctor(&[&look[..], &["--facts"]].concat()).success();
+    assert!(!text.contains("geheim"), "{text}");
+    let facts: Value = serde_json::from_str(&text).unwrap();
+    let deletion = &facts["deletions"][0];
+    assert_eq!(deletion["topic"], "ahead");
+    assert_eq!(deletion["absent_brokers"], serde_json::json!([0]));
+    assert!((0..300_000).contains(&deletion["waited_ms"].as_i64().unwrap()));
+    assert!(facts["folders"][0]["snapshot_bytes"].as_u64().unwrap() > 0);
+}
+
+/// A port that answers each connection as a member answers `srvr`.
+fn member(mode: &'static str, zxid: u64) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let mut word = [0; 4];
+            if client.read_exact(&mut word).is_ok() && word == *b"srvr" {
+                let _ = write!(client, "Zxid: 0x{zxid:x}\nMode: {mode}\n");
+            }
+        }
+    });
+    port
+}
+
+#[test]
+fn lagging_member_and_closed_port_are_found() {
+    let dir = tempfile::tempdir_in(target_dir()).unwrap();
+    let (open, closed) = (|| member("none", 0), Port::reserve());
+    let members = [
+        (member("leader", 0x2_0000_2000), open()),
+        (member("follower", 0x2_0000_1f00), closed.number()),
+        (member("follower", 0x2_0000_1000), open()),
+    ];
+    let mut text = format!(
+        "dataDir={}\ntickTime=2000\ninitLimit=10\nsyncLimit=5\nautopurge.purgeInterval=24\nadmin.enableServer=false\n",
+        dir.path().display()
+    );
+    for (id, (client, election)) in (1..).zip(members) {
+        text += &format!(
+            "server.{id}=127.0.0.1:{}:{election};127.0.0.1:{client}\n",
+            open()
+        );
+    }
+    let zoo = dir.path().join("zoo.cfg");
+    std::fs::write(&zoo, text).unwrap();
+    std::fs::write(dir.path().join("myid"), "1").unwrap();
+    let found = doctor(&["--config", zoo.to_str().unwrap()]).stdout;
+    let lag = format!("127.0.0.1:{} stays 4096 transactions behind", members[2].0);
+    let port = format!("{} cannot be reached from here", closed.addr());
+    assert_contains(&found, &[&lag, &port]);
+    for id in ["[lag]", "[port]"] {
+        assert_eq!(found.matches(id).count(), 1, "{found}");
+    }
 }
 
 #[test]
@@ -123,9 +281,10 @@ fn machines_are_compared_by_ssh_and_bundled_without_passwords() {
     let ssh = bin.join("ssh");
     std::fs::write(&ssh, SSH).unwrap();
     std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let port = Port::reserve().number();
+    let held = [Port::reserve(), Port::reserve()];
+    let [port, zookeeper] = held.each_ref().map(Port::number);
     let config = format!(
-        "broker.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\nzookeeper.connect=127.0.0.1:1\n\
+        "broker.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\nzookeeper.connect=127.0.0.1:{zookeeper}\n\
          ssl.key.password=geheim\n",
         dir.path().join("data").display()
     );

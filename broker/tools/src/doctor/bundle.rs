@@ -78,7 +78,7 @@ fn fill(folder: &Path, facts: &Facts, findings: &[Finding]) -> Result<(), Failur
     fs::write(folder.join("findings.json"), findings)?;
     fs::write(
         folder.join("cluster.txt"),
-        format!("{:#?}\n{:#?}\n", facts.members, facts.kafka),
+        format!("{:#?}\n{:#?}\n", facts.members(), facts.kafka),
     )?;
     for (service, logs) in log_folders() {
         let files = fs::read_dir(logs).into_iter().flatten().flatten();

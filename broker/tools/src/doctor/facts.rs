@@ -1,11 +1,21 @@
 //! Facts that the checks judge: configuration files, machines, and answers of the running servers. Plain values, so that
 //! another machine can send them, and a test can write them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use proto::properties::Properties;
 use proto::quorum::{QuorumConfig, Role};
 use serde::{Deserialize, Serialize};
+
+pub(super) const HOUR_MS: i64 = 3_600_000;
+pub(super) const DAY_MS: i64 = 24 * HOUR_MS;
+/// A sync that takes longer is slow.
+pub(super) const SLOW_SYNC_MS: u64 = 100;
+/// A member that is this far behind its leader lags.
+pub(super) const LAG_TRANSACTIONS: u64 = 1000;
+/// Key under which a `zoo.cfg` has this option of its running server.
+pub(super) const MAX_BUFFER_OPTION: &str = "-Djute.maxbuffer";
 
 /// Keys whose values are never read into facts.
 const SECRETS: [&str; 6] = [
@@ -70,6 +80,12 @@ impl ConfigFile {
         Some(value).filter(|value| !value.is_empty())
     }
 
+    /// Whether the key has this value, in any case.
+    pub(super) fn is(&self, key: &str, word: &str) -> bool {
+        let value = self.value(key);
+        value.is_some_and(|value| value.eq_ignore_ascii_case(word))
+    }
+
     pub(super) fn number(&self, key: &str) -> Option<i64> {
         self.value(key)?.parse().ok()
     }
@@ -99,6 +115,13 @@ impl ConfigFile {
             .collect()
     }
 
+    /// The hosts in a broker's `listeners`.
+    pub(super) fn listener_hosts(&self) -> Vec<String> {
+        let listeners = self.value("listeners").unwrap_or_default().split(',');
+        let hosts = listeners.filter_map(|one| one.split_once("://")?.1.rsplit_once(':'));
+        hosts.map(|(host, _)| host.to_owned()).collect()
+    }
+
     /// The folders that hold data.
     pub(super) fn data_folders(&self) -> Vec<(&'static str, String)> {
         let keys: &[&'static str] = match self.kind {
@@ -119,7 +142,8 @@ impl ConfigFile {
 }
 
 /// A data folder on its disk.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Folder {
     pub(super) path: String,
     pub(super) total_bytes: u64,
@@ -128,15 +152,24 @@ pub(super) struct Folder {
     pub(super) is_volatile: bool,
     /// files of other users than the folder's, and one of them
     pub(super) foreign: Option<(usize, String)>,
+    /// time of a slow sync, in the folder of ZooKeeper's transaction log
+    pub(super) sync_ms: Option<u64>,
+    /// the SD card that has it, and the bytes written to that a day
+    pub(super) card: Option<(String, u64)>,
+    /// size of the newest snapshot, in a `dataDir`
+    pub(super) snapshot_bytes: Option<u64>,
 }
 
 /// A running server of ours.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Server {
     pub(super) name: String,
     pub(super) pid: u32,
     pub(super) swapped_kb: u64,
     pub(super) open_file_limit: u64,
+    /// its program was replaced on the disk after its start
+    pub(super) is_replaced: bool,
 }
 
 /// A port of the configuration that another program listens on.
@@ -148,8 +181,28 @@ pub(super) struct TakenPort {
     pub(super) holder: String,
 }
 
-/// One machine and the files on it.
+/// A certificate that a server depends on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Certificate {
+    /// the file, or the key with its text
+    pub(super) store: String,
+    pub(super) subject: String,
+    pub(super) days_left: i64,
+    pub(super) last_day: String,
+}
+
+/// A topic that is marked for deletion.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Deletion {
+    pub(super) topic: String,
+    pub(super) waited_ms: i64,
+    /// brokers that have replicas of it and do not run
+    pub(super) absent_brokers: Vec<i64>,
+}
+
+/// One machine and the files on it. The doctor of an older version sends fewer fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Machine {
     /// empty where files alone are compared
     pub(super) name: String,
@@ -168,14 +221,59 @@ pub(super) struct Machine {
     pub(super) oom_kills: u64,
     /// a Raspberry Pi has had too low a voltage since it started
     pub(super) low_voltage: bool,
+    /// addresses that the hosts of the configuration have here
+    pub(super) addresses: BTreeMap<String, Vec<IpAddr>>,
+    /// megabits a second of the slowest network interface
+    pub(super) link_mbits: Option<u64>,
+    /// version of the installation, and the time since it was installed
+    pub(super) version: String,
+    pub(super) installed_ms_ago: i64,
+    pub(super) certificates: BTreeSet<Certificate>,
+    pub(super) ensemble: Ensemble,
+    pub(super) deletions: Vec<Deletion>,
 }
 
 /// A ZooKeeper server that the configuration names, asked with `srvr`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Member {
     pub(super) address: String,
     /// `leader`, `follower`, `observer` or `standalone`; `None`: no answer
     pub(super) mode: Option<String>,
+    /// transactions that it stayed behind its leader
+    pub(super) lag: u64,
+    /// its addresses that take no connection
+    pub(super) closed: Vec<String>,
+}
+
+impl Member {
+    pub(super) fn is_leader(&self) -> bool {
+        self.mode.as_deref() == Some("leader")
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Znode {
+    pub(super) path: String,
+    pub(super) data_bytes: u64,
+    /// size of the list of its children in an answer
+    pub(super) children_bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Tree {
+    /// all clients have all rights on `/`
+    pub(super) is_root_open: bool,
+    pub(super) largest: Vec<Znode>,
+}
+
+/// ZooKeeper as one machine sees it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Ensemble {
+    /// empty: not asked
+    pub(super) members: Vec<Member>,
+    pub(super) tree: Option<Tree>,
+    /// reason why the doctor may not ask the members, or not read the tree
+    pub(super) refusal: Option<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -184,14 +282,28 @@ pub(super) struct Partition {
     pub(super) leader: i32,
     pub(super) replicas: Vec<i32>,
     pub(super) in_sync: Vec<i32>,
+    /// the time of a record is more than an hour ahead
+    pub(super) has_future_record: bool,
+    /// share of its records that are from the last day, 0 to 1
+    pub(super) recent_share: f64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct TopicSettings {
+    pub(super) min_in_sync: usize,
+    pub(super) is_unclean: bool,
+    pub(super) is_compacted: bool,
+    /// `None`: no limit
+    pub(super) retention_ms: Option<u64>,
+    pub(super) retention_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Topic {
     pub(super) name: String,
     pub(super) partitions: Vec<Partition>,
-    pub(super) min_in_sync: usize,
-    pub(super) is_unclean: bool,
+    /// `None`: the broker did not describe them
+    pub(super) settings: Option<TopicSettings>,
 }
 
 /// A log directory as its broker describes it.
@@ -202,7 +314,8 @@ pub(super) struct LogDir {
     pub(super) has_failed: bool,
     /// all and free bytes; brokers before 3.3 do not say
     pub(super) space: Option<(u64, u64)>,
-    pub(super) partitions: usize,
+    /// bytes of each replica, by topic and partition
+    pub(super) partitions: BTreeMap<(String, i32), u64>,
 }
 
 /// The answers of the brokers.
@@ -211,19 +324,51 @@ pub(super) struct Kafka {
     pub(super) brokers: BTreeMap<i32, String>,
     pub(super) topics: Vec<Topic>,
     pub(super) log_dirs: Vec<LogDir>,
+    /// registered brokers that take no connection from this machine
+    pub(super) unreachable: BTreeSet<i32>,
+    /// the ACLs do not allow the doctor to describe the cluster, or these topics
+    pub(super) is_cluster_forbidden: bool,
+    pub(super) forbidden_topics: BTreeSet<String>,
+}
+
+/// Reason why there are no answers of the brokers.
+#[derive(Debug, Clone)]
+pub(super) enum Unanswered {
+    /// these addresses need TLS or a login, and `--command-config` is missing
+    NoKeys(String),
+    /// the keys of `--command-config` cannot be read, or the broker refuses them
+    Refused(String),
+    Silent(String),
 }
 
 /// All that the checks see.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     pub(super) machines: Vec<Machine>,
-    /// empty: not asked
-    pub(super) members: Vec<Member>,
-    /// `None`: not asked; an error: no broker answers
-    pub(super) kafka: Option<Result<Kafka, String>>,
+    /// `None`: not asked
+    pub(super) kafka: Option<Result<Kafka, Unanswered>>,
+    /// the broker of `--restart`
+    pub(super) restart: Option<i32>,
 }
 
 impl Facts {
+    /// The members of the ensemble, as the first machine that asked them knows them.
+    pub(super) fn members(&self) -> &[Member] {
+        let mut all = self.machines.iter().map(|one| &one.ensemble.members[..]);
+        all.find(|members| !members.is_empty()).unwrap_or_default()
+    }
+
+    /// Whether the member has answered any of the machines.
+    pub(super) fn serves(&self, member: &Member) -> bool {
+        let mut all = self.machines.iter().flat_map(|one| &one.ensemble.members);
+        all.any(|one| one.address == member.address && one.mode.is_some())
+    }
+
+    pub(super) fn tree(&self) -> Option<&Tree> {
+        let mut machines = self.machines.iter();
+        machines.find_map(|machine| machine.ensemble.tree.as_ref())
+    }
+
     /// Address of a broker that has answered, for commands to copy.
     pub(super) fn broker_address(&self) -> &str {
         let addresses = self.kafka().and_then(|kafka| kafka.brokers.values().next());

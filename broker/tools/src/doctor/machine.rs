@@ -5,16 +5,21 @@
     reason = "reads the configuration and the system of this machine"
 )]
 
-use std::net::ToSocketAddrs;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use broker_common::clock::now_ms;
 use proto::properties::Properties;
+use service_common::listen::is_every_interface;
 use service_common::port_holder;
 
 use super::checks::is_elsewhere;
-use super::facts::{ConfigFile, Folder, Kind, Machine, Server, TakenPort, is_secret};
+use super::facts::{
+    ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, is_secret,
+};
+use super::{certificates, storage, zookeeper};
 use crate::Failure;
 
 /// Files whose owners are compared: deeper ones were made by the same server.
@@ -83,37 +88,99 @@ pub(super) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
     Ok(ConfigFile::new(kind, path, &properties))
 }
 
-/// Reads this machine and the servers with these files.
-pub(super) fn look(paths: &[String]) -> Result<Machine, Failure> {
+/// Reads this machine, and asks ZooKeeper as these files name it.
+pub(super) async fn look(paths: &[String]) -> Result<Machine, Failure> {
+    let root = Path::new("/");
     let mut machine = Machine {
         name: service_common::names::host_name(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        installed_ms_ago: installed_ms_ago().unwrap_or(0),
+        disk_errors: disk_errors(root),
+        oom_kills: oom_kills(root),
+        low_voltage: low_voltage(root),
+        link_mbits: storage::link_mbits(root),
         ..Machine::default()
     };
     for path in paths {
         let mut file = config_file(path)?;
         file.refusal = refusal(&file).map(without_secret);
-        let server = server_of(&file);
-        if server.is_none() {
-            machine.taken_ports.extend(taken_ports(&file));
-        }
-        machine.servers.extend(server);
-        for (key, folder) in file.data_folders() {
-            if key == "dataDir" {
-                let myid = Path::new(&folder).join("myid").display().to_string();
-                machine.files.extend(config_file(&myid).ok());
+        match server_of(&file) {
+            Some(server) => {
+                add_options(&mut file, server.pid);
+                machine.servers.push(server);
             }
-            machine.folders.extend(folder_at(&folder));
+            None => machine.taken_ports.extend(taken_ports(&file)),
         }
-        machine.unknown_hosts.extend(unknown_hosts(&file));
+        add_folders(&mut machine, &file);
+        add_hosts(&mut machine, &file);
+        let with_secrets = read(path)?;
+        let certificates = certificates::read(file.kind, &with_secrets);
+        machine.certificates.extend(certificates);
+        match file.kind {
+            Kind::ZooKeeper if machine.ensemble.members.is_empty() => {
+                machine.ensemble = zookeeper::ensemble(&file, &with_secrets).await;
+            }
+            Kind::Broker if machine.deletions.is_empty() => {
+                machine.deletions = zookeeper::deletions(&file).await;
+            }
+            _ => {}
+        }
         machine.files.push(file);
     }
     machine.unknown_hosts.sort();
     machine.unknown_hosts.dedup();
-    let root = Path::new("/");
-    machine.disk_errors = disk_errors(root);
-    machine.oom_kills = oom_kills(root);
-    machine.low_voltage = low_voltage(root);
     Ok(machine)
+}
+
+/// Packages keep the time of the build as the time of modification. The time of the last change of the inode is later.
+fn installed_ms_ago() -> Option<i64> {
+    let program = std::env::current_exe().ok()?.metadata().ok()?;
+    Some(now_ms() - program.ctime() * 1000)
+}
+
+fn add_folders(machine: &mut Machine, file: &ConfigFile) {
+    let log_key = match file.value("dataLogDir") {
+        Some(_) => "dataLogDir",
+        None => "dataDir",
+    };
+    for (key, path) in file.data_folders() {
+        let mut folder = folder_at(&path);
+        let path = Path::new(&path);
+        if key == "dataDir" {
+            let myid = path.join("myid").display().to_string();
+            machine.files.extend(config_file(&myid).ok());
+        }
+        if let Some(folder) = &mut folder {
+            folder.snapshot_bytes = storage::snapshot_bytes(path);
+            folder.sync_ms = (key == log_key).then(|| storage::sync_ms(path)).flatten();
+        }
+        machine.folders.extend(folder);
+    }
+}
+
+/// Adds the Java options of a running ZooKeeper server that checks read. Lines of the file count more.
+fn add_options(file: &mut ConfigFile, pid: u32) {
+    if file.kind != Kind::ZooKeeper {
+        return;
+    }
+    let read = |name: &str| {
+        let bytes = std::fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    };
+    let (variables, arguments) = (read("environ"), read("cmdline"));
+    let variable = |name: &str| variables.split('\0').find_map(|one| one.strip_prefix(name));
+    let names = ["KAFKA_OPTS=", "SERVER_JVMFLAGS=", "JVMFLAGS="];
+    let values = names.into_iter().filter_map(variable);
+    let words = values.flat_map(str::split_whitespace);
+    let options = words.chain(arguments.split('\0')).filter_map(|word| {
+        let (name, value) = word.split_once('=')?;
+        let key = name.strip_prefix("-Dzookeeper.").unwrap_or(name);
+        let is_read = key == MAX_BUFFER_OPTION || key.starts_with("admin.");
+        (is_read && !is_secret(key)).then(|| (key.to_owned(), value.to_owned(), 0))
+    });
+    let mut entries: Vec<_> = options.collect();
+    entries.append(&mut file.entries);
+    file.entries = entries;
 }
 
 /// A message may quote the value that is wrong.
@@ -159,7 +226,9 @@ fn server_of(file: &ConfigFile) -> Option<Server> {
         let mut arguments = command.split('\0').filter(|argument| !argument.is_empty());
         let has_file =
             arguments.any(|one| Path::new(one).canonicalize().is_ok_and(|p| p == wanted));
+        let program = std::fs::read_link(folder.join("exe")).unwrap_or_default();
         has_file.then(|| Server {
+            is_replaced: name != "java" && program.to_string_lossy().ends_with(" (deleted)"),
             name,
             pid,
             swapped_kb: line_of(&folder.join("status"), "VmSwap:").unwrap_or(0),
@@ -222,6 +291,8 @@ fn folder_at(path: &str) -> Option<Folder> {
         free_bytes: bytes(volume.f_bavail),
         is_volatile: service_common::folders::is_tmpfs(folder) || folder.starts_with("/tmp"),
         foreign: foreign_files(folder),
+        card: storage::card_writes(Path::new("/"), existing.metadata().ok()?.dev()),
+        ..Folder::default()
     })
 }
 
@@ -247,8 +318,10 @@ fn foreign_files(folder: &Path) -> Option<(usize, String)> {
     Some((foreign.len(), first))
 }
 
-fn unknown_hosts(file: &ConfigFile) -> Vec<String> {
+/// Looks up the hosts that a file names.
+fn add_hosts(machine: &mut Machine, file: &ConfigFile) {
     let mut hosts = file.voters();
+    hosts.extend(file.listener_hosts());
     let connect = file.value("zookeeper.connect").unwrap_or_default();
     let connect = connect.split('/').next().unwrap_or_default();
     let addresses = connect
@@ -260,12 +333,20 @@ fn unknown_hosts(file: &ConfigFile) -> Vec<String> {
             .map_or(one, |(host, _)| host)
             .to_owned()
     }));
-    let is_unknown = |host: &String| {
+    for host in hosts {
         let name = host.trim_start_matches('[').trim_end_matches(']');
-        is_elsewhere(host) && (name, 0).to_socket_addrs().is_err()
-    };
-    hosts.retain(is_unknown);
-    hosts
+        if name.is_empty() || is_every_interface(name) || !is_elsewhere(&host) {
+            continue;
+        }
+        match (name, 0).to_socket_addrs() {
+            Ok(found) => {
+                let mut addresses: Vec<IpAddr> = found.map(|address| address.ip()).collect();
+                addresses.sort_by_key(IpAddr::is_ipv6);
+                machine.addresses.insert(host, addresses);
+            }
+            Err(_) => machine.unknown_hosts.push(host),
+        }
+    }
 }
 
 fn disk_errors(root: &Path) -> Vec<(String, u64)> {

@@ -1,18 +1,23 @@
 //! `kafka-doctor`: looks at the configuration, the machine and the running cluster, and names what will bite: a sentence and a
-//! command each. Facts are read first (`machine`, `servers`), then judged (`checks`).
+//! command each. Facts are read first (`machine`, `zookeeper`, `servers`), then judged (`checks`).
 
 mod bundle;
+mod certificates;
 mod checks;
 mod facts;
 mod finding;
 mod machine;
 mod remote;
 mod servers;
+mod storage;
 #[cfg(test)]
 mod tests;
+mod zookeeper;
+
+use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes, takes_many, usage};
-use facts::{Facts, Kind, Machine};
+use facts::{Facts, Kind, Machine, Unanswered};
 use finding::{Finding, Level};
 use serde_json::json;
 
@@ -24,8 +29,8 @@ a sentence and a command each.\nExit code: 0 nothing found, 1 warnings, 2 errors
 
 /// Exit code where nothing could be looked at.
 const NOT_LOOKED: i32 = 3;
-/// A broker cannot be asked without the keys of a client.
-const NEEDS_CONFIG: &str = "name a file with the keys of a client by --command-config";
+/// Pause between two questions of `--wait`.
+const WAIT_INTERVAL: Duration = Duration::from_secs(2);
 
 options! {
     Options {
@@ -43,6 +48,11 @@ options! {
         ),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
+        restart: Option<i32> = takes(
+            "broker id",
+            "Checks only whether this broker can stop now without stopping a partition",
+        ),
+        wait: bool = flag("With --restart: waits until the broker can stop"),
         json: bool = flag("One JSON object instead of text"),
         bundle: Option<String> = takes(
             "file",
@@ -71,7 +81,11 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         Err(_) => return NOT_LOOKED,
     };
     if options.facts {
-        return print_facts(&options);
+        return print_facts(&options).await;
+    }
+    if options.wait && (options.restart.is_none() || !options.files.is_empty()) {
+        eprintln!("--wait needs --restart with the id of a broker, and no --files");
+        return NOT_LOOKED;
     }
     match look(&options).await {
         Ok(facts) => {
@@ -97,8 +111,8 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 }
 
 /// Prints the facts of this machine alone, for a doctor on another one.
-fn print_facts(options: &Options) -> i32 {
-    match here(options).and_then(|machine| {
+async fn print_facts(options: &Options) -> i32 {
+    match here(options).await.and_then(|machine| {
         serde_json::to_string(&machine).map_err(|error| Failure(error.to_string()))
     }) {
         Ok(facts) => {
@@ -112,7 +126,7 @@ fn print_facts(options: &Options) -> i32 {
     }
 }
 
-fn here(options: &Options) -> Result<Machine, Failure> {
+async fn here(options: &Options) -> Result<Machine, Failure> {
     let paths = match options.config.as_slice() {
         [] => machine::installed(),
         named => named.to_vec(),
@@ -123,7 +137,7 @@ fn here(options: &Options) -> Result<Machine, Failure> {
              cluster with --bootstrap-server HOST:9092",
         ));
     }
-    machine::look(&paths)
+    machine::look(&paths).await
 }
 
 async fn look(options: &Options) -> Result<Facts, Failure> {
@@ -135,6 +149,7 @@ async fn look(options: &Options) -> Result<Facts, Failure> {
         };
         return Ok(Facts {
             machines: vec![machine],
+            restart: options.restart,
             ..Facts::default()
         });
     }
@@ -146,16 +161,49 @@ async fn look(options: &Options) -> Result<Facts, Failure> {
                 .filter(|host| !host.is_empty());
             hosts.map(remote::look).collect::<Result<_, _>>()?
         }
-        None => vec![here(options)?],
+        None => vec![here(options).await?],
     };
     let mut facts = Facts {
         machines,
-        ..Facts::default()
+        restart: options.restart,
+        kafka: None,
     };
-    let zookeeper = facts.files(Kind::ZooKeeper).next();
-    if let Some(file) = zookeeper.map(|(_, file)| file.clone()) {
-        facts.members = servers::members(&file).await;
+    ask_brokers(&mut facts, options).await;
+    if options.wait {
+        wait_for_restart(&mut facts, options).await;
     }
+    Ok(facts)
+}
+
+/// Asks again for as long as the restart has an error that may end by itself.
+async fn wait_for_restart(facts: &mut Facts, options: &Options) {
+    let mut printed = String::new();
+    loop {
+        let may_change = match &facts.kafka {
+            Some(Ok(kafka)) => {
+                let runs = facts
+                    .restart
+                    .is_some_and(|id| kafka.brokers.contains_key(&id));
+                runs && !kafka.is_cluster_forbidden && kafka.forbidden_topics.is_empty()
+            }
+            Some(Err(Unanswered::Silent(_))) => true,
+            _ => false,
+        };
+        let mut findings = checks::run(facts).into_iter();
+        let error = findings.find(|finding| may_change && finding.level == Level::Error);
+        let Some(error) = error else {
+            return;
+        };
+        if error.sentence != printed {
+            eprintln!("Waiting: {}", error.sentence);
+            printed = error.sentence;
+        }
+        tokio::time::sleep(WAIT_INTERVAL).await;
+        ask_brokers(facts, options).await;
+    }
+}
+
+async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let brokers = facts.files(Kind::Broker);
     let own = brokers.filter_map(|(machine, file)| {
         // what listens everywhere is asked by the name of its machine
@@ -167,17 +215,17 @@ async fn look(options: &Options) -> Result<Facts, Failure> {
     });
     let own: Vec<String> = own.collect();
     let own = Some(own.join(",")).filter(|all| !all.is_empty());
-    if let Some(address) = options.bootstrap_server.clone().or(own) {
-        let answers = servers::kafka(&address, options.command_config.as_deref()).await;
-        let is_protected = |(_, file): (_, &facts::ConfigFile)| servers::is_protected(file);
-        let needs_config =
-            options.command_config.is_none() && facts.files(Kind::Broker).any(is_protected);
-        facts.kafka = Some(answers.map_err(|failure| match needs_config {
-            true => format!("{address} has listeners for TLS or logins: {NEEDS_CONFIG}"),
-            false => failure.0,
-        }));
-    }
-    Ok(facts)
+    let Some(address) = options.bootstrap_server.clone().or(own) else {
+        return;
+    };
+    let config = options.command_config.as_deref();
+    let is_protected = |(_, file): (_, &facts::ConfigFile)| servers::is_protected(file);
+    let needs_keys = config.is_none() && facts.files(Kind::Broker).any(is_protected);
+    let answers = servers::kafka(&address, config).await;
+    facts.kafka = Some(answers.map_err(|why| match needs_keys {
+        true => Unanswered::NoKeys(address),
+        false => why,
+    }));
 }
 
 fn print(findings: &[Finding], as_json: bool) {

@@ -1,29 +1,40 @@
-//! Asks the running servers: ZooKeeper's with `srvr`, and the brokers for topics, settings and log directories.
+//! Asks the running brokers for topics, settings, log directories and the times of records.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker_common::clock::now_ms;
+use broker_common::join_bounded::join_bounded;
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
-use proto::kafka::messages::metadata::MetadataResponseTopic;
-use service_common::kafka_client::Cluster;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::messages::list_offsets::ListOffsetsRequest;
+use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
+use proto::kafka::{ErrorCode, Str};
+use service_common::kafka_client::offsets::{
+    EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
+};
+use service_common::kafka_client::{CallError, Cluster};
 
-use super::facts::{ConfigFile, Kafka, Kind, LogDir, Member, Partition, Topic};
+use super::facts::{
+    ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
+};
+use super::zookeeper::is_open;
 use crate::options::AdminClient;
-use crate::{Failure, log_dirs};
 
-const ZOOKEEPER_TIMEOUT: Duration = Duration::from_secs(3);
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `ConfigResource.Type.TOPIC`
 const TOPIC: i8 = 2;
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
+const CLEANUP: &str = "cleanup.policy";
+const RETENTION_MS: &str = "retention.ms";
+const RETENTION_BYTES: &str = "retention.bytes";
 
-fn reachable(host: &str) -> &str {
+/// A name by which this machine reaches a server that listens on `host`.
+pub(super) fn reachable(host: &str) -> &str {
     if host.is_empty() || service_common::listen::is_every_interface(host) {
         "localhost"
     } else {
@@ -31,67 +42,23 @@ fn reachable(host: &str) -> &str {
     }
 }
 
-/// Where clients of the servers of a `zoo.cfg` connect.
-fn addresses(file: &ConfigFile) -> Vec<String> {
-    let port = file.value("clientPort");
-    let servers = file.ensemble().servers;
-    if servers.is_empty() {
-        let host = reachable(file.value("clientPortAddress").unwrap_or_default());
-        return port
-            .map(|port| format!("{host}:{port}"))
-            .into_iter()
-            .collect();
-    }
-    let each = servers.iter().filter_map(|server| {
-        let (host, ..) = server.addresses.first()?;
-        match &server.client {
-            Some((client, port)) if service_common::listen::is_every_interface(client) => {
-                Some(format!("{host}:{port}"))
-            }
-            Some((client, port)) => Some(format!("{client}:{port}")),
-            None => Some(format!("{host}:{}", port?)),
-        }
-    });
-    each.collect()
+fn is_plain(file: &ConfigFile, listener: &str) -> bool {
+    let Some((name, _)) = listener.split_once("://") else {
+        return true;
+    };
+    let name = name.trim();
+    let map = file.value("listener.security.protocol.map");
+    let pairs = map.unwrap_or_default().split(',');
+    let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
+    let mapped = pairs.find(|(known, _)| known.trim().eq_ignore_ascii_case(name));
+    let protocol = mapped.map_or(name, |(_, protocol)| protocol.trim());
+    protocol.eq_ignore_ascii_case("PLAINTEXT")
 }
 
-/// The servers that a `zoo.cfg` names, and what each says of itself.
-pub(super) async fn members(file: &ConfigFile) -> Vec<Member> {
-    let mut members = Vec::new();
-    for address in addresses(file) {
-        let mode = timeout(ZOOKEEPER_TIMEOUT, mode(&address)).await;
-        members.push(Member {
-            mode: mode.ok().flatten(),
-            address,
-        });
-    }
-    members
-}
-
-async fn mode(address: &str) -> Option<String> {
-    let mut socket = TcpStream::connect(address).await.ok()?;
-    socket.write_all(b"srvr").await.ok()?;
-    let mut answer = String::new();
-    socket
-        .take(1 << 16)
-        .read_to_string(&mut answer)
-        .await
-        .ok()?;
-    let mode = answer
-        .lines()
-        .find_map(|line| line.strip_prefix("Mode: "))?;
-    Some(mode.to_owned())
-}
-
-fn is_plain(listener: &str) -> bool {
-    let protocol = listener.split_once("://").map(|(name, _)| name.trim());
-    protocol.is_none_or(|name| name.eq_ignore_ascii_case("PLAINTEXT"))
-}
-
-/// Whether clients of this broker need TLS or a login, as far as the names of its listeners say.
+/// Whether all clients of this broker need TLS or a login.
 pub(super) fn is_protected(file: &ConfigFile) -> bool {
-    let listeners = file.value("listeners");
-    file.kind == Kind::Broker && listeners.is_some_and(|all| !all.split(',').any(is_plain))
+    let has_plain = |all: &str| all.split(',').any(|listener| is_plain(file, listener));
+    file.kind == Kind::Broker && file.value("listeners").is_some_and(|all| !has_plain(all))
 }
 
 /// Where a broker of this machine listens: without TLS and logins where it does.
@@ -100,7 +67,7 @@ pub(super) fn bootstrap(file: &ConfigFile) -> Option<String> {
         return None;
     }
     let all = file.value("listeners").unwrap_or("PLAINTEXT://:9092");
-    let plain = all.split(',').find(|listener| is_plain(listener));
+    let plain = all.split(',').find(|listener| is_plain(file, listener));
     let listener = plain.or_else(|| all.split(',').next())?;
     let address = listener
         .rsplit_once("://")
@@ -109,37 +76,41 @@ pub(super) fn bootstrap(file: &ConfigFile) -> Option<String> {
     Some(format!("{}:{}", reachable(host), port.trim()))
 }
 
-pub(super) async fn kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Failure> {
-    let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT)?;
-    let mut cluster = client.connect().await?;
+impl From<CallError> for Unanswered {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Connect { .. } if error.is_final() => Self::Refused(error.to_string()),
+            _ => Self::Silent(error.to_string()),
+        }
+    }
+}
+
+/// `config` is the file with the keys of a client.
+pub(super) async fn kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Unanswered> {
+    let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT);
+    let client = client.map_err(|failure| Unanswered::Refused(failure.0))?;
+    let mut cluster = Cluster::new(client.addresses, client.options);
+    cluster.any_within(client.api_timeout).await?;
     let metadata = cluster.metadata(None).await?;
     let brokers = metadata.brokers.iter();
     let mut kafka = Kafka {
-        brokers: brokers
-            .map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port)))
-            .collect(),
+        brokers: brokers.map(|one| (one.node_id, address(one))).collect(),
         topics: metadata.topics.iter().map(topic).collect(),
-        log_dirs: Vec::new(),
+        ..Kafka::default()
     };
-    settings(&mut cluster, &mut kafka.topics).await?;
-    for id in kafka.brokers.keys() {
-        // one that has just gone is found by its partitions
-        let Ok(dirs) = log_dirs::describe(&mut cluster, *id).await else {
-            continue;
-        };
-        kafka.log_dirs.extend(dirs.iter().map(|dir| {
-            let bytes = |bytes: i64| u64::try_from(bytes).ok().filter(|bytes| *bytes > 0);
-            LogDir {
-                broker: *id,
-                path: dir.log_dir.to_string(),
-                has_failed: dir.error_code.is_some(),
-                space: bytes(dir.total_bytes)
-                    .map(|total| (total, bytes(dir.usable_bytes).unwrap_or(0))),
-                partitions: dir.topics.iter().map(|topic| topic.partitions.len()).sum(),
-            }
-        }));
-    }
+    let probes = kafka.brokers.values().map(|address| is_open(address));
+    let are_open = join_bounded(probes.collect()).await;
+    let closed = kafka.brokers.keys().zip(are_open).filter(|(_, is)| !is);
+    kafka.unreachable = closed.map(|(id, _)| *id).collect();
+    add_settings(&mut cluster, &mut kafka).await?;
+    add_log_dirs(&mut cluster, &mut kafka).await;
+    add_hidden_topics(&mut cluster, &mut kafka).await?;
+    add_record_times(&mut cluster, &mut kafka).await?;
     Ok(kafka)
+}
+
+fn address(broker: &MetadataResponseBroker) -> String {
+    format!("{}:{}", broker.host, broker.port)
 }
 
 fn topic(topic: &MetadataResponseTopic) -> Topic {
@@ -148,45 +119,154 @@ fn topic(topic: &MetadataResponseTopic) -> Topic {
         leader: one.leader_id,
         replicas: one.replica_nodes.clone(),
         in_sync: one.isr_nodes.clone(),
+        ..Partition::default()
     });
     Topic {
-        name: topic
-            .name
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+        name: topic.name.as_deref().unwrap_or_default().to_owned(),
         partitions: partitions.collect(),
-        min_in_sync: 1,
-        is_unclean: false,
+        settings: None,
     }
 }
 
-/// Adds what is set for the topics.
-async fn settings(cluster: &mut Cluster, topics: &mut [Topic]) -> Result<(), Failure> {
+async fn add_settings(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
+    let keys = [MIN_IN_SYNC, UNCLEAN, CLEANUP, RETENTION_MS, RETENTION_BYTES];
     let resource = |topic: &Topic| DescribeConfigsResource {
         resource_type: TOPIC,
         resource_name: topic.name.as_str().into(),
-        configuration_keys: Some(vec![MIN_IN_SYNC.into(), UNCLEAN.into()]),
+        configuration_keys: Some(keys.map(Str::from).into()),
         ..DescribeConfigsResource::default()
     };
     let request = DescribeConfigsRequest {
-        resources: topics.iter().map(resource).collect(),
+        resources: kafka.topics.iter().map(resource).collect(),
         ..DescribeConfigsRequest::default()
     };
     let response = cluster.any().await?.call(&request).await?;
-    for topic in topics {
-        let mut results = response.results.iter();
-        let Some(found) = results.find(|found| *found.resource_name == *topic.name) else {
-            continue;
-        };
-        let min = value(found, MIN_IN_SYNC).and_then(|value| value.parse().ok());
-        topic.min_in_sync = min.unwrap_or(1);
-        topic.is_unclean = value(found, UNCLEAN) == Some("true");
+    let results = response.results.iter();
+    let results: BTreeMap<&str, _> = results.map(|one| (&*one.resource_name, one)).collect();
+    for topic in &mut kafka.topics {
+        match results.get(topic.name.as_str()) {
+            Some(found) if found.error_code == ErrorCode::NONE => {
+                topic.settings = Some(settings(found));
+            }
+            Some(found) if found.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+                kafka.forbidden_topics.insert(topic.name.clone());
+            }
+            _ => {}
+        }
     }
     Ok(())
 }
 
-fn value<'a>(found: &'a DescribeConfigsResult, key: &str) -> Option<&'a str> {
-    let config = found.configs.iter().find(|config| *config.name == *key)?;
-    config.value.as_deref()
+fn settings(found: &DescribeConfigsResult) -> TopicSettings {
+    let value = |key: &str| {
+        let config = found.configs.iter().find(|config| *config.name == *key)?;
+        config.value.as_deref()
+    };
+    // -1 is no limit
+    let limit = |key: &str| value(key)?.parse::<u64>().ok();
+    let min_in_sync = value(MIN_IN_SYNC).and_then(|value| value.parse().ok());
+    TopicSettings {
+        min_in_sync: min_in_sync.unwrap_or(1),
+        is_unclean: value(UNCLEAN) == Some("true"),
+        is_compacted: value(CLEANUP).is_some_and(|policy| policy.contains("compact")),
+        retention_ms: limit(RETENTION_MS),
+        retention_bytes: limit(RETENTION_BYTES),
+    }
+}
+
+async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
+    let ids = kafka.brokers.keys();
+    for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
+        // one that has just gone is found by its partitions
+        let Ok(broker) = cluster.broker(*id).await else {
+            continue;
+        };
+        let Ok(answer) = broker.call(&DescribeLogDirsRequest::default()).await else {
+            continue;
+        };
+        // brokers before 3.2 refuse with an empty list and no error code
+        kafka.is_cluster_forbidden |= answer.results.is_empty();
+        let dirs = answer.results.iter().map(|dir| log_dir(*id, dir));
+        kafka.log_dirs.extend(dirs);
+    }
+}
+
+fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
+    let bytes = |bytes: i64| u64::try_from(bytes).unwrap_or(0);
+    let sizes = dir.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(move |one| {
+            let name = (topic.name.to_string(), one.partition_index);
+            (name, bytes(one.partition_size))
+        })
+    });
+    let space = (bytes(dir.total_bytes), bytes(dir.usable_bytes));
+    LogDir {
+        broker,
+        path: dir.log_dir.to_string(),
+        has_failed: dir.error_code.is_some(),
+        space: Some(space).filter(|(total, _)| *total > 0),
+        partitions: sizes.collect(),
+    }
+}
+
+/// Metadata leaves out the topics that a client may not describe. The log directories have their names.
+async fn add_hidden_topics(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
+    let stored = kafka.log_dirs.iter().flat_map(|dir| dir.partitions.keys());
+    let mut unlisted: BTreeSet<&str> = stored.map(|(topic, _)| topic.as_str()).collect();
+    for topic in &kafka.topics {
+        unlisted.remove(topic.name.as_str());
+    }
+    let unlisted: Vec<&str> = unlisted.into_iter().collect();
+    if unlisted.is_empty() {
+        return Ok(());
+    }
+    let answer = cluster.metadata(Some(&unlisted)).await?;
+    let topics = answer.topics.iter();
+    let hidden = topics.filter(|one| one.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    let names = hidden.filter_map(|one| one.name.as_deref().map(str::to_owned));
+    kafka.forbidden_topics.extend(names);
+    Ok(())
+}
+
+/// The offset at a time in each partition that has one.
+async fn offsets_at(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+    time: i64,
+) -> Result<BTreeMap<TopicPartition, i64>, CallError> {
+    let times = partitions.iter().map(|one| (one.clone(), time)).collect();
+    let (found, _) = list_reachable_offsets(cluster, &times, 0).await?;
+    let found = found.into_iter();
+    let offsets = found.filter_map(|(name, offset)| Some((name, offset.ok()?)));
+    Ok(offsets.filter(|(_, offset)| *offset >= 0).collect())
+}
+
+async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
+    let mut led: Vec<TopicPartition> = Vec::new();
+    for topic in &kafka.topics {
+        let partitions = topic.partitions.iter();
+        let asked = partitions.filter(|one| !kafka.unreachable.contains(&one.leader));
+        led.extend(asked.map(|one| (Str::from(topic.name.as_str()), one.index)));
+    }
+    // version 0 answers by the times of files
+    if led.is_empty() || cluster.any().await?.version_of::<ListOffsetsRequest>()? == 0 {
+        return Ok(());
+    }
+    let now = now_ms();
+    let future = offsets_at(cluster, &led, now + HOUR_MS).await?;
+    let recent = offsets_at(cluster, &led, now - DAY_MS).await?;
+    let first = offsets_at(cluster, &led, EARLIEST).await?;
+    let end = offsets_at(cluster, &led, LATEST).await?;
+    for topic in &mut kafka.topics {
+        for partition in &mut topic.partitions {
+            let name = (Str::from(topic.name.as_str()), partition.index);
+            partition.has_future_record = future.contains_key(&name);
+            let offsets = [&first, &recent, &end].map(|all| all.get(&name).copied());
+            if let [Some(first), Some(recent), Some(end)] = offsets {
+                let share = (end - recent) as f64 / (end - first).max(1) as f64;
+                partition.recent_share = share.clamp(0.0, 1.0);
+            }
+        }
+    }
+    Ok(())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::ensemble::twice;
-use crate::doctor::facts::{ConfigFile, Facts, Kind};
+use crate::doctor::facts::{ConfigFile, Facts, Kind, Topic};
 use crate::doctor::finding::Finding;
 
 /// A session timeout that ZooKeeper does not grant.
@@ -66,7 +66,7 @@ pub(super) fn is_local(host: &str) -> bool {
     host == "localhost" || host.starts_with("127.") || host == "::1" || host == "[::1]"
 }
 
-fn host_of(address: &str) -> &str {
+pub(super) fn host_of(address: &str) -> &str {
     let address = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
@@ -130,7 +130,8 @@ pub(super) fn unclean(facts: &Facts) -> Vec<Finding> {
     let mut found: Vec<Finding> = in_files.collect();
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     if found.is_empty() {
-        found.extend(topics.filter(|topic| topic.is_unclean).map(|topic| {
+        let is_unclean = |topic: &&Topic| topic.settings.as_ref().is_some_and(|set| set.is_unclean);
+        found.extend(topics.filter(is_unclean).map(|topic| {
             let command = format!(
                 "kafka-configs.sh --bootstrap-server {} --alter --entity-type topics --entity-name {} --add-config {KEY}=false",
                 facts.broker_address(),

@@ -2,8 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::doctor::facts::{ConfigFile, Facts, Kind, Machine};
+use proto::properties::decode_long;
+
+use crate::doctor::facts::{ConfigFile, Facts, Kind, LAG_TRANSACTIONS, MAX_BUFFER_OPTION, Machine};
 use crate::doctor::finding::Finding;
+
+/// Default of `jute.maxbuffer`.
+const MAX_BUFFER_BYTES: u64 = 0xf_ffff;
+/// Speed of a network whose interfaces report none.
+const ASSUMED_MBITS: u64 = 100;
 
 fn id_of(file: &ConfigFile) -> Option<i64> {
     file.number("myid")
@@ -187,12 +194,13 @@ pub(super) fn purge(facts: &Facts) -> Vec<Finding> {
 
 /// Members that do not answer. Without a majority it is an error.
 pub(super) fn quorum(facts: &Facts) -> Vec<Finding> {
-    let away: Vec<_> = facts.members.iter().filter(|m| m.mode.is_none()).collect();
-    let serving = facts.members.len() - away.len();
-    let has_quorum = serving * 2 > facts.members.len();
+    let members = facts.members();
+    let away: Vec<_> = members.iter().filter(|one| !facts.serves(one)).collect();
+    let serving = members.len() - away.len();
+    let has_quorum = serving * 2 > members.len();
     let one = |address: &str| {
         let command = "on that machine: systemctl start zookeeper";
-        match (has_quorum, facts.members.len()) {
+        match (has_quorum, members.len()) {
             (_, 1) => Finding::error(format!("ZooKeeper at {address} does not answer"), command),
             (true, _) => {
                 let sentence =
@@ -207,4 +215,74 @@ pub(super) fn quorum(facts: &Facts) -> Vec<Finding> {
         }
     };
     away.iter().map(|member| one(&member.address)).collect()
+}
+
+pub(super) fn lag(facts: &Facts) -> Vec<Finding> {
+    let members = facts.members().iter();
+    let lagging = members.filter(|member| member.lag >= LAG_TRANSACTIONS);
+    lagging
+        .map(|member| {
+            let sentence = format!(
+                "ZooKeeper at {} stays {} transactions behind its leader",
+                member.address, member.lag
+            );
+            Finding::warning(sentence, "on that machine: iostat -x 1")
+        })
+        .collect()
+}
+
+/// A snapshot that takes more than half of `initLimit` to send.
+pub(super) fn init(facts: &Facts) -> Vec<Finding> {
+    let files = facts.files(Kind::ZooKeeper);
+    let members = files.filter(|(_, file)| file.voters().len() > 1);
+    let slow = members.filter_map(|(machine, file)| {
+        let data_dir = file.value("dataDir")?;
+        let folder = machine.folders.iter().find(|one| one.path == data_dir)?;
+        let bytes = folder.snapshot_bytes?;
+        let mbits = machine.link_mbits.unwrap_or(ASSUMED_MBITS).max(1);
+        let sending_ms = bytes / 125 / mbits;
+        let tick_ms = u64::try_from(file.number("tickTime").unwrap_or(3000)).ok()?;
+        let ticks = u64::try_from(file.number("initLimit")?).ok()?;
+        let limit_ms = ticks.saturating_mul(tick_ms);
+        (sending_ms > limit_ms / 2).then(|| {
+            let sentence = format!(
+                "a snapshot of {} MB takes {} s at {mbits} Mbit/s, and initLimit allows {} s: a new member may fail to join",
+                bytes >> 20,
+                sending_ms / 1000,
+                limit_ms / 1000
+            );
+            let ticks = (sending_ms * 4).div_ceil(tick_ms.max(1));
+            let command = format!("set initLimit={ticks} on all servers");
+            Finding::warning(sentence, command).at(machine, file, "initLimit")
+        })
+    });
+    slow.collect()
+}
+
+/// Data or a list of children that has four fifths of `jute.maxbuffer`.
+pub(super) fn znode(facts: &Facts) -> Vec<Finding> {
+    let limits = facts.files(Kind::ZooKeeper).map(|(_, file)| {
+        let set = file.value(MAX_BUFFER_OPTION).and_then(decode_long);
+        set.and_then(|bytes| u64::try_from(bytes).ok())
+            .unwrap_or(MAX_BUFFER_BYTES)
+    });
+    let limit = limits.min().unwrap_or(MAX_BUFFER_BYTES);
+    let znodes = facts.tree().into_iter().flat_map(|tree| &tree.largest);
+    let large = znodes.filter_map(|znode| {
+        let (bytes, part) = match znode.data_bytes >= znode.children_bytes {
+            true => (znode.data_bytes, "data"),
+            false => (znode.children_bytes, "names of children"),
+        };
+        (bytes > limit / 5 * 4).then(|| {
+            let path = &znode.path;
+            let sentence = format!(
+                "{path} has {} KB of {part}, and jute.maxbuffer allows {} KB",
+                bytes >> 10,
+                limit >> 10
+            );
+            let quoted = path.replace('\'', "'\\''");
+            Finding::warning(sentence, format!("zkCli.sh stat '{quoted}'"))
+        })
+    });
+    large.collect()
 }

@@ -1,7 +1,7 @@
 //! Checks of each machine: disks, memory, power, ports, names, and files that no server starts with.
 
 use super::brokers::is_local;
-use crate::doctor::facts::{Facts, Folder, Kind, Machine};
+use crate::doctor::facts::{DAY_MS, Facts, Folder, Kind, Machine};
 use crate::doctor::finding::Finding;
 
 /// Clocks differ from here on.
@@ -90,7 +90,7 @@ pub(super) fn port_taken(facts: &Facts) -> Vec<Finding> {
     )
 }
 
-fn folders(facts: &Facts, finding: impl Fn(&Folder) -> Option<Finding>) -> Vec<Finding> {
+pub(super) fn folders(facts: &Facts, finding: impl Fn(&Folder) -> Option<Finding>) -> Vec<Finding> {
     let all = |machine: &'_ Machine| machine.folders.clone();
     each(facts, all, |_, folder| finding(&folder))
 }
@@ -207,7 +207,10 @@ pub(super) fn swap(facts: &Facts) -> Vec<Finding> {
 /// Files that the brokers of this machine need, by the partitions of the largest one.
 pub(super) fn open_files(facts: &Facts) -> Vec<Finding> {
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
-    let partitions = dirs.map(|dir| dir.partitions as u64).max().unwrap_or(0);
+    let partitions = dirs
+        .map(|dir| dir.partitions.len() as u64)
+        .max()
+        .unwrap_or(0);
     let needed = partitions * FILES_PER_PARTITION + OTHER_FILES;
     let brokers = |machine: &'_ Machine| machine.servers.clone();
     each(facts, brokers, |_, server| {
@@ -232,6 +235,40 @@ pub(super) fn owner(facts: &Facts) -> Vec<Finding> {
         let command = format!("chown -R --reference={0} {0}", folder.path);
         Some(Finding::error(sentence, command))
     })
+}
+
+fn release(machine: &Machine) -> Vec<u64> {
+    let numbers = machine.version.split(['.', '-']);
+    numbers.map_while(|number| number.parse().ok()).collect()
+}
+
+/// An upgrade that has not reached all machines or processes after a day.
+pub(super) fn version(facts: &Facts) -> Vec<Finding> {
+    let is_settled = |machine: &&Machine| machine.installed_ms_ago > DAY_MS;
+    let settled = facts.machines.iter().filter(is_settled);
+    let mut found = Vec::new();
+    if let Some(newest) = settled.clone().max_by_key(|machine| release(machine)) {
+        let is_older = |machine: &Machine| release(machine) < release(newest);
+        found = flag(facts, is_older, |_| {
+            let (name, version) = (&newest.name, &newest.version);
+            let sentence =
+                format!("this machine has an older version than {name}, which has {version}");
+            let command = "install the same package, or: scripts/install.sh --prefix /opt";
+            Finding::warning(sentence, command)
+        });
+    }
+    for machine in settled {
+        for server in machine.servers.iter().filter(|server| server.is_replaced) {
+            let sentence = format!("{} runs an older program than is installed", server.name);
+            let service = match server.name.as_str() {
+                "broker" => "kafka",
+                _ => "zookeeper",
+            };
+            let command = format!("one machine at a time: systemctl restart {service}");
+            found.push(Finding::warning(sentence, command).on(machine));
+        }
+    }
+    found
 }
 
 /// Whether a host of a configuration is another machine.

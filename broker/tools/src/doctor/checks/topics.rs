@@ -4,31 +4,43 @@ use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
 
-use crate::doctor::NEEDS_CONFIG;
-use crate::doctor::facts::{Facts, Partition, Topic};
+use super::first_few;
+use crate::doctor::facts::{Facts, Partition, Topic, Unanswered};
 use crate::doctor::finding::Finding;
 
 /// From so many brokers on a topic can have a copy that bears a loss and still has a majority.
 const REPLICATED_FROM: usize = 3;
 
+/// Time after which the deletion of a topic is stuck.
+const DELETION_MS: i64 = 5 * 60_000;
+const START: &str = "on its machine: systemctl start kafka";
+
+pub(super) fn unanswered(why: &Unanswered) -> Finding {
+    let with_keys = "kafka-doctor.sh --command-config admin.properties";
+    match why {
+        Unanswered::NoKeys(address) => {
+            let sentence = format!(
+                "not asked: {address} has listeners for TLS or logins: name a file with the keys of a client by \
+                 --command-config"
+            );
+            Finding::error(sentence, with_keys)
+        }
+        Unanswered::Refused(why) => Finding::error(format!("not asked: {why}"), with_keys),
+        Unanswered::Silent(why) => Finding::error(format!("no broker answers: {why}"), START),
+    }
+}
+
 /// No broker answers, or one that has replicas is away.
 pub(super) fn brokers(facts: &Facts) -> Vec<Finding> {
-    let start = "on its machine: systemctl start kafka";
     let kafka = match &facts.kafka {
         None => return Vec::new(),
-        Some(Err(error)) if error.ends_with(NEEDS_CONFIG) => {
-            let command = "kafka-doctor.sh --command-config admin.properties";
-            return vec![Finding::error(format!("not asked: {error}"), command)];
-        }
-        Some(Err(error)) => {
-            return vec![Finding::error(format!("no broker answers: {error}"), start)];
-        }
+        Some(Err(why)) => return vec![unanswered(why)],
         Some(Ok(kafka)) => kafka,
     };
     let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
     let known: BTreeSet<i32> = partitions.flat_map(|one| one.replicas.clone()).collect();
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
-    away.map(|id| Finding::error(format!("broker {id} has replicas and does not run"), start))
+    away.map(|id| Finding::error(format!("broker {id} has replicas and does not run"), START))
         .collect()
 }
 
@@ -56,7 +68,7 @@ fn topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
     topics.filter(|topic| !is_internal(&topic.name))
 }
 
-const ADD_REPLICAS: &str = "kafka-reassign-partitions.sh --execute with a plan of 3 replicas: see \"More brokers, other \
+pub(super) const ADD_REPLICAS: &str = "kafka-reassign-partitions.sh --execute with a plan of 3 replicas: see \"More brokers, other \
 places\" in the broker's README";
 
 pub(super) fn offsets(facts: &Facts) -> Vec<Finding> {
@@ -85,6 +97,11 @@ pub(super) fn one_copy(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
+/// 0 where the broker did not describe it.
+fn min_in_sync(topic: &Topic) -> usize {
+    topic.settings.as_ref().map_or(0, |set| set.min_in_sync)
+}
+
 fn set_min(facts: &Facts, topic: &Topic, value: usize) -> String {
     format!(
         "kafka-configs.sh --bootstrap-server {} --alter --entity-type topics --entity-name {} --add-config \
@@ -96,10 +113,10 @@ fn set_min(facts: &Facts, topic: &Topic, value: usize) -> String {
 
 pub(super) fn min_all(facts: &Facts) -> Vec<Finding> {
     let kafka = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
-    let strict = kafka.filter(|topic| replicas(topic) > 1 && topic.min_in_sync >= replicas(topic));
+    let strict = kafka.filter(|topic| replicas(topic) > 1 && min_in_sync(topic) >= replicas(topic));
     strict
         .map(|topic| {
-            let (name, count) = (&topic.name, topic.min_in_sync);
+            let (name, count) = (&topic.name, min_in_sync(topic));
             let sentence = format!(
                 "{name} takes acks=all only while all {count} replicas are in sync: one loss stops producers"
             );
@@ -113,7 +130,7 @@ pub(super) fn min_all(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn min_one(facts: &Facts) -> Vec<Finding> {
-    let lax = topics(facts).filter(|topic| replicas(topic) >= 3 && topic.min_in_sync == 1);
+    let lax = topics(facts).filter(|topic| replicas(topic) >= 3 && min_in_sync(topic) == 1);
     lax.map(|topic| {
         let sentence = format!(
             "{} acknowledges records that one disk alone has (min.insync.replicas is 1)",
@@ -124,55 +141,86 @@ pub(super) fn min_one(facts: &Facts) -> Vec<Finding> {
     .collect()
 }
 
-/// One finding for all partitions of which that is so, with the first few.
-fn partitions(
+/// Names the first partitions for which `is_wrong` holds. `None`: there is no such partition.
+pub(super) fn names_of(
     facts: &Facts,
-    is_wrong: impl Fn(&Partition) -> bool,
-    finding: impl Fn(String, &Partition) -> Finding,
-) -> Vec<Finding> {
-    const NAMED: usize = 3;
-    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
-    let all = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(move |one| (&topic.name, one))
-    });
-    let wrong: Vec<_> = all.filter(|(_, one)| is_wrong(one)).collect();
-    let Some((_, first)) = wrong.first() else {
-        return Vec::new();
-    };
-    let names = wrong.iter().take(NAMED);
-    let names: Vec<String> = names
-        .map(|(topic, one)| format!("{topic}-{}", one.index))
-        .collect();
-    let mut names = names.join(", ");
-    if wrong.len() > NAMED {
-        names.push_str(&format!(" and {} more", wrong.len() - NAMED));
+    is_wrong: impl Fn(&Topic, &Partition) -> bool,
+) -> Option<String> {
+    let mut names = Vec::new();
+    for topic in facts.kafka().into_iter().flat_map(|kafka| &kafka.topics) {
+        let wrong = topic.partitions.iter().filter(|one| is_wrong(topic, one));
+        names.extend(wrong.map(|one| format!("{}-{}", topic.name, one.index)));
     }
-    vec![finding(names, first)]
+    (!names.is_empty()).then(|| first_few(names))
 }
 
 pub(super) fn leaderless(facts: &Facts) -> Vec<Finding> {
-    partitions(
-        facts,
-        |one| one.leader < 0,
-        |names, first| {
-            let sentence = format!(
-                "no leader: {names}. The last replicas in sync are on {:?}",
-                first.in_sync
-            );
-            Finding::error(sentence, "start these brokers: systemctl start kafka")
-        },
-    )
+    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let mut partitions = topics.flat_map(|topic| &topic.partitions);
+    let first = partitions.find(|one| one.leader < 0);
+    let names = names_of(facts, |_, one| one.leader < 0);
+    let found = names.zip(first).map(|(names, first)| {
+        let sentence = format!(
+            "no leader: {names}. The last replicas in sync are on {:?}",
+            first.in_sync
+        );
+        Finding::error(sentence, "start these brokers: systemctl start kafka")
+    });
+    found.into_iter().collect()
 }
 
 pub(super) fn isr(facts: &Facts) -> Vec<Finding> {
-    let is_behind = |one: &Partition| one.leader >= 0 && one.in_sync.len() < one.replicas.len();
-    partitions(facts, is_behind, |names, _| {
+    let is_behind =
+        |_: &Topic, one: &Partition| one.leader >= 0 && one.in_sync.len() < one.replicas.len();
+    let found = names_of(facts, is_behind).map(|names| {
         let sentence = format!("not all replicas are in sync: {names}");
         let command = format!(
             "kafka-topics.sh --bootstrap-server {} --describe --under-replicated-partitions: start the brokers that Isr lacks",
             facts.broker_address()
         );
         Finding::warning(sentence, command)
-    })
+    });
+    found.into_iter().collect()
+}
+
+/// Retention by time waits for the newest record of a segment, and keeps all later segments meanwhile.
+pub(super) fn future(facts: &Facts) -> Vec<Finding> {
+    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let ahead = topics.filter(|topic| topic.partitions.iter().any(|one| one.has_future_record));
+    ahead
+        .map(|topic| {
+            let name = &topic.name;
+            let sentence = format!(
+                "{name} has a record whose time is more than an hour ahead: retention by time keeps it and all after it"
+            );
+            let command = format!(
+                "correct the producer's clock, or for new records: kafka-configs.sh --bootstrap-server {} --alter \
+                 --entity-type topics --entity-name {name} --add-config message.timestamp.type=LogAppendTime",
+                facts.broker_address()
+            );
+            Finding::warning(sentence, command)
+        })
+        .collect()
+}
+
+pub(super) fn deletion(facts: &Facts) -> Vec<Finding> {
+    let mut machines = facts.machines.iter();
+    let first = machines.find(|machine| !machine.deletions.is_empty());
+    let deletions = first.into_iter().flat_map(|machine| &machine.deletions);
+    let stuck = deletions.filter(|deletion| deletion.waited_ms > DELETION_MS);
+    stuck
+        .map(|deletion| {
+            let (topic, minutes) = (&deletion.topic, deletion.waited_ms / 60_000);
+            let sentence = format!("the deletion of {topic} has waited {minutes} minutes");
+            let absent = deletion.absent_brokers.iter();
+            let absent: Vec<String> = absent.map(|id| format!("broker {id}")).collect();
+            if absent.is_empty() {
+                let command = format!(
+                    "a reassignment or a failed disk holds it up: grep -F {topic} in the log of the controller"
+                );
+                return Finding::warning(sentence, command);
+            }
+            Finding::warning(format!("{sentence} for {}", first_few(absent)), START)
+        })
+        .collect()
 }

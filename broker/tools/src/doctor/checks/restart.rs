@@ -1,0 +1,52 @@
+//! The check of `--restart`: whether a broker can stop now without stopping a partition.
+
+use super::access::kafka_rights;
+use super::topics::{ADD_REPLICAS, names_of, unanswered};
+use crate::doctor::facts::{Facts, Partition, Topic};
+use crate::doctor::finding::Finding;
+
+/// Errors may end by waiting. Warnings are about partitions with too few replicas for any restart.
+pub(super) fn restart(facts: &Facts) -> Vec<Finding> {
+    let Some(id) = facts.restart else {
+        return Vec::new();
+    };
+    let kafka = match &facts.kafka {
+        Some(Ok(kafka)) => kafka,
+        Some(Err(why)) => return vec![unanswered(why)],
+        None => {
+            let command = format!("kafka-doctor.sh --restart {id} --bootstrap-server HOST:9092");
+            return vec![Finding::error("not asked: no broker is named", command)];
+        }
+    };
+    if let Some(finding) = kafka_rights(facts, kafka) {
+        return vec![finding];
+    }
+    if !kafka.brokers.contains_key(&id) {
+        let sentence = format!("broker {id} does not run");
+        let command = "name the broker.id of a running broker";
+        return vec![Finding::error(sentence, command)];
+    }
+    let needed = |topic: &Topic| topic.settings.as_ref().map_or(1, |set| set.min_in_sync);
+    let stops = |topic: &Topic, one: &Partition| {
+        one.in_sync.contains(&id) && one.in_sync.len() <= needed(topic)
+    };
+    let can_catch_up = |topic: &Topic, one: &Partition| one.replicas.len() > needed(topic);
+    let now = names_of(facts, |topic, one| {
+        stops(topic, one) && can_catch_up(topic, one)
+    });
+    let now = now.map(|names| {
+        let sentence = format!(
+            "stopping broker {id} now stops acks=all on {names}: too few other replicas are in sync"
+        );
+        Finding::error(sentence, format!("kafka-doctor.sh --restart {id} --wait"))
+    });
+    let always = names_of(facts, |topic, one| {
+        stops(topic, one) && !can_catch_up(topic, one)
+    });
+    let always = always.map(|names| {
+        let sentence =
+            format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");
+        Finding::warning(sentence, ADD_REPLICAS)
+    });
+    now.into_iter().chain(always).collect()
+}

@@ -1,0 +1,364 @@
+//! For each check a damage to the sound cluster that only this check finds.
+
+use super::*;
+
+pub(super) type Break = fn(&mut Facts);
+
+/// For each check what breaks it, and a part of the sentence.
+pub(super) const BROKEN: &[(&str, Break, &str)] = &[
+    (
+        "config",
+        |f| f.machines[0].files[2].refusal = Some("log.dirs is missing".into()),
+        "log.dirs is missing",
+    ),
+    (
+        "clock",
+        |f| f.machines[1].clock_ahead_ms = Some(4300),
+        "4 s ahead of",
+    ),
+    (
+        "name",
+        |f| f.machines[0].unknown_hosts.push("pi3".into()),
+        "pi3, which the configuration names",
+    ),
+    (
+        "port-taken",
+        |f| {
+            f.machines[0].taken_ports.push(TakenPort {
+                port: 8080,
+                key: "admin.serverPort".into(),
+                file: "zoo.cfg".into(),
+                holder: "process 812 (java)".into(),
+            });
+        },
+        "process 812 (java) has port 8080",
+    ),
+    (
+        "disk",
+        |f| f.machines[0].folders[1].free_bytes = 3 << 30,
+        "3 of 32 GB are free for /opt/kafka_data",
+    ),
+    (
+        "disk",
+        |f| {
+            kafka(f).log_dirs.push(LogDir {
+                broker: 9,
+                path: "/opt/kafka_data".into(),
+                has_failed: false,
+                space: Some((32 << 30, 1 << 30)),
+                partitions: BTreeMap::new(),
+            })
+        },
+        "1 of 32 GB are free for /opt/kafka_data of broker 9",
+    ),
+    (
+        "volatile",
+        |f| f.machines[0].folders[1].is_volatile = true,
+        "empties /opt/kafka_data",
+    ),
+    (
+        "fs-errors",
+        |f| f.machines[0].disk_errors.push(("mmcblk0p2".into(), 3)),
+        "mmcblk0p2 has had 3 errors",
+    ),
+    (
+        "power",
+        |f| f.machines[0].low_voltage = true,
+        "power supply",
+    ),
+    (
+        "files",
+        |f| f.machines[0].servers[1].open_file_limit = 1024,
+        "may open 1024 files, and needs up to 4276",
+    ),
+    (
+        "swap",
+        |f| f.machines[0].servers[1].swapped_kb = 80 << 10,
+        "80 MB of broker",
+    ),
+    ("oom", |f| f.machines[0].oom_kills = 1, "memory ran out"),
+    (
+        "owner",
+        |f| f.machines[0].folders[1].foreign = Some((3, "/opt/kafka_data/test-0".into())),
+        "3 files in /opt/kafka_data",
+    ),
+    (
+        "myid",
+        |f| line(f, Kind::MyId, "myid", "4"),
+        "myid is 4, and zoo.cfg lists the servers 1, 2, 3",
+    ),
+    (
+        "myid",
+        |f| f.machines[0].files.retain(|file| file.kind != Kind::MyId),
+        "/opt/zookeeper_data/myid is missing",
+    ),
+    (
+        "myid-twice",
+        |f| line(f, Kind::MyId, "myid", "1"),
+        "myid is 1, as in myid of pi1",
+    ),
+    (
+        "members",
+        |f| line(f, Kind::ZooKeeper, "server.3", "pi3:2888:3999"),
+        "server.3 is not the same",
+    ),
+    (
+        "ticks",
+        |f| line(f, Kind::ZooKeeper, "syncLimit", "10"),
+        "syncLimit is 10, and 5 in",
+    ),
+    (
+        "even",
+        |f| lines(f, Kind::ZooKeeper, "server.4", "pi4:2888:3888"),
+        "4 servers vote, and 1 may fail: as many as with 3",
+    ),
+    (
+        "one-host",
+        |f| lines(f, Kind::ZooKeeper, "server.2", "pi1:2889:3889"),
+        "most servers run on pi1",
+    ),
+    (
+        "purge",
+        |f| line(f, Kind::ZooKeeper, "autopurge.purgeInterval", "0"),
+        "never deleted",
+    ),
+    (
+        "quorum",
+        |f| stop_members(f, 1),
+        "pi1:2181 does not answer; 2 others serve",
+    ),
+    ("quorum", |f| stop_members(f, 3), "there is no majority"),
+    (
+        "session",
+        |f| line(f, Kind::Broker, "zookeeper.session.timeout.ms", "60000"),
+        "60000 ms become 40000 ms",
+    ),
+    (
+        "id-twice",
+        |f| line(f, Kind::Broker, "broker.id", "1"),
+        "broker.id is 1, as in server.properties of pi1",
+    ),
+    (
+        "advertised",
+        |f| line(f, Kind::Broker, "listeners", "PLAINTEXT://localhost:9092"),
+        "are sent to localhost",
+    ),
+    (
+        "connect",
+        |f| {
+            line(
+                f,
+                Kind::Broker,
+                "zookeeper.connect",
+                "pi1:2181,pi2:2181/kafka",
+            )
+        },
+        "joins another cluster",
+    ),
+    (
+        "unclean",
+        |f| line(f, Kind::Broker, "unclean.leader.election.enable", "true"),
+        "acknowledged records are lost",
+    ),
+    (
+        "unclean",
+        |f| settings(f).is_unclean = true,
+        "test: a replica that is behind",
+    ),
+    (
+        "brokers",
+        |f| f.kafka = Some(Err(Unanswered::Silent("refused".into()))),
+        "no broker answers: refused",
+    ),
+    (
+        "brokers",
+        |f| drop(kafka(f).brokers.remove(&3)),
+        "broker 3 has replicas and does not run",
+    ),
+    (
+        "log-dir",
+        |f| kafka(f).log_dirs[1].has_failed = true,
+        "/opt/kafka_data of broker 2 has failed",
+    ),
+    (
+        "offsets",
+        |f| {
+            let alone = &mut kafka(f).topics[0].partitions[0];
+            (alone.replicas, alone.in_sync) = (vec![1], vec![1]);
+        },
+        "consumer groups stop",
+    ),
+    (
+        "one-copy",
+        |f| {
+            let alone = &mut test_topic(f).partitions[0];
+            (alone.replicas, alone.in_sync) = (vec![1], vec![1]);
+        },
+        "test has one replica",
+    ),
+    ("min-all", |f| settings(f).min_in_sync = 3, "all 3 replicas"),
+    ("min-one", |f| settings(f).min_in_sync = 1, "one disk alone"),
+    (
+        "leaderless",
+        |f| test_topic(f).partitions[0].leader = -1,
+        "no leader: test-0",
+    ),
+    (
+        "isr",
+        |f| test_topic(f).partitions[0].in_sync = vec![1, 2],
+        "not all replicas are in sync: test-0",
+    ),
+    (
+        "name-differs",
+        |f| resolve(f, 2, "pi3", [127, 0, 1, 1]),
+        "pi3 is 127.0.1.1 here",
+    ),
+    (
+        "name-differs",
+        |f| resolve(f, 1, "pi3", [10, 0, 0, 9]),
+        "pi3 is 10.0.0.9 here, and 10.0.0.3 on pi1",
+    ),
+    (
+        "port",
+        |f| {
+            f.machines[0].ensemble.members[2]
+                .closed
+                .push("pi3:3888".into())
+        },
+        "pi3:3888 cannot be reached from here",
+    ),
+    (
+        "port",
+        |f| {
+            let member = &mut f.machines[0].ensemble.members[1];
+            (member.mode, member.closed) = (None, vec!["pi2:2181".into()]);
+        },
+        "pi2:2181 cannot be reached from here",
+    ),
+    (
+        "port",
+        |f| kafka(f).unreachable = [2].into(),
+        "pi2:9092 cannot be reached from here",
+    ),
+    (
+        "fsync",
+        |f| f.machines[0].folders[0].sync_ms = Some(180),
+        "/opt/zookeeper_data takes up to 180 ms",
+    ),
+    (
+        "disk-plan",
+        |f| test_topic(f).partitions[0].recent_share = 1.0,
+        "needs 30 GB more, most for test, and 20 GB are free",
+    ),
+    (
+        "disk-plan",
+        |f| settings(f).retention_ms = None,
+        "needs 30 GB more",
+    ),
+    (
+        "wear",
+        |f| f.machines[0].folders[1].card = Some(("mmcblk0p2".into(), 31 << 30)),
+        "mmcblk0p2 takes 31 GB a day",
+    ),
+    (
+        "version",
+        |f| f.machines[1].version = "0.10.0".into(),
+        "older version than pi2, which has 0.10.0",
+    ),
+    (
+        "version",
+        |f| f.machines[0].servers[1].is_replaced = true,
+        "broker runs an older program",
+    ),
+    (
+        "cert",
+        |f| f.machines[0].certificates = [certificate(29)].into(),
+        "CN=pi1 in server.pem expires in 29 days",
+    ),
+    (
+        "cert",
+        |f| f.machines[0].certificates = [certificate(-1)].into(),
+        "expired on 2030-01-04",
+    ),
+    (
+        "rights",
+        |f| (kafka(f).is_cluster_forbidden, kafka(f).topics) = (true, Vec::new()),
+        "to describe the cluster",
+    ),
+    (
+        "rights",
+        |f| (kafka(f).forbidden_topics, test_topic(f).settings) = (["test".into()].into(), None),
+        "to describe test",
+    ),
+    (
+        "rights",
+        |f| f.machines[0].ensemble.refusal = Some("NoAuth for /".into()),
+        "may not read ZooKeeper: NoAuth for /",
+    ),
+    (
+        "lag",
+        |f| f.machines[0].ensemble.members[1].lag = 5000,
+        "pi2:2181 stays 5000 transactions behind",
+    ),
+    (
+        "init",
+        |f| f.machines[0].link_mbits = None,
+        "200 MB takes 16 s at 100 Mbit/s, and initLimit allows 20 s",
+    ),
+    (
+        "znode",
+        |f| tree(f).largest[0].data_bytes = 900 << 10,
+        "/a has 900 KB of data",
+    ),
+    (
+        "znode",
+        |f| tree(f).largest[0].children_bytes = 900 << 10,
+        "/a has 900 KB of names of children",
+    ),
+    (
+        "znode",
+        |f| line(f, Kind::ZooKeeper, MAX_BUFFER_OPTION, "0x80000"),
+        "allows 512 KB",
+    ),
+    (
+        "admin",
+        |f| line(f, Kind::ZooKeeper, "admin.serverAddress", ""),
+        "port 8080 may copy or replace all znodes",
+    ),
+    (
+        "brokers",
+        |f| f.kafka = Some(Err(Unanswered::NoKeys("pi1:9093".into()))),
+        "not asked: pi1:9093 has listeners for TLS",
+    ),
+    (
+        "brokers",
+        |f| f.kafka = Some(Err(Unanswered::Refused("wrong password".into()))),
+        "not asked: wrong password",
+    ),
+    (
+        "future",
+        |f| test_topic(f).partitions[0].has_future_record = true,
+        "test has a record whose time",
+    ),
+    (
+        "deletion",
+        |f| f.machines[0].deletions = vec![deletion(6, vec![3])],
+        "old has waited 6 minutes for broker 3",
+    ),
+    (
+        "restart",
+        |f| (f.restart, test_topic(f).partitions[0].in_sync) = (Some(2), vec![1, 2]),
+        "stopping broker 2 now stops acks=all on test-0",
+    ),
+    (
+        "restart",
+        |f| (f.restart, settings(f).min_in_sync) = (Some(2), 3),
+        "each stop of broker 2 stops acks=all on test-0",
+    ),
+    ("restart", |f| f.restart = Some(9), "broker 9 does not run"),
+    (
+        "restart",
+        |f| (f.restart, kafka(f).is_cluster_forbidden) = (Some(2), true),
+        "not checked",
+    ),
+];

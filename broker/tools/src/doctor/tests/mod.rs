@@ -1,0 +1,282 @@
+//! A sound cluster has no findings, and each check finds the one thing that is broken for it.
+
+mod broken;
+
+use std::collections::BTreeMap;
+
+use broken::{BROKEN, Break};
+use proto::properties::Properties;
+
+use super::checks::{CHECKS, run};
+use super::facts::{
+    Certificate, ConfigFile, DAY_MS, Deletion, Ensemble, Facts, Folder, Kafka, Kind, LogDir,
+    MAX_BUFFER_OPTION, Machine, Member, Partition, Server, TakenPort, Topic, TopicSettings, Tree,
+    Unanswered, Znode,
+};
+
+const ZOO: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=/opt/zookeeper_data\nclientPort=2181\n\
+    autopurge.purgeInterval=24\nadmin.serverAddress=127.0.0.1\n\
+    server.1=pi1:2888:3888\nserver.2=pi2:2888:3888\nserver.3=pi3:2888:3888\n";
+
+fn file(kind: Kind, path: &str, text: &str) -> ConfigFile {
+    let properties = Properties::parse(path, text.as_bytes()).unwrap();
+    ConfigFile::new(kind, path, &properties)
+}
+
+fn server(name: &str) -> Server {
+    Server {
+        name: name.into(),
+        pid: 7,
+        swapped_kb: 100,
+        open_file_limit: 65_536,
+        is_replaced: false,
+    }
+}
+
+fn certificate(days_left: i64) -> Certificate {
+    Certificate {
+        store: "server.pem".into(),
+        subject: "CN=pi1".into(),
+        days_left,
+        last_day: "2030-01-04".into(),
+    }
+}
+
+fn ensemble() -> Ensemble {
+    let member = |id: i32| Member {
+        address: format!("pi{id}:2181"),
+        mode: Some(if id == 3 { "leader" } else { "follower" }.into()),
+        lag: 10,
+        closed: Vec::new(),
+    };
+    let znode = Znode {
+        path: "/a".into(),
+        data_bytes: 500 << 10,
+        children_bytes: 100,
+    };
+    Ensemble {
+        members: (1..=3).map(member).collect(),
+        tree: Some(Tree {
+            is_root_open: true,
+            largest: vec![znode],
+        }),
+        refusal: None,
+    }
+}
+
+fn deletion(minutes: i64, absent_brokers: Vec<i64>) -> Deletion {
+    Deletion {
+        topic: "old".into(),
+        waited_ms: minutes * 60_000,
+        absent_brokers,
+    }
+}
+
+fn machine(id: i32) -> Machine {
+    let broker = format!(
+        "broker.id={id}\nlog.dirs=/opt/kafka_data\nzookeeper.connect=pi1:2181,pi2:2181,pi3:2181\n\
+         zookeeper.session.timeout.ms=18000\nlisteners=PLAINTEXT://pi{id}:9092\n"
+    );
+    let folder = |path: &str| Folder {
+        path: path.into(),
+        total_bytes: 32 << 30,
+        free_bytes: 20 << 30,
+        is_volatile: false,
+        foreign: None,
+        sync_ms: Some(20),
+        card: Some(("mmcblk0p2".into(), 2 << 30)),
+        snapshot_bytes: Some(200 << 20),
+    };
+    let address = |host: u8| (format!("pi{host}"), vec![[10, 0, 0, host].into()]);
+    Machine {
+        name: format!("pi{id}"),
+        clock_ahead_ms: Some(i64::from(id) * 200),
+        clock_error_ms: 10,
+        files: vec![
+            file(Kind::ZooKeeper, "zoo.cfg", ZOO),
+            file(Kind::MyId, "myid", &format!("myid={id}")),
+            file(Kind::Broker, "server.properties", &broker),
+        ],
+        folders: vec![folder("/opt/zookeeper_data"), folder("/opt/kafka_data")],
+        servers: vec![server("zk-server"), server("broker")],
+        addresses: (1..=3).map(address).collect(),
+        link_mbits: Some(1000),
+        version: "0.9.0".into(),
+        installed_ms_ago: 2 * DAY_MS,
+        certificates: [certificate(30)].into(),
+        ensemble: ensemble(),
+        deletions: vec![deletion(1, vec![])],
+        ..Machine::default()
+    }
+}
+
+fn topic(name: &str) -> Topic {
+    Topic {
+        name: name.into(),
+        partitions: vec![Partition {
+            index: 0,
+            leader: 1,
+            replicas: vec![1, 2, 3],
+            in_sync: vec![1, 2, 3],
+            has_future_record: false,
+            recent_share: 0.2,
+        }],
+        settings: Some(TopicSettings {
+            min_in_sync: 2,
+            retention_ms: Some(7 * DAY_MS as u64),
+            ..TopicSettings::default()
+        }),
+    }
+}
+
+fn sound() -> Facts {
+    let partitions = || (0..60).map(|index| (("test".to_owned(), index), 5 << 30));
+    let log_dir = |broker| LogDir {
+        broker,
+        path: "/opt/kafka_data".into(),
+        has_failed: false,
+        space: Some((32 << 30, 20 << 30)),
+        partitions: partitions().collect(),
+    };
+    let brokers = (1..=3).map(|id| (id, format!("pi{id}:9092")));
+    Facts {
+        machines: (1..=3).map(machine).collect(),
+        restart: None,
+        kafka: Some(Ok(Kafka {
+            brokers: brokers.collect::<BTreeMap<_, _>>(),
+            topics: vec![topic("__consumer_offsets"), topic("test")],
+            log_dirs: (1..=3).map(log_dir).collect(),
+            ..Kafka::default()
+        })),
+    }
+}
+
+/// Writes a line into one file of the second machine, in the place of one with its key.
+fn line(facts: &mut Facts, kind: Kind, key: &str, value: &str) {
+    let files = &mut facts.machines[1].files;
+    let file = files.iter_mut().find(|file| file.kind == kind).unwrap();
+    file.entries.retain(|(name, ..)| name != key);
+    if !value.is_empty() {
+        file.entries.push((key.into(), value.into(), 9));
+    }
+}
+
+/// Writes it into the files of all machines.
+fn lines(facts: &mut Facts, kind: Kind, key: &str, value: &str) {
+    for _ in 0..3 {
+        line(facts, kind, key, value);
+        facts.machines.rotate_left(1);
+    }
+}
+
+fn kafka(facts: &mut Facts) -> &mut Kafka {
+    facts.kafka.as_mut().unwrap().as_mut().unwrap()
+}
+
+fn test_topic(facts: &mut Facts) -> &mut Topic {
+    &mut kafka(facts).topics[1]
+}
+
+fn settings(facts: &mut Facts) -> &mut TopicSettings {
+    test_topic(facts).settings.as_mut().unwrap()
+}
+
+fn tree(facts: &mut Facts) -> &mut Tree {
+    facts.machines[0].ensemble.tree.as_mut().unwrap()
+}
+
+fn resolve(facts: &mut Facts, machine: usize, host: &str, address: [u8; 4]) {
+    let addresses = &mut facts.machines[machine].addresses;
+    addresses.insert(host.into(), vec![address.into()]);
+}
+
+/// The first members answer none of the machines.
+fn stop_members(facts: &mut Facts, count: usize) {
+    for machine in &mut facts.machines {
+        for member in &mut machine.ensemble.members[..count] {
+            member.mode = None;
+            member.closed.push(member.address.clone());
+        }
+    }
+}
+
+#[test]
+fn sound_cluster_has_no_findings() {
+    assert_eq!(run(&sound()), []);
+}
+
+#[test]
+fn harmless_differences_are_no_findings() {
+    let harmless: [Break; 6] = [
+        // an upgrade that began today
+        |f| (f.machines[1].version, f.machines[1].installed_ms_ago) = ("1.0.0".into(), 1000),
+        |f| {
+            resolve(f, 1, "pi2", [127, 0, 1, 1]);
+            line(f, Kind::ZooKeeper, "quorumListenOnAllIPs", "true");
+            line(f, Kind::Broker, "listeners", "PLAINTEXT://:9092");
+        },
+        |f| {
+            line(f, Kind::ZooKeeper, "admin.serverAddress", "");
+            tree(f).is_root_open = false;
+        },
+        |f| {
+            test_topic(f).partitions[0].recent_share = 1.0;
+            settings(f).retention_bytes = Some(10 << 30);
+        },
+        |f| f.restart = Some(2),
+        // the replica that is out of sync may stop
+        |f| (f.restart, test_topic(f).partitions[0].in_sync) = (Some(3), vec![1, 2]),
+    ];
+    for (number, change) in harmless.iter().enumerate() {
+        let mut facts = sound();
+        change(&mut facts);
+        assert_eq!(run(&facts), [], "change {number}");
+    }
+}
+
+#[test]
+fn page_lists_each_check() {
+    let page = include_str!("../../../../../scripts/docs/doctor.md");
+    for (id, _) in CHECKS {
+        assert!(page.contains(&format!("\n| `{id}` |")), "{id}");
+    }
+}
+
+#[test]
+fn each_check_finds_what_is_broken_and_no_other_does() {
+    for (id, damage, sentence) in BROKEN {
+        let mut facts = sound();
+        damage(&mut facts);
+        let found = run(&facts);
+        assert!(!found.is_empty(), "{id}");
+        for finding in &found {
+            assert_eq!(finding.id, *id, "{finding:?}");
+            assert!(finding.sentence.contains(sentence), "{finding:?}");
+            assert!(finding.text().ends_with(&finding.command), "{finding:?}");
+            assert!(!finding.command.is_empty(), "{finding:?}");
+        }
+    }
+    for (id, _) in CHECKS {
+        let is_tested = BROKEN.iter().any(|(broken, ..)| broken == id);
+        assert!(is_tested, "no test breaks {id}");
+    }
+}
+
+#[test]
+fn shipped_files_for_three_machines_are_sound_together() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conf/cluster");
+    let mut paths = vec![format!("{folder}/zoo.cfg")];
+    for host in ["pi-node13", "pi-node14", "pi-node15"] {
+        paths.extend(["myid", "server.properties"].map(|name| format!("{folder}/{host}/{name}")));
+    }
+    let files = paths.iter().map(|path| super::machine::config_file(path));
+    let machine = Machine {
+        files: files.collect::<Result<_, _>>().unwrap(),
+        ..Machine::default()
+    };
+    let facts = Facts {
+        machines: vec![machine],
+        ..Facts::default()
+    };
+    assert_eq!(run(&facts), []);
+}

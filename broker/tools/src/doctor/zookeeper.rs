@@ -1,0 +1,353 @@
+//! Asks ZooKeeper from this machine: each member with `srvr`, their ports, the sizes of znodes, and topics that wait for
+//! their deletion.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::clock::now_ms;
+use broker_common::join_bounded::join_bounded;
+use broker_common::zk::paths;
+use broker_common::zk::protection::protect;
+use proto::properties::Properties;
+use proto::quorum::QuorumServer;
+use proto::zk::ErrorCode;
+use proto::zk::acl::perms;
+use proto::zk::client::Error;
+use serde_json::Value;
+use service_common::listen::is_every_interface;
+use service_common::tls::{Connector, Settings, Stream};
+use service_common::zk_client::{ClientConfig, OwnedAcl, ZkClient};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use super::certificates::zookeeper_stores;
+use super::checks::is_elsewhere;
+use super::facts::{ConfigFile, Deletion, Ensemble, LAG_TRANSACTIONS, Member, Tree, Znode};
+use super::servers::reachable;
+use crate::znodes;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for which a member has to stay behind its leader.
+const LAG_DURATION: Duration = Duration::from_secs(10);
+/// Znodes whose sizes are read, level by level from the root.
+const MAX_ZNODES: usize = 20_000;
+/// Time for the znodes that are read by one check.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+const ZNODES_PER_ROUND: usize = 256;
+/// Znodes that are kept as facts, the largest first.
+const MAX_REPORTED_ZNODES: usize = 10;
+
+/// A server's port for clients, and its line in `zoo.cfg`.
+struct Target {
+    host: String,
+    port: u16,
+    server: Option<QuorumServer>,
+}
+
+fn address(host: &str, port: u16) -> String {
+    match host.contains(':') && !host.starts_with('[') {
+        true => format!("[{host}]:{port}"),
+        false => format!("{host}:{port}"),
+    }
+}
+
+/// The ports of a `zoo.cfg` for clients with TLS, or for those without.
+fn targets(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
+    let (port_key, host_key) = match has_tls {
+        true => ("secureClientPort", "secureClientPortAddress"),
+        false => ("clientPort", "clientPortAddress"),
+    };
+    let port = file.value(port_key).and_then(|port| port.parse().ok());
+    let servers = file.ensemble().servers;
+    if servers.is_empty() {
+        let host = reachable(file.value(host_key).unwrap_or_default());
+        let alone = port.map(|port| Target {
+            host: host.to_owned(),
+            port,
+            server: None,
+        });
+        return alone.into_iter().collect();
+    }
+    let each = servers.into_iter().filter_map(|server| {
+        let (host, ..) = server.addresses.first()?.clone();
+        let own = match has_tls {
+            true => server.secure_client.clone(),
+            false => server.client.clone(),
+        };
+        let (host, port) = match own {
+            Some((client, port)) if is_every_interface(&client) => (host, port),
+            Some(own) => own,
+            None => (host, port?),
+        };
+        let server = Some(server);
+        Some(Target { host, port, server })
+    });
+    each.collect()
+}
+
+/// Whether the members can be asked only with TLS: they have no other port, or one for their own machines.
+fn needs_tls(file: &ConfigFile) -> bool {
+    let plain = targets(file, false);
+    let is_private = file
+        .value("clientPortAddress")
+        .is_some_and(|host| !is_elsewhere(host));
+    let is_apart = plain.iter().any(|target| is_elsewhere(&target.host));
+    !targets(file, true).is_empty() && (plain.is_empty() || is_private && is_apart)
+}
+
+/// Whether a connection can be made from this machine.
+pub(super) async fn is_open(address: &str) -> bool {
+    let connected = timeout(ANSWER_TIMEOUT, TcpStream::connect(address)).await;
+    matches!(connected, Ok(Ok(_)))
+}
+
+enum Answer {
+    Serves {
+        mode: String,
+        zxid: u64,
+    },
+    /// the port is open
+    DoesNotServe,
+    Closed,
+    /// by TLS, with the reason
+    Refused(String),
+}
+
+async fn ask(target: &Target, tls: Option<&Connector>) -> Answer {
+    let connecting = TcpStream::connect(address(&target.host, target.port));
+    let Ok(Ok(socket)) = timeout(ANSWER_TIMEOUT, connecting).await else {
+        return Answer::Closed;
+    };
+    let exchange = async {
+        let mut stream = match tls {
+            Some(tls) => tls.connect(&target.host, socket).await?,
+            None => Stream::Plain(socket),
+        };
+        stream.write_all(b"srvr").await?;
+        stream.flush().await?;
+        let mut text = Vec::new();
+        let read = stream.take(1 << 16).read_to_end(&mut text).await;
+        // a server may close without ending its TLS
+        match read {
+            Err(error) if text.is_empty() => Err(error),
+            _ => std::io::Result::Ok(String::from_utf8_lossy(&text).into_owned()),
+        }
+    };
+    let text = match timeout(ANSWER_TIMEOUT, exchange).await {
+        Ok(Ok(text)) => text,
+        Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidData => {
+            return Answer::Refused(format!("{}: {error}", target.host));
+        }
+        _ => return Answer::DoesNotServe,
+    };
+    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+    let zxid = field("Zxid: 0x").and_then(|zxid| u64::from_str_radix(zxid, 16).ok());
+    field("Mode: ").map_or(Answer::DoesNotServe, |mode| Answer::Serves {
+        mode: mode.to_owned(),
+        zxid: zxid.unwrap_or(0),
+    })
+}
+
+async fn ask_all(targets: &[Target], tls: Option<&Connector>) -> Vec<Answer> {
+    join_bounded(targets.iter().map(|target| ask(target, tls)).collect()).await
+}
+
+/// Transactions of the leader's epoch that each member is behind. The leader is asked first, so that writes in between
+/// do not count.
+async fn lags(leader: &Target, targets: &[Target], tls: Option<&Connector>) -> Vec<u64> {
+    let Answer::Serves { zxid: latest, .. } = ask(leader, tls).await else {
+        return vec![0; targets.len()];
+    };
+    let epoch_start = latest >> 32 << 32;
+    let lag = |answer: &Answer| match answer {
+        Answer::Serves { zxid, .. } => latest.saturating_sub(epoch_start.max(*zxid)),
+        _ => 0,
+    };
+    ask_all(targets, tls).await.iter().map(lag).collect()
+}
+
+async fn member(target: &Target, answer: &Answer) -> Member {
+    let mut member = Member {
+        address: address(&target.host, target.port),
+        ..Member::default()
+    };
+    match answer {
+        Answer::Serves { mode, .. } => member.mode = Some(mode.clone()),
+        Answer::Closed => member.closed.push(member.address.clone()),
+        Answer::DoesNotServe | Answer::Refused(_) => {}
+    }
+    let server = target.server.as_ref();
+    if let Some((host, quorum, election)) = server.and_then(|server| server.addresses.first()) {
+        // only a leader listens on its quorum port
+        let quorum = member.is_leader().then_some(*quorum);
+        for port in quorum.into_iter().chain([*election]) {
+            let peer = address(host, port);
+            if !is_open(&peer).await {
+                member.closed.push(peer);
+            }
+        }
+    }
+    member
+}
+
+/// The ensemble of a `zoo.cfg` as this machine sees it. With TLS the doctor shows the certificate of the server.
+pub(super) async fn ensemble(file: &ConfigFile, properties: &Properties) -> Ensemble {
+    let refused = |why: String| Ensemble {
+        refusal: Some(why),
+        ..Ensemble::default()
+    };
+    let connector = needs_tls(file).then(|| {
+        let settings = Settings {
+            checks_names: false,
+            ..zookeeper_stores(properties, "ssl.")
+        };
+        Connector::new("connections to ZooKeeper", settings).map(Arc::new)
+    });
+    let connector = match connector.transpose() {
+        Ok(connector) => connector,
+        Err(why) => return refused(why),
+    };
+    let tls = connector.as_deref();
+    let targets = targets(file, tls.is_some());
+    let answers = ask_all(&targets, tls).await;
+    for answer in &answers {
+        if let Answer::Refused(why) = answer {
+            return refused(why.clone());
+        }
+    }
+    let each = targets.iter().zip(&answers);
+    let mut members = join_bounded(each.map(|(to, answer)| member(to, answer)).collect()).await;
+    if let Some(leader) = members.iter().position(Member::is_leader) {
+        let first = lags(&targets[leader], &targets, tls).await;
+        if first.iter().any(|lag| *lag >= LAG_TRANSACTIONS) {
+            sleep(LAG_DURATION).await;
+            let second = lags(&targets[leader], &targets, tls).await;
+            for (member, (first, second)) in members.iter_mut().zip(first.into_iter().zip(second)) {
+                member.lag = first.min(second);
+            }
+        }
+    }
+    let serving = members.iter().find(|member| member.mode.is_some());
+    let tree = match serving {
+        Some(member) => tree(&member.address, connector).await,
+        None => Ok(None),
+    };
+    Ensemble {
+        members,
+        refusal: tree.as_ref().err().cloned(),
+        tree: tree.unwrap_or_default(),
+    }
+}
+
+/// A session with the login that `KAFKA_OPTS` names. `None`: no server answers.
+async fn session(
+    mut config: ClientConfig,
+    tls_file: Option<&str>,
+) -> Result<Option<ZkClient>, String> {
+    protect(&mut config, tls_file)?;
+    let (client, _) = ZkClient::connect(config).map_err(|error| error.to_string())?;
+    match client.wait_connected(ANSWER_TIMEOUT).await {
+        Ok(()) => Ok(Some(client)),
+        Err(_) if client.state().is_alive() => Ok(None),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// The error is the reason why the doctor may not read the root.
+async fn tree(server: &str, tls: Option<Arc<Connector>>) -> Result<Option<Tree>, String> {
+    let mut config = ClientConfig::new(server, SESSION_TIMEOUT);
+    config.tls = tls;
+    let Some(client) = session(config, None).await? else {
+        return Ok(None);
+    };
+    let mut tree = Tree::default();
+    // the sizes that were read in time are kept
+    let read = timeout(READ_TIMEOUT, read_tree(&client, &mut tree)).await;
+    let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
+    match read {
+        Ok(Err(error)) if !znodes::is(&error, ErrorCode::ConnectionLoss) => Err(error.to_string()),
+        _ => Ok(Some(tree)),
+    }
+}
+
+async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
+    let is_open = |acl: &OwnedAcl| acl.scheme == "world" && acl.perms == perms::ALL;
+    tree.is_root_open = client.get_acl("/").await?.0.iter().any(is_open);
+    let mut waiting = VecDeque::from(["/".to_owned()]);
+    let mut queued = 1;
+    while !waiting.is_empty() {
+        let count = waiting.len().min(ZNODES_PER_ROUND);
+        let paths: Vec<String> = waiting.drain(..count).collect();
+        let reads = paths.iter().map(|path| client.get_children(path, false));
+        let answers = join_bounded(reads.collect()).await;
+        for (path, answer) in paths.into_iter().zip(answers) {
+            let (names, stat) = match answer {
+                Ok(answer) => answer,
+                Err(error) if path == "/" => return Err(error),
+                // deleted meanwhile, or protected
+                Err(_) => continue,
+            };
+            let parent = path.trim_end_matches('/');
+            for name in names.iter().take(MAX_ZNODES - queued) {
+                waiting.push_back(format!("{parent}/{name}"));
+                queued += 1;
+            }
+            tree.largest.push(Znode {
+                data_bytes: u64::try_from(stat.data_length).unwrap_or(0),
+                // each name follows its length
+                children_bytes: names.iter().map(|name| name.len() as u64 + 4).sum(),
+                path,
+            });
+        }
+        let largest = &mut tree.largest;
+        largest.sort_by_key(|znode| std::cmp::Reverse(znode.data_bytes.max(znode.children_bytes)));
+        largest.truncate(MAX_REPORTED_ZNODES);
+    }
+    Ok(())
+}
+
+/// Topics that are marked for deletion in the ZooKeeper of a `server.properties`. Other checks report a ZooKeeper that
+/// does not answer.
+pub(super) async fn deletions(file: &ConfigFile) -> Vec<Deletion> {
+    let Some(connect) = file.value("zookeeper.connect") else {
+        return Vec::new();
+    };
+    let has_tls = file.is("zookeeper.ssl.client.enable", "true");
+    let config = ClientConfig::new(connect, SESSION_TIMEOUT);
+    let Ok(Some(client)) = session(config, has_tls.then_some(file.path.as_str())).await else {
+        return Vec::new();
+    };
+    let read = timeout(READ_TIMEOUT, read_deletions(&client)).await;
+    let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
+    read.ok().flatten().unwrap_or_default()
+}
+
+async fn read_deletions(client: &ZkClient) -> Option<Vec<Deletion>> {
+    let running = znodes::children(client, paths::BROKER_IDS, false).await;
+    let running = running.ok()?;
+    let marked = znodes::children(client, paths::DELETE_TOPICS, false).await;
+    let mut found = Vec::new();
+    for topic in marked.ok()? {
+        let Ok(Some(mark)) = client.exists(&paths::delete_topic(&topic), false).await else {
+            continue;
+        };
+        let assignment = znodes::read(client, &paths::topic(&topic), false).await;
+        let assignment = assignment.ok().flatten().unwrap_or_default();
+        let assignment: Value = serde_json::from_slice(&assignment).unwrap_or_default();
+        let partitions = assignment["partitions"].as_object().into_iter().flatten();
+        let replicas = partitions.filter_map(|(_, ids)| ids.as_array()).flatten();
+        let absent: BTreeSet<i64> = replicas
+            .filter_map(Value::as_i64)
+            .filter(|id| !running.contains(&id.to_string()))
+            .collect();
+        found.push(Deletion {
+            topic,
+            waited_ms: now_ms() - mark.ctime,
+            absent_brokers: absent.into_iter().collect(),
+        });
+    }
+    Some(found)
+}

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use super::buffers::ReadBuffer;
 use super::login::{Logins, Wire};
-use super::secure::Secure;
+use super::secure::{Secure, open_listener};
 use super::tls::Tls;
 use crate::config::{EndPoint, KafkaConfig};
 use crate::handlers::Peer;
@@ -58,17 +58,25 @@ pub(super) fn entrances(config: &KafkaConfig) -> Result<Entrances, String> {
 #[derive(Debug, Default)]
 pub struct Protection {
     pub warnings: Vec<String>,
-    /// a line for each listener with users
+    /// lines about the certificates and users of listeners
     pub users: Vec<String>,
 }
 
 /// The error is about a file that cannot be used.
 pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
     let mut found = Protection::default();
-    for (name, entrance) in entrances(config)? {
+    let entrances = entrances(config)?;
+    // without any secured listener the line has no news
+    let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
+    let plain = plain.filter(|point| !entrances.contains_key(&point.name));
+    found
+        .users
+        .extend(plain.map(|point| open_listener(&point.name)));
+    for (name, entrance) in entrances {
         found.warnings.extend(entrance.warnings(config));
         if let Some(secure) = &entrance.secure {
             found.warnings.extend(secure.ending());
+            found.users.extend(secure.describe());
         }
         found.users.extend(entrance.users(&name));
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use service_common::names::canonical_host_name;
-use service_common::tls::{Accepted, Acceptor, Refusal, Summary, ending, finish};
+use service_common::tls::{Accepted, Acceptor, ClientAuth, Refusal, Summary, day, ending, finish};
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
@@ -28,6 +28,11 @@ pub(super) struct Secure {
     acceptor: Arc<Acceptor>,
     /// `None`: a login names the client, and its certificate does not
     rules: Option<PrincipalRules>,
+}
+
+/// The line of a check about a listener that trusts all clients.
+pub(super) fn open_listener(name: &str) -> String {
+    format!("listener {name} accepts any client, as User:ANONYMOUS")
 }
 
 impl Secure {
@@ -104,6 +109,26 @@ impl Secure {
             )
         };
         hosts.filter(is_missing).map(line).collect()
+    }
+
+    /// A line for each certificate, and one if clients need neither a certificate nor a login.
+    pub(super) fn describe(&self) -> Vec<String> {
+        let live = self.acceptor.live();
+        let line = |own: &Summary| {
+            format!(
+                "certificate of listener {}: {}, for {}, issued by {}, last day {}",
+                self.listener,
+                own.subject,
+                own.names.join(" "),
+                own.issuer,
+                day(own.not_after)
+            )
+        };
+        let mut lines: Vec<String> = live.certificates().iter().map(line).collect();
+        if !self.protocol.has_sasl() && live.settings().client_auth != ClientAuth::Need {
+            lines.push(open_listener(&self.listener));
+        }
+        lines
     }
 
     /// A line for each certificate that ends soon.

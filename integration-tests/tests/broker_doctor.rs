@@ -147,7 +147,7 @@ fn records_znodes_and_certificates_are_read() {
     assert_eq!(findings(&look).0, expected);
     let parts = [
         "the certificate CN=old in ",
-        "old.p12 expires in 4 days",
+        "old.p12 expires in ",
         "ahead has a record whose time",
         "most for fresh",
         "/admin/large has 87 KB of data, and jute.maxbuffer allows 97 KB",

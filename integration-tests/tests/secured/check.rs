@@ -1,0 +1,41 @@
+//! Output of `broker --check` for secured listeners.
+
+use std::process::Command;
+
+use integration_tests::certificates::Authority;
+use integration_tests::proc::{binary, run};
+
+#[test]
+fn check_names_certificates_users_and_open_listeners() {
+    let dir = tempfile::tempdir().unwrap();
+    let ca = Authority::new(dir.path());
+    ca.certify("server", "/CN=server", "DNS:pi1", 5);
+    let text = format!(
+        "broker.id=1\nzookeeper.connect=localhost:2181\nlog.dirs={}\n\
+         listeners=PLAINTEXT://:9092,SSL://:9093,SASL_SSL://:9094\n\
+         advertised.listeners=PLAINTEXT://pi1:9092,SSL://pi1:9093,SASL_SSL://pi2:9094\n\
+         ssl.keystore.location={}\nssl.keystore.password=geheim\nsasl.enabled.mechanisms=PLAIN\n\
+         listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+         user_alice=\"geheim\";\n",
+        dir.path().join("logs").display(),
+        ca.pkcs12("server", "geheim", "").display()
+    );
+    let file = dir.path().join("server.properties");
+    std::fs::write(&file, text).unwrap();
+    let mut check = Command::new(binary("broker"));
+    check.arg("--check").arg(&file);
+    let printed = run(check, b"").success();
+    for part in [
+        "certificate of listener SSL: CN=server, for pi1, issued by CN=ca, last day ",
+        "warning: listener SSL: the certificate CN=server ends in ",
+        "warning: listener SASL_SSL: clients connect to pi2 (advertised.listeners)",
+        "users of listener SASL_SSL: PLAIN (alice)",
+        "listener PLAINTEXT accepts any client",
+        "listener SSL accepts any client",
+    ] {
+        assert!(printed.contains(part), "{part}\n{printed}");
+    }
+    for part in ["geheim", "connect to pi1", "SASL_SSL accepts any client"] {
+        assert!(!printed.contains(part), "{part}\n{printed}");
+    }
+}

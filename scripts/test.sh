@@ -94,7 +94,7 @@ stage_integration() {
     grep -vE "^(${long_programs// /|})$tab" <<< "$programs"
   } | run_all $((threads + 1)) --test-threads=1
 }
-long_programs='tutorials zk_ensemble broker_live_swap broker_mixed_clusters broker_transactions broker_streams kafka_tools zk_sync zk_oracle'
+long_programs='tutorials zk_ensemble broker_live_swap broker_mixed_clusters secured broker_transactions broker_streams kafka_tools zk_sync zk_oracle'
 
 # A fault or an invariant that was never exercised fails it, as an error does.
 stage_simulation() {
@@ -227,6 +227,8 @@ prerequisites() {
   command -v xz > /dev/null || packages+=(xz-utils)
   command -v openssl > /dev/null || packages+=(openssl)
   [ -e /usr/include/cppunit/Test.h ] || packages+=(libcppunit-dev g++ make autoconf automake libtool pkg-config dpkg-dev)
+  [ -e /usr/include/sasl/sasl.h ] || packages+=(libsasl2-dev libsasl2-modules)
+  [ -e /usr/include/openssl/ssl.h ] || packages+=(libssl-dev)
   [ -e /usr/include/rapidjson/schema.h ] || packages+=(rapidjson-dev zlib1g-dev)
   # it lists the programs of tests, and judges what suites print
   command -v python3 > /dev/null || packages+=(python3)

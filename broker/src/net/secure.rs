@@ -2,15 +2,17 @@
 //! org.apache.kafka.common.network.SslChannelBuilder.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use service_common::names::canonical_host_name;
-use service_common::tls::{Accepted, Acceptor, Refusal, Summary, ending, finish};
+use service_common::tls::{Accepted, Acceptor, ClientAuth, Refusal, Summary, day, ending, finish};
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
 use crate::clock::now_ms;
 use crate::config::{EndPoint, KafkaConfig, SecurityProtocol};
+use crate::metrics::ListenerMeters;
 use crate::security::{Principal, PrincipalRules};
 
 /// A client that sends nothing for so long during its handshake is closed.
@@ -23,9 +25,14 @@ const ENDING_DAYS: i64 = 30;
 pub(super) struct Secure {
     listener: String,
     protocol: SecurityProtocol,
-    acceptor: Acceptor,
+    acceptor: Arc<Acceptor>,
     /// `None`: a login names the client, and its certificate does not
     rules: Option<PrincipalRules>,
+}
+
+/// The line of a check about a listener that trusts all clients.
+pub(super) fn open_listener(name: &str) -> String {
+    format!("listener {name} accepts any client, as User:ANONYMOUS")
 }
 
 impl Secure {
@@ -39,13 +46,14 @@ impl Secure {
         Ok(Self {
             listener: point.name.clone(),
             protocol: point.protocol,
-            acceptor,
+            acceptor: Arc::new(acceptor),
             rules: (!point.protocol.has_sasl()).then_some(rules),
         })
     }
 
-    /// Has changed files read again, and certificates that end soon warned about.
-    pub(super) fn watch(&self) {
+    /// Has changed files read again, and certificates that end soon warned about and measured.
+    pub(super) fn watch(&self, meters: &ListenerMeters) {
+        meters.set_tls(self.acceptor.clone());
         self.acceptor.live().watch();
     }
 
@@ -101,6 +109,26 @@ impl Secure {
             )
         };
         hosts.filter(is_missing).map(line).collect()
+    }
+
+    /// A line for each certificate, and one if clients need neither a certificate nor a login.
+    pub(super) fn describe(&self) -> Vec<String> {
+        let live = self.acceptor.live();
+        let line = |own: &Summary| {
+            format!(
+                "certificate of listener {}: {}, for {}, issued by {}, last day {}",
+                self.listener,
+                own.subject,
+                own.names.join(" "),
+                own.issuer,
+                day(own.not_after)
+            )
+        };
+        let mut lines: Vec<String> = live.certificates().iter().map(line).collect();
+        if !self.protocol.has_sasl() && live.settings().client_auth != ClientAuth::Need {
+            lines.push(open_listener(&self.listener));
+        }
+        lines
     }
 
     /// A line for each certificate that ends soon.

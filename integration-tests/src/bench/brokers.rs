@@ -7,21 +7,21 @@
 )]
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::kafka::{Installation, class_path};
+use super::cluster::{BROKERS, Cluster};
+use super::kafka::class_path;
 use super::kafka_load::KafkaLoad;
 use super::measure::{KeepProbe, Kind, Measured, Pair};
 use super::round::{Round, Until};
 use super::side::Side;
-use super::table::{Table, Target, medians};
+use super::table::{Table, Target, medians, or_nan};
 use super::{Plan, many, process};
 use crate::zk::{self, Ensemble};
 
-const BROKERS: i32 = 3;
 const TOPIC: &str = "load";
 const LARGE_PRODUCE_LOAD: &str = "produce 64 KB to three, 4 in flight";
 const SMALL_PRODUCE_LOAD: &str = "produce 1 KB to three, 16 in flight";
@@ -34,68 +34,19 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(240);
 /// Time limit for the surviving brokers after a kill.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Where a cluster lies and what it runs.
-struct Cluster<'a> {
-    plan: &'a Plan,
-    java: Option<String>,
-    dir: PathBuf,
-    ensemble: Ensemble,
-    /// the broker with id 1 first
-    brokers: Vec<Side>,
+/// Starts three `zk-server` and the brokers on them.
+fn start<'a>(plan: &'a Plan, java: Option<&str>, dir: &Path) -> Result<(Ensemble, Cluster<'a>)> {
+    let mut ensemble = Ensemble::local(&dir.join("zookeeper"), 3, 0);
+    ensemble.start_all(&[zk::Kind::Ours; 3]);
+    let addrs: Vec<String> = ensemble.addrs().iter().map(ToString::to_string).collect();
+    let cluster = Cluster::start(plan, java, dir, &addrs.join(","), "")?;
+    Ok((ensemble, cluster))
 }
 
-impl<'a> Cluster<'a> {
-    fn start(plan: &'a Plan, java: Option<String>, dir: PathBuf) -> Result<Self> {
-        let mut ensemble = Ensemble::local(&dir.join("zookeeper"), 3, 0);
-        ensemble.start_all(&[zk::Kind::Ours; 3]);
-        let mut cluster = Self {
-            plan,
-            java,
-            dir,
-            ensemble,
-            brokers: Vec::new(),
-        };
-        for id in 1..=BROKERS {
-            let broker = cluster.broker(id)?;
-            cluster.brokers.push(broker);
-        }
-        Ok(cluster)
-    }
-
-    fn broker(&self, id: i32) -> Result<Side> {
-        let zookeeper: Vec<String> = self
-            .ensemble
-            .addrs()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        let broker = Installation {
-            plan: self.plan,
-            java: self.java.clone(),
-            dir: self.dir.join(format!("broker-{id}")),
-            id,
-            zookeeper: zookeeper.join(","),
-            lines: "",
-        };
-        broker.start()
-    }
-
-    fn side(&self, id: i32) -> Result<&Side> {
-        let at = usize::try_from(id - 1).ok();
-        at.and_then(|at| self.brokers.get(at))
-            .with_context(|| format!("no broker {id}"))
-    }
-
-    /// A connection to the broker that creates topics.
-    fn controller(&self) -> Result<KafkaLoad> {
-        let mut any = KafkaLoad::connect(self.brokers[0].addr, TOPIC, -1)?;
-        let controller = any.await_controller()?;
-        KafkaLoad::connect(self.side(controller)?.addr, TOPIC, -1)
-    }
-
+impl Cluster<'_> {
     /// Leader of the load's partition when all replicas are in sync; creates the topic if it is missing.
     fn leader(&self) -> Result<i32> {
-        let mut controller = self.controller()?;
+        let mut controller = self.controller(TOPIC)?;
         if controller.state()?.is_none() {
             controller.create_topic(BROKERS as i16)?;
         }
@@ -103,9 +54,9 @@ impl<'a> Cluster<'a> {
     }
 
     /// Resident memory of all six processes, in MiB.
-    fn resident_mib(&self) -> Result<f64> {
-        let servers = self.ensemble.running();
-        let pids = servers.iter().map(|&id| self.ensemble.process(id).pid());
+    fn resident_mib(&self, ensemble: &Ensemble) -> Result<f64> {
+        let servers = ensemble.running();
+        let pids = servers.iter().map(|&id| ensemble.process(id).pid());
         let pids = pids.chain(self.brokers.iter().map(Side::pid));
         let kib = pids.map(process::resident_kib).sum::<Result<u64>>()?;
         Ok(kib as f64 / 1024.0)
@@ -139,13 +90,13 @@ impl<'a> Cluster<'a> {
                 .is_ok()
         });
         // The next loads need it, whatever has come of this one.
-        self.brokers[leader as usize - 1] = self.broker(leader)?;
+        self.brokers[leader as usize - 1] = self.files[leader as usize - 1].start()?;
         seconds
     }
 
     /// From kill -9 of the controller until a survivor knows a living leader for each partition of so many topics.
     fn lose_controller(&mut self, topics: i32) -> Result<f64> {
-        let controller = self.controller()?.await_controller()?;
+        let controller = self.controller(TOPIC)?.await_controller()?;
         self.lose(controller, &|addr| {
             let load = KafkaLoad::connect(addr, TOPIC, -1);
             load.and_then(|mut load| many::are_led(&mut load, topics, Some(controller), 1))
@@ -158,11 +109,14 @@ impl<'a> Cluster<'a> {
 pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
     let dir = dir.join("brokers");
     let mut table = Table::default();
-    let mut ours = Cluster::start(plan, None, dir.join("ours"))?;
-    let mut java = Cluster::start(plan, Some(class_path()?), dir.join("java"))?;
+    let (our_ensemble, mut ours) = start(plan, None, &dir.join("ours"))?;
+    let java = plan.with_java(|| start(plan, Some(&class_path()?), &dir.join("java")))?;
+    let (java_ensemble, mut java) = java.unzip();
     if plan.only.is_empty() {
         table.attempt("idle", |table| {
-            let (a, b) = (ours.resident_mib()?, java.resident_mib()?);
+            let a = ours.resident_mib(&our_ensemble)?;
+            let both = java.as_ref().zip(java_ensemble.as_ref());
+            let b = or_nan(both, |(java, ensemble)| java.resident_mib(ensemble))?;
             let figure = "resident MiB, three brokers and three zk-servers";
             table.plain("idle", figure, (a, b, a / b), Target::Ours(120.0));
             Ok(())
@@ -173,17 +127,17 @@ pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
         .any(|load| plan.wants(load))
     {
         table.attempt("produce to three", |table| {
-            produce(plan, &dir, &mut ours, &mut java, table)
+            produce(plan, &dir, &mut ours, java.as_mut(), table)
         });
     }
     if plan.wants(KILLED) {
         table.attempt(KILLED, |table| {
-            leader_killed(plan, &mut ours, &mut java, table)
+            leader_killed(plan, &mut ours, java.as_mut(), table)
         });
     }
     if plan.wants(CONTROLLER) {
         table.attempt(CONTROLLER, |table| {
-            controller_killed(&mut ours, &mut java, table)
+            controller_killed(&mut ours, java.as_mut(), table)
         });
     }
     Ok(table)
@@ -193,26 +147,31 @@ fn produce(
     plan: &Plan,
     dir: &Path,
     ours: &mut Cluster<'_>,
-    java: &mut Cluster<'_>,
+    mut java: Option<&mut Cluster<'_>>,
     table: &mut Table,
 ) -> Result<()> {
     let leader = |cluster: &Cluster<'_>| -> Result<_> {
         KafkaLoad::connect(cluster.side(cluster.leader()?)?.addr, TOPIC, -1)
     };
-    let (to_ours, to_java) = (leader(ours)?, leader(java)?);
+    let (to_ours, to_java) = (leader(ours)?, java.as_deref().map(leader).transpose()?);
     let measured = |cluster: &mut Cluster<'_>, load| Measured {
         servers: std::mem::take(&mut cluster.brokers),
         load,
     };
     let mut pair = Pair {
         ours: measured(ours, to_ours),
-        java: measured(java, to_java),
+        java: java
+            .as_deref_mut()
+            .zip(to_java)
+            .map(|(java, load)| measured(java, load)),
         rounds: plan.rounds,
         time: plan.time,
     };
     let done = rounds(plan, dir, &mut pair, table);
     ours.brokers = pair.ours.servers;
-    java.brokers = pair.java.servers;
+    if let Some((java, measured)) = java.zip(pair.java) {
+        java.brokers = measured.servers;
+    }
     done
 }
 
@@ -254,7 +213,9 @@ fn follower(plan: &Plan, dir: &Path, pair: &mut Pair<KafkaLoad>, table: &mut Tab
     let mut multiples = Vec::new();
     for _ in 0..plan.rounds {
         let bare = keep.cpu_s_per_gb(64_000, 4, Duration::from_millis(500))?;
-        let java = follower_cpu_s_per_gb(&mut pair.java, Until::Time(plan.time))?;
+        let java = or_nan(pair.java.as_mut(), |java| {
+            follower_cpu_s_per_gb(java, Until::Time(plan.time))
+        })?;
         let ours = follower_cpu_s_per_gb(&mut pair.ours, Until::Time(plan.time))?;
         multiples.push((ours / bare, java / bare));
     }
@@ -281,12 +242,15 @@ fn follower_cpu_s_per_gb(side: &mut Measured<KafkaLoad>, until: Until) -> Result
 fn leader_killed(
     plan: &Plan,
     ours: &mut Cluster<'_>,
-    java: &mut Cluster<'_>,
+    mut java: Option<&mut Cluster<'_>>,
     table: &mut Table,
 ) -> Result<()> {
     let mut pairs = Vec::new();
     for _ in 0..plan.rounds.min(3) {
-        pairs.push((ours.lose_leader()?, java.lose_leader()?));
+        pairs.push((
+            ours.lose_leader()?,
+            or_nan(java.as_deref_mut(), Cluster::lose_leader)?,
+        ));
     }
     let figure = "s to the next acknowledged record";
     table.plain(KILLED, figure, medians(&pairs), Target::Ours(1.0));
@@ -295,19 +259,25 @@ fn leader_killed(
 
 fn controller_killed(
     ours: &mut Cluster<'_>,
-    java: &mut Cluster<'_>,
+    java: Option<&mut Cluster<'_>>,
     table: &mut Table,
 ) -> Result<()> {
     let replicas = BROKERS as i16;
-    let theirs = many::create(TOPICS, replicas, CREATION_TIMEOUT, || java.controller());
+    let theirs = java.as_deref().map_or(Ok(TOPICS), |java| {
+        many::create(TOPICS, replicas, CREATION_TIMEOUT, || {
+            java.controller(TOPIC)
+        })
+    });
     let topics = *theirs.as_ref().unwrap_or(&TOPICS);
-    let made = many::create(topics, replicas, CREATION_TIMEOUT, || ours.controller())?;
+    let made = many::create(topics, replicas, CREATION_TIMEOUT, || {
+        ours.controller(TOPIC)
+    })?;
     ensure!(
         made == topics,
         "only {made} of {topics} topics in {CREATION_TIMEOUT:?}"
     );
     let a = ours.lose_controller(topics)?;
-    let theirs = theirs.and_then(|_| java.lose_controller(topics));
+    let theirs = theirs.and_then(|_| or_nan(java, |java| java.lose_controller(topics)));
     let b = theirs.as_ref().map_or(f64::NAN, |seconds| *seconds);
     let load = format!("{CONTROLLER}, {} partitions", topics * many::EACH);
     let figure = "s until all have a leader";

@@ -13,10 +13,10 @@ use anyhow::{Result, ensure};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 
 use super::kafka_load::KafkaLoad;
-use super::measure::settle;
+use super::measure::{Measured, Pair, settle};
 use super::round::{Round, Until};
 use super::side::Side;
-use super::table::{Table, Target};
+use super::table::{Table, Target, or_nan};
 use super::zk_load::{DATA, ZkLoad, ZkOp};
 use super::{Plan, kafka, process, zookeeper};
 
@@ -41,37 +41,27 @@ pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
     idle(
         &mut table,
         &[
-            ("zk-server", &ours, &java),
-            ("broker", &brokers.ours, &brokers.java),
+            ("zk-server", &ours, java.as_ref()),
+            ("broker", &brokers.ours, brokers.java.as_ref()),
         ],
     )?;
 
-    let mut to_ours = ZkLoad::prepare(ours.addr, "load")?;
-    let mut to_java = ZkLoad::prepare(java.addr, "load")?;
+    let mut pair = Pair::of_servers(plan, (ours, java), |addr| ZkLoad::prepare(addr, "load"))?;
     for (window, count) in SETS {
-        let written = |side, load: &mut ZkLoad| {
-            for_each_byte(side, DATA, || {
-                load.run(ZkOp::Set, window, Until::Count(count))
-            })
-        };
-        let both = (written(&ours, &mut to_ours)?, written(&java, &mut to_java)?);
         let name = format!("zk-server, writes of {DATA} bytes, {window} in flight");
+        let both = for_each_byte(&mut pair, DATA, |load| {
+            load.run(ZkOp::Set, window, Until::Count(count))
+        })?;
         row(&mut table, &name, FOR_EACH, both);
     }
 
-    let mut to_ours = KafkaLoad::prepare(brokers.ours.addr, "load")?;
-    let mut to_java = KafkaLoad::prepare(brokers.java.addr, "load")?;
+    let sides = (brokers.ours, brokers.java);
+    let mut pair = Pair::of_servers(plan, sides, |addr| KafkaLoad::prepare(addr, "load"))?;
     for (size, window, count) in BATCHES {
-        let written = |side, load: &mut KafkaLoad| {
-            for_each_byte(side, size, || {
-                load.produce(size, window, Until::Count(count))
-            })
-        };
-        let both = (
-            written(&brokers.ours, &mut to_ours)?,
-            written(&brokers.java, &mut to_java)?,
-        );
         let name = format!("broker, batches of {size} bytes, {window} in flight");
+        let both = for_each_byte(&mut pair, size, |load| {
+            load.produce(size, window, Until::Count(count))
+        })?;
         row(&mut table, &name, FOR_EACH, both);
     }
     Ok(table)
@@ -84,21 +74,22 @@ fn row(table: &mut Table, load: &str, figure: &str, (ours, java): (f64, f64)) {
 }
 
 /// All at the same time.
-fn idle(table: &mut Table, pairs: &[(&str, &Side, &Side)]) -> Result<()> {
-    let all = || pairs.iter().flat_map(|(_, ours, java)| [*ours, *java]);
-    all().try_for_each(|side| settle(side.pid()))?;
-    let written = || -> Result<Vec<u64>> {
-        all()
-            .map(|side| process::written_bytes(side.pid()))
-            .collect()
+fn idle(table: &mut Table, pairs: &[(&str, &Side, Option<&Side>)]) -> Result<()> {
+    let all = || {
+        pairs
+            .iter()
+            .flat_map(|(_, ours, java)| [Some(*ours), *java])
     };
+    all().flatten().try_for_each(|side| settle(side.pid()))?;
+    let bytes = |side: &Side| -> Result<f64> { Ok(process::written_bytes(side.pid())? as f64) };
+    let written = || -> Result<Vec<f64>> { all().map(|side| or_nan(side, bytes)).collect() };
     let before = written()?;
     std::thread::sleep(IDLE);
     let hours = IDLE.as_secs_f64() / 3600.0;
     let kb: Vec<f64> = written()?
         .iter()
         .zip(before)
-        .map(|(now, before)| (now - before) as f64 / 1000.0 / hours)
+        .map(|(now, before)| (now - before) / 1000.0 / hours)
         .collect();
     for ((name, ..), kb) in pairs.iter().zip(kb.chunks(2)) {
         row(
@@ -111,12 +102,23 @@ fn idle(table: &mut Table, pairs: &[(&str, &Side, &Side)]) -> Result<()> {
     Ok(())
 }
 
-/// Bytes written for each one that the load has given.
-fn for_each_byte(side: &Side, size: usize, load: impl FnOnce() -> Result<Round>) -> Result<f64> {
-    settle(side.pid())?;
-    let before = process::written_bytes(side.pid())?;
-    let round = load()?;
-    settle(side.pid())?;
-    let written = process::written_bytes(side.pid())? - before;
-    Ok(written as f64 / (round.operations * size as u64) as f64)
+/// Bytes written for each one that the load has given, by ours and by Apache's.
+fn for_each_byte<L>(
+    pair: &mut Pair<L>,
+    size: usize,
+    run: impl Fn(&mut L) -> Result<Round>,
+) -> Result<(f64, f64)> {
+    let measure = |side: &mut Measured<L>| -> Result<f64> {
+        let pid = side.servers[0].pid();
+        settle(pid)?;
+        let before = process::written_bytes(pid)?;
+        let round = run(&mut side.load)?;
+        settle(pid)?;
+        let written = process::written_bytes(pid)? - before;
+        Ok(written as f64 / (round.operations * size as u64) as f64)
+    };
+    Ok((
+        measure(&mut pair.ours)?,
+        or_nan(pair.java.as_mut(), measure)?,
+    ))
 }

@@ -18,7 +18,7 @@ use proto::zk::OpCode;
 use super::measure::{DiskProbe, settle, until_warm};
 use super::relay::Relays;
 use super::round::{Round, Until};
-use super::table::{Comparison, Table, Target, medians};
+use super::table::{Comparison, Table, Target, medians, or_nan};
 use super::zk_load::{ZkLoad, ZkOp};
 use super::{Plan, process, watch_fanout};
 use crate::peers;
@@ -54,23 +54,24 @@ fn under_load(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
         return Ok(());
     }
     let mut ours = start(&dir.join("ours"), Kind::Ours)?;
-    let mut java = start(&dir.join("java"), JAVA)?;
+    let mut java = plan.with_java(|| start(&dir.join("java"), JAVA))?;
     // First: what a session takes shows in a process that has no free memory of its own.
-    watch_fanout::run(plan, &ours, &java, table)?;
-    operations(plan, dir, &ours, &java, table)?;
-    elections(plan, &mut ours, &mut java, table)
+    watch_fanout::run(plan, &ours, java.as_ref(), table)?;
+    operations(plan, dir, &ours, java.as_ref(), table)?;
+    elections(plan, &mut ours, java.as_mut(), table)
 }
 
 fn start(dir: &Path, kind: Kind) -> Result<Ensemble> {
-    let java = peers::java().map_err(anyhow::Error::msg)?;
     let mut ensemble = Ensemble::local(dir, SERVERS, 0)
-        .java(java)
         .line("tickTime=2000")
         .line("initLimit=30")
         .line("syncLimit=10")
         // Apache's own default: tests make it small.
         .line("preAllocSize=65536")
         .line("maxSessionTimeout=600000");
+    if kind != Kind::Ours {
+        ensemble = ensemble.java(peers::java().map_err(anyhow::Error::msg)?);
+    }
     // What Apache's scripts give the Java machine, and its own choice of the rest.
     for option in ["-Xmx1000m", peers::MEASURED] {
         ensemble = ensemble.java_option(option);
@@ -167,7 +168,7 @@ fn operations(
     plan: &Plan,
     dir: &Path,
     ours: &Ensemble,
-    java: &Ensemble,
+    java: Option<&Ensemble>,
     table: &mut Table,
 ) -> Result<()> {
     let mut loads = LOADS
@@ -176,15 +177,20 @@ fn operations(
     if !loads.any(|load| plan.wants(&load)) {
         return Ok(());
     }
-    let (mut ours, mut java) = (Loads::prepare(ours)?, Loads::prepare(java)?);
-    let (relays, loads) = Relays::start(plan, dir)?;
+    let (mut ours, mut java) = (Loads::prepare(ours)?, java.map(Loads::prepare).transpose()?);
+    let (relays, loads) = Relays::start(dir)?;
     let mut bare = Loads {
         pids: relays.pids(),
         loads,
     };
     for (op, seconds) in [(ZkOp::Get, 2), (ZkOp::Set, 3), (ZkOp::Create, 1)] {
+        let timed = Until::Time(Duration::from_secs(seconds));
+        let Some(java) = &mut java else {
+            ours.run(op, 64, timed)?;
+            continue;
+        };
         until_warm(|| {
-            let round = java.run(op, 64, Until::Time(Duration::from_secs(seconds)))?;
+            let round = java.run(op, 64, timed)?;
             let each = round.operations / SERVERS as u64;
             ours.run(op, 64, Until::Count(each))?;
             Ok(round)
@@ -193,11 +199,7 @@ fn operations(
     let mut disk = DiskProbe::new(dir)?;
     for (op, load) in LOADS {
         for window in WINDOWS {
-            let mut c = Comparison {
-                name: in_flight(load, window),
-                pairs: Vec::new(),
-                floor: Vec::new(),
-            };
+            let mut c = Comparison::new(&in_flight(load, window));
             if !plan.wants(&c.name) {
                 continue;
             }
@@ -207,12 +209,13 @@ fn operations(
                     ZkOp::Get => 0.0,
                     _ => disk.p99_us(Duration::from_millis(500))?,
                 };
-                let java = java.run(op, window, Until::Time(plan.time))?;
-                // As many requests of each connection as Apache's had on average.
-                let each = java.operations / SERVERS as u64;
-                let until = match op {
-                    ZkOp::Get => Until::Time(plan.time),
-                    _ => Until::Count(each),
+                let timed = Until::Time(plan.time);
+                let java = java.as_mut().map(|java| java.run(op, window, timed));
+                let java = java.transpose()?;
+                let until = match &java {
+                    // As many requests of each connection as Apache's had on average.
+                    Some(java) if op != ZkOp::Get => Until::Count(java.operations / SERVERS as u64),
+                    _ => timed,
                 };
                 if bare_too {
                     relayed.push((bare.run(op, window, until)?, java.clone()));
@@ -248,13 +251,13 @@ fn operations(
 fn elections(
     plan: &Plan,
     ours: &mut Ensemble,
-    java: &mut Ensemble,
+    mut java: Option<&mut Ensemble>,
     table: &mut Table,
 ) -> Result<()> {
     if !plan.wants(KILLED) {
         return Ok(());
     }
-    for ensemble in [&*ours, &*java] {
+    for ensemble in [&*ours].into_iter().chain(java.as_deref()) {
         let mut client = ZkClient::connect(ensemble.addr(1), SESSION_MS).map_err(|_| Refused)?;
         let made = Request::create(OpCode::Create, ELECTED, Some(b"0"), Acls::Open, 0);
         client
@@ -263,7 +266,10 @@ fn elections(
     }
     let mut pairs = Vec::new();
     for _ in 0..plan.rounds {
-        pairs.push((election(ours, Kind::Ours)?, election(java, JAVA)?));
+        pairs.push((
+            election(ours, Kind::Ours)?,
+            or_nan(java.as_deref_mut(), |java| election(java, JAVA))?,
+        ));
     }
     let values = medians(&pairs);
     let figure = "ms to the first write";
@@ -312,6 +318,10 @@ fn znodes(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
     }
     let mut figures = Vec::new();
     for (side, kind) in [("ours", Kind::Ours), ("java", JAVA)] {
+        if kind == JAVA && plan.ours_only {
+            figures.push((f64::NAN, (f64::NAN, f64::NAN), (f64::NAN, f64::NAN)));
+            continue;
+        }
         eprintln!("{ZNODES} znodes on {kind}");
         let mut ensemble = start(&dir.join(side), kind)?;
         fill(&ensemble)?;

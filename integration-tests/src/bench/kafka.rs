@@ -15,7 +15,7 @@ use anyhow::Result;
 
 use super::Plan;
 use super::kafka_load::KafkaLoad;
-use super::measure::{KeepProbe, Kind, Measured, Pair};
+use super::measure::{KeepProbe, Kind, Pair};
 use super::round::Round;
 use super::side::{Side, answers_api_versions, free_addr};
 use super::table::{Table, Target};
@@ -117,17 +117,18 @@ impl<'a> Installation<'a> {
 #[derive(Debug)]
 pub(super) struct Sides {
     pub(super) ours: Side,
-    pub(super) java: Side,
-    pub(super) _zookeepers: [Side; 2],
+    pub(super) java: Option<Side>,
+    pub(super) _zookeepers: (Side, Option<Side>),
 }
 
 pub(super) fn sides(plan: &Plan, dir: &Path) -> Result<Sides> {
     let (ours, zk_ours) = Installation::alone(plan, None, dir, "")?;
-    let (java, zk_java) = Installation::alone(plan, Some(class_path()?), dir, "")?;
+    let java = plan.with_java(|| Installation::alone(plan, Some(class_path()?), dir, ""))?;
+    let (java, zk_java) = java.unzip();
     Ok(Sides {
         ours: ours.start()?,
-        java: java.start()?,
-        _zookeepers: [zk_ours, zk_java],
+        java: java.map(|java| java.start()).transpose()?,
+        _zookeepers: (zk_ours, zk_java),
     })
 }
 
@@ -139,27 +140,12 @@ pub fn run(plan: &Plan, dir: &Path) -> Result<Table> {
         _zookeepers,
     } = sides(plan, dir)?;
     let mut table = Table::default();
-    super::start_figures(&mut table, &ours, &java, 0.1, 24.0)?;
+    super::start_figures(&mut table, &ours, java.as_ref(), 0.1, 24.0)?;
 
-    let measured = |side: Side| -> Result<_> {
-        let load = KafkaLoad::prepare(side.addr, "load")?;
-        let servers = vec![side];
-        Ok(Measured { servers, load })
-    };
-    let mut pair = Pair {
-        ours: measured(ours)?,
-        java: measured(java)?,
-        rounds: plan.rounds,
-        time: plan.time,
-    };
+    let mut pair = Pair::of_servers(plan, (ours, java), |addr| KafkaLoad::prepare(addr, "load"))?;
     rounds(plan, dir, &mut pair, &mut table)?;
-    super::resident(
-        &mut table,
-        "loaded",
-        &pair.ours.servers[0],
-        &pair.java.servers[0],
-        Target::None,
-    )?;
+    let (ours, java) = pair.servers();
+    super::resident(&mut table, "loaded", ours, java, Target::None)?;
     Ok(table)
 }
 

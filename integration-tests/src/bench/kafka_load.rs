@@ -26,7 +26,7 @@ use proto::kafka::messages::produce::{
 use proto::kafka::{ErrorCode, Records, Request, Str};
 use proto::records::{BatchBuilder, BatchOptions};
 
-use super::round::{Inbox, Round, Until, pipelined};
+use super::round::{Inbox, Round, Until, paced, pipelined};
 
 pub(super) const PRODUCE: i16 = 9;
 const FETCH: i16 = 12;
@@ -36,6 +36,8 @@ pub struct KafkaLoad {
     stream: TcpStream,
     inbox: Inbox,
     topic: String,
+    /// the one that gets the produced records
+    pub(super) partition: i32,
     /// who has to have a record before it is acknowledged: 1, or -1 for all replicas in sync
     acks: i16,
 }
@@ -77,6 +79,7 @@ impl KafkaLoad {
             stream,
             inbox: Inbox::default(),
             topic: topic.to_owned(),
+            partition: 0,
             acks,
         })
     }
@@ -156,8 +159,7 @@ impl KafkaLoad {
     /// One request and its answer.
     pub(super) fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         self.stream.write_all(&encode(version, 0, request)?)?;
-        self.inbox.fill(&mut self.stream)?;
-        let frame = Bytes::copy_from_slice(self.inbox.next().context("no reply")?);
+        let frame = Bytes::copy_from_slice(self.inbox.receive(&mut self.stream)?);
         Ok(frame::read_response::<R>(&frame, version)?.1)
     }
 
@@ -195,7 +197,11 @@ impl KafkaLoad {
 
     /// The request that appends a batch to the load's partition.
     pub(super) fn produce_frame(&self, batch: Vec<u8>) -> Result<Vec<u8>> {
-        encode(PRODUCE, 0, &append(&self.topic, self.acks, [(0, batch)]))
+        encode(
+            PRODUCE,
+            0,
+            &append(&self.topic, self.acks, [(self.partition, batch)]),
+        )
     }
 
     /// Sends what `next` appends: one such request each time.
@@ -205,11 +211,18 @@ impl KafkaLoad {
         until: Until,
         next: impl FnMut(&mut Vec<u8>),
     ) -> Result<Round> {
-        pipelined(&mut self.stream, window, until, next, |reply| {
-            let reply = Bytes::copy_from_slice(reply);
-            let (_, body) = frame::read_response::<ProduceRequest>(&reply, PRODUCE)?;
-            all_taken(&body).map(|()| 0)
-        })
+        pipelined(&mut self.stream, window, until, next, check_produced)
+    }
+
+    /// Appends a record. A broker refuses that for a moment after the creation of the partition.
+    pub(super) fn await_append(&mut self) -> Result<()> {
+        for _ in 0..600 {
+            if self.produce(1_000, 1, Until::Count(1)).is_ok() {
+                return Ok(());
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        self.produce(1_000, 1, Until::Count(1)).map(drop)
     }
 
     /// Appends a batch to each of these partitions, and waits for the answer.
@@ -264,6 +277,34 @@ impl KafkaLoad {
             },
         )
     }
+}
+
+/// Sends `count` batches of `records` records, one each `interval`, to the partitions of `loads` in turn.
+pub(super) fn produce_paced(
+    loads: &[KafkaLoad],
+    records: usize,
+    interval: Duration,
+    count: u32,
+) -> Result<Round> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    for _ in 0..records {
+        builder.append(now_ms()?, None, Some(&[b'x'; 1_000]), std::iter::empty());
+    }
+    let batch = builder.build()?;
+    let mut connections = Vec::new();
+    for load in loads {
+        connections.push((&load.stream, load.produce_frame(batch.clone())?));
+    }
+    let mut round = paced(&connections, interval, count, check_produced)?;
+    round.bytes = round.operations * batch.len() as u64;
+    Ok(round)
+}
+
+/// Checks the reply to a produce, which has no payload bytes.
+fn check_produced(reply: &[u8]) -> Result<u64> {
+    let reply = Bytes::copy_from_slice(reply);
+    let (_, body) = frame::read_response::<ProduceRequest>(&reply, PRODUCE)?;
+    all_taken(&body).map(|()| 0)
 }
 
 /// A request for one topic.

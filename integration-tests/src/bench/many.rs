@@ -4,15 +4,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use super::kafka_load::{self, KafkaLoad};
+use super::measure::wait_for;
 
 /// A topic has so many of them, so that no answer is too long.
 pub(super) const EACH: i32 = 1_000;
-
-/// Time limit until all replicas of one topic are in sync.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Makes `topics` topics, one after the other, through the broker that `controller` connects to. Gives how many there
 /// are when `time` does not suffice for all.
@@ -26,14 +24,9 @@ pub(super) fn create(
     for topic in 0..topics {
         let mut load = controller()?;
         load.create(&kafka_load::topic(&name(topic), EACH, replicas, &[]))?;
-        let asked = Instant::now();
-        while !is_led(&mut load, topic, None, replicas as usize)? {
-            ensure!(
-                asked.elapsed() < SYNC_TIMEOUT,
-                "{EACH} partitions are not in sync in time"
-            );
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        wait_for(&format!("all replicas of {}", name(topic)), || {
+            is_led(&mut load, &name(topic), EACH, None, replicas as usize)
+        })?;
         // The next one takes as long as these on average.
         let made = topic as u32 + 1;
         if begun.elapsed() * (made + 1) / made > time {
@@ -60,22 +53,29 @@ pub(super) fn are_led(
     in_sync: usize,
 ) -> Result<bool> {
     for topic in 0..topics {
-        if !is_led(load, topic, dead, in_sync)? {
+        if !is_led(load, &name(topic), EACH, dead, in_sync)? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-fn is_led(load: &mut KafkaLoad, topic: i32, dead: Option<i32>, in_sync: usize) -> Result<bool> {
-    let response = load.metadata(&name(topic))?;
+/// As [`are_led`], for one topic that has `count` partitions.
+pub(super) fn is_led(
+    load: &mut KafkaLoad,
+    topic: &str,
+    count: i32,
+    dead: Option<i32>,
+    in_sync: usize,
+) -> Result<bool> {
+    let response = load.metadata(topic)?;
     let partitions: Vec<_> = response.topics.iter().flat_map(|t| &t.partitions).collect();
     let is_led = partitions.iter().all(|partition| {
         partition.leader_id >= 0
             && Some(partition.leader_id) != dead
             && partition.isr_nodes.len() >= in_sync
     });
-    Ok(is_led && partitions.len() == EACH as usize)
+    Ok(is_led && partitions.len() == count as usize)
 }
 
 fn name(topic: i32) -> String {

@@ -12,20 +12,20 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use nix::time::{ClockId, clock_gettime};
 
-use super::process;
 use super::round::{Round, Until, pipelined};
 use super::side::Side;
 use super::table::Comparison;
+use super::{Plan, process};
 
 /// Servers and the load generator that is connected to one of them.
 #[derive(Debug)]
@@ -37,20 +37,36 @@ pub struct Measured<L> {
 impl<L> Measured<L> {
     /// One round and what it cost, with the work that it left behind (snapshots, deletions).
     pub fn round(&mut self, run: impl FnOnce(&mut L) -> Result<Round>) -> Result<Round> {
-        let (cpu, user) = self.settled()?;
-        let mut round = run(&mut self.load)?;
-        let (cpu_then, user_then) = self.settled()?;
-        (round.cpu, round.user) = (cpu_then - cpu, user_then - user);
-        Ok(round)
+        costed(&self.servers, || run(&mut self.load))
     }
+}
 
-    /// CPU time and user time of all servers, once they have nothing more to do.
-    fn settled(&self) -> Result<(Duration, Duration)> {
-        let pids = || self.servers.iter().map(Side::pid);
-        pids().try_for_each(settle)?;
-        let cpu = pids().map(process::cpu_time).sum::<Result<_>>()?;
-        Ok((cpu, pids().map(process::user_time).sum::<Result<_>>()?))
+/// Runs a round, and adds to it the CPU time that `servers` spend until they are idle again.
+pub(super) fn costed(servers: &[Side], run: impl FnOnce() -> Result<Round>) -> Result<Round> {
+    let (cpu, user) = settled(servers)?;
+    let mut round = run()?;
+    let (cpu_then, user_then) = settled(servers)?;
+    (round.cpu, round.user) = (cpu_then - cpu, user_then - user);
+    Ok(round)
+}
+
+/// CPU time and user time of all servers, once they have nothing more to do.
+fn settled(servers: &[Side]) -> Result<(Duration, Duration)> {
+    let pids = || servers.iter().map(Side::pid);
+    pids().try_for_each(settle)?;
+    let cpu = pids().map(process::cpu_time).sum::<Result<_>>()?;
+    Ok((cpu, pids().map(process::user_time).sum::<Result<_>>()?))
+}
+
+/// Polls until `is_done`, for up to five minutes. The error names `what`.
+pub(super) fn wait_for(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+    const TIMEOUT: Duration = Duration::from_secs(300);
+    let begun = Instant::now();
+    while !is_done()? {
+        ensure!(begun.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
+        std::thread::sleep(Duration::from_millis(50));
     }
+    Ok(())
 }
 
 /// Repeats a round of Apache's until its requests get no cheaper, but not for ever: a JVM that still
@@ -71,8 +87,18 @@ pub(super) fn until_warm(mut round: impl FnMut() -> Result<Round>) -> Result<()>
 
 /// Waits until a process has nothing more to do, but not for ever.
 pub(super) fn settle(pid: u32) -> Result<()> {
-    const STEP: Duration = Duration::from_millis(50);
+    settle_since(pid, Instant::now())
+}
+
+/// As [`settle`], with one time limit for all servers.
+pub(super) fn settle_all(servers: &[Side]) -> Result<()> {
     let begun = Instant::now();
+    let mut pids = servers.iter().map(Side::pid);
+    pids.try_for_each(|pid| settle_since(pid, begun))
+}
+
+fn settle_since(pid: u32, begun: Instant) -> Result<()> {
+    const STEP: Duration = Duration::from_millis(50);
     let mut last = process::cpu_time(pid)?;
     while begun.elapsed() < Duration::from_secs(5) {
         std::thread::sleep(STEP);
@@ -98,12 +124,38 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Pair<L> {
     pub ours: Measured<L>,
-    pub java: Measured<L>,
+    /// missing where ours runs alone
+    pub java: Option<Measured<L>>,
     pub rounds: usize,
     pub time: Duration,
 }
 
 impl<L> Pair<L> {
+    /// Two single servers, each with the load generator that `connect` makes for it.
+    pub fn of_servers(
+        plan: &Plan,
+        (ours, java): (Side, Option<Side>),
+        connect: impl Fn(SocketAddr) -> Result<L>,
+    ) -> Result<Self> {
+        let measured = |side: Side| -> Result<_> {
+            let load = connect(side.addr)?;
+            let servers = vec![side];
+            Ok(Measured { servers, load })
+        };
+        Ok(Self {
+            ours: measured(ours)?,
+            java: java.map(measured).transpose()?,
+            rounds: plan.rounds,
+            time: plan.time,
+        })
+    }
+
+    /// The first server of each side.
+    pub fn servers(&self) -> (&Side, Option<&Side>) {
+        let java = self.java.as_ref().map(|java| &java.servers[0]);
+        (&self.ours.servers[0], java)
+    }
+
     /// Compares one load. `before` runs around every pair of rounds and measures their floor.
     pub fn compare(
         &mut self,
@@ -112,11 +164,7 @@ impl<L> Pair<L> {
         before: &mut dyn FnMut() -> Result<f64>,
         run: &dyn Fn(&mut L, Until) -> Result<Round>,
     ) -> Result<Comparison> {
-        let mut comparison = Comparison {
-            name: name.to_owned(),
-            pairs: Vec::new(),
-            floor: Vec::new(),
-        };
+        let mut comparison = Comparison::new(name);
         for _ in 0..self.rounds {
             let floor = before()?;
             let (ours, java) = self.pair(kind, self.time, run)?;
@@ -133,7 +181,10 @@ impl<L> Pair<L> {
         time: Duration,
         run: &dyn Fn(&mut L, Until) -> Result<Round>,
     ) -> Result<()> {
-        until_warm(|| Ok(self.pair(kind, time, run)?.1))
+        if self.java.is_none() {
+            return self.pair(kind, time, run).map(drop);
+        }
+        until_warm(|| Ok(self.pair(kind, time, run)?.1.unwrap_or_default()))
     }
 
     fn pair(
@@ -141,11 +192,12 @@ impl<L> Pair<L> {
         kind: Kind,
         time: Duration,
         run: &dyn Fn(&mut L, Until) -> Result<Round>,
-    ) -> Result<(Round, Round)> {
-        let java = self.java.round(|load| run(load, Until::Time(time)))?;
-        let until = match kind {
-            Kind::Reads => Until::Time(time),
-            Kind::Writes => Until::Count(java.operations),
+    ) -> Result<(Round, Option<Round>)> {
+        let timed = |side: &mut Measured<L>| side.round(|load| run(load, Until::Time(time)));
+        let java = self.java.as_mut().map(timed).transpose()?;
+        let until = match (kind, &java) {
+            (Kind::Writes, Some(java)) => Until::Count(java.operations),
+            _ => Until::Time(time),
         };
         let ours = self.ours.round(|load| run(load, until))?;
         Ok((ours, java))

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+pub mod bare_broker;
 pub mod brokers;
+mod cluster;
 pub mod disk;
 pub mod ensemble;
 pub mod kafka;
@@ -20,13 +22,15 @@ pub mod record;
 pub mod relay;
 pub mod round;
 pub mod side;
+pub mod steady;
+mod system_calls;
 pub mod table;
 pub mod watch_fanout;
 pub mod zk_load;
 pub mod zookeeper;
 
 use side::Side;
-use table::{Table, Target};
+use table::{Table, Target, or_nan};
 
 /// Options of a run.
 #[derive(Debug, Clone)]
@@ -37,14 +41,21 @@ pub struct Plan {
     pub rounds: usize,
     /// of a round of Apache's
     pub time: Duration,
-    /// part of the names of the loads to run; all when empty
-    pub only: String,
+    /// parts of the names of the loads to run; all when empty
+    pub only: Vec<String>,
+    /// whether Apache's servers are left out
+    pub ours_only: bool,
 }
 
 impl Plan {
     /// Whether this load is to run.
     pub fn wants(&self, load: &str) -> bool {
-        load.contains(&self.only)
+        self.only.is_empty() || self.only.iter().any(|part| load.contains(part))
+    }
+
+    /// Starts Apache's side of a load, unless ours runs alone.
+    fn with_java<T>(&self, start: impl FnOnce() -> Result<T>) -> Result<Option<T>> {
+        (!self.ours_only).then(start).transpose()
     }
 }
 
@@ -52,19 +63,26 @@ impl Plan {
 fn start_figures(
     table: &mut Table,
     ours: &Side,
-    java: &Side,
+    java: Option<&Side>,
     ready_s: f64,
     mib: f64,
 ) -> Result<()> {
-    let (a, b) = (ours.ready.as_secs_f64(), java.ready.as_secs_f64());
+    let a = ours.ready.as_secs_f64();
+    let b = java.map_or(f64::NAN, |java| java.ready.as_secs_f64());
     let ready = Target::Ours(ready_s);
     table.plain("start", "s to first answer", (a, b, a / b), ready);
     resident(table, "idle", ours, java, Target::Ours(mib))
 }
 
-fn resident(table: &mut Table, load: &str, ours: &Side, java: &Side, target: Target) -> Result<()> {
+fn resident(
+    table: &mut Table,
+    load: &str,
+    ours: &Side,
+    java: Option<&Side>,
+    target: Target,
+) -> Result<()> {
     let mib = |side: &Side| -> Result<f64> { Ok(side.resident_kib()? as f64 / 1024.0) };
-    let (a, b) = (mib(ours)?, mib(java)?);
+    let (a, b) = (mib(ours)?, or_nan(java, mib)?);
     table.plain(load, "resident MiB", (a, b, a / b), target);
     Ok(())
 }

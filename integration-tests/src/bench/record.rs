@@ -84,6 +84,34 @@ const HEADLINES: &[(&str, &str, &str, &str, &str)] = &[
         "`broker`, produce 64 KB: CPU time for each GB",
         "s",
     ),
+    (
+        "steady",
+        "5000 records/s to three, 1 partition, internal topics",
+        "CPU us/request, all brokers",
+        "three `broker`, 5,000 records/s: CPU time of all three for each request",
+        "us",
+    ),
+    (
+        "steady",
+        "5000 records/s to three, 1 partition, internal topics",
+        "p99 ms",
+        "three `broker`, 5,000 records/s: p99",
+        "ms",
+    ),
+    (
+        "steady",
+        "lone produce to three, 1000 partitions",
+        "p50 ms",
+        "three `broker` with 1,000 partitions, one produce at a time: median",
+        "ms",
+    ),
+    (
+        "steady",
+        "64 KB at 100 MB/s",
+        "p99.9 ms",
+        "`broker`, produce 64 KB at 100 MB/s: p99.9",
+        "ms",
+    ),
 ];
 
 /// The table at the top, made of those below.

@@ -22,9 +22,15 @@ use proto::jute::Jute;
 use proto::zk::response::{ConnectResponse, ReplyHeader};
 use proto::zk::stat::Stat;
 
-use super::Plan;
 use super::side::free_addr;
 use super::zk_load::{ZkLoad, frame};
+
+/// The command of a bare program. It lies next to this program, whatever build is measured.
+pub(super) fn command(service: &str) -> Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?.with_file_name("bench-relay"));
+    command.arg(service);
+    Ok(command)
+}
 
 /// Three of them, and a load to each.
 #[derive(Debug)]
@@ -33,13 +39,13 @@ pub struct Relays {
 }
 
 impl Relays {
-    pub fn start(plan: &Plan, dir: &Path) -> Result<(Self, Vec<ZkLoad>)> {
+    pub fn start(dir: &Path) -> Result<(Self, Vec<ZkLoad>)> {
         let (quorum, addrs) = (free_addr()?, [free_addr()?, free_addr()?, free_addr()?]);
         let mut relays = Self {
             children: Vec::new(),
         };
         for (id, addr) in addrs.iter().enumerate() {
-            let mut command = Command::new(plan.binaries.join("bench-relay"));
+            let mut command = command("zookeeper")?;
             command
                 .arg(id.to_string())
                 .args([addr.to_string(), quorum.to_string()])

@@ -7,10 +7,10 @@
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 
 /// Measurements of one round.
 #[derive(Debug, Default, Clone)]
@@ -120,6 +120,75 @@ pub fn pipelined(
     Ok(round)
 }
 
+/// Time after which a server that has not answered a paced request fails the load.
+const MAX_DELAY: Duration = Duration::from_secs(60);
+
+/// Sends `count` requests, one each `interval`, whether or not the previous ones are answered. The connections take
+/// turns, each with its own request frame. A latency counts from the time at which the request was due.
+pub fn paced(
+    connections: &[(&TcpStream, Vec<u8>)],
+    interval: Duration,
+    count: u32,
+    reply: fn(&[u8]) -> Result<u64>,
+) -> Result<Round> {
+    // The threads start meanwhile.
+    let start = Instant::now() + Duration::from_millis(10);
+    let mut round = Round::default();
+    std::thread::scope(|scope| -> Result<()> {
+        let mut readers = Vec::new();
+        for (first, (stream, frame)) in (0..).zip(connections) {
+            let turns = (first..count).step_by(connections.len());
+            let due = turns.map(move |n| start + interval * n);
+            let (stream, times) = (*stream, due.clone());
+            // The reader reports a connection that fails.
+            scope.spawn(move || send_when_due(stream, frame, times));
+            readers.push(scope.spawn(move || {
+                read_delays(stream, due, reply).inspect_err(|_| {
+                    // Ends the sender.
+                    let _ = stream.shutdown(Shutdown::Both);
+                })
+            }));
+        }
+        for reader in readers {
+            let delays = reader.join().map_err(|_| anyhow!("a reader panicked"))?;
+            round.latencies.extend(delays?);
+        }
+        Ok(())
+    })?;
+    (round.operations, round.elapsed) = (count.into(), start.elapsed());
+    round.latencies.sort_unstable();
+    Ok(round)
+}
+
+fn send_when_due(
+    mut stream: &TcpStream,
+    frame: &[u8],
+    due: impl Iterator<Item = Instant>,
+) -> Result<()> {
+    for time in due {
+        std::thread::sleep(time.saturating_duration_since(Instant::now()));
+        stream.write_all(frame)?;
+    }
+    Ok(())
+}
+
+/// Microseconds from each due time to its reply.
+fn read_delays(
+    mut stream: &TcpStream,
+    due: impl Iterator<Item = Instant>,
+    reply: fn(&[u8]) -> Result<u64>,
+) -> Result<Vec<u32>> {
+    let (mut inbox, mut delays) = (Inbox::default(), Vec::new());
+    for time in due {
+        let frame = inbox.receive(&mut stream)?;
+        let delay = time.elapsed();
+        ensure!(delay < MAX_DELAY, "the server is {MAX_DELAY:?} behind");
+        reply(frame)?;
+        delays.push(delay.as_micros() as u32);
+    }
+    Ok(delays)
+}
+
 /// Reassembles frames of a 4-byte length and a body.
 #[derive(Debug, Default)]
 pub struct Inbox {
@@ -130,7 +199,7 @@ pub struct Inbox {
 
 impl Inbox {
     /// Waits until at least one more read has brought bytes, and a whole frame when one had begun.
-    pub fn fill(&mut self, stream: &mut TcpStream) -> Result<()> {
+    pub fn fill(&mut self, stream: &mut dyn Read) -> Result<()> {
         loop {
             if self.start > 0 {
                 self.buffer.copy_within(self.start..self.end, 0);
@@ -146,13 +215,23 @@ impl Inbox {
                 bail!("the server closed the connection");
             }
             self.end += n;
-            if self
-                .frame_len()
-                .is_some_and(|len| self.end - self.start >= len)
-            {
+            if self.has_frame() {
                 return Ok(());
             }
         }
+    }
+
+    pub fn has_frame(&self) -> bool {
+        let len = self.frame_len();
+        len.is_some_and(|len| self.end - self.start >= len)
+    }
+
+    /// The next frame without its length, read from `stream` if it has not arrived yet.
+    pub fn receive(&mut self, stream: &mut dyn Read) -> Result<&[u8]> {
+        if !self.has_frame() {
+            self.fill(stream)?;
+        }
+        self.next().context("no frame")
     }
 
     fn frame_len(&self) -> Option<usize> {

@@ -6,11 +6,12 @@ use anyhow::Result;
 
 use super::round::Round;
 
-/// One measured load: rounds of both sides, `pairs[i]` (ours, Apache's) being neighbours in time.
+/// One measured load: rounds of both sides, `pairs[i]` (ours, Apache's) being neighbours in time. Apache's
+/// are missing where ours runs alone.
 #[derive(Debug)]
 pub struct Comparison {
     pub name: String,
-    pub pairs: Vec<(Round, Round)>,
+    pub pairs: Vec<(Round, Option<Round>)>,
     /// around each pair, what no server can do without: the p99 in microseconds of an `fdatasync` or an
     /// echo, the CPU time of a bare copy to a file in s/GB; 0 where it was not measured
     pub floor: Vec<f64>,
@@ -30,11 +31,36 @@ pub(super) fn medians(pairs: &[(f64, f64)]) -> (f64, f64, f64) {
     )
 }
 
+/// Measures Apache's side if it runs. Otherwise the result is not a number, which the table shows as a dash.
+pub(super) fn or_nan<T>(java: Option<T>, measure: impl FnOnce(T) -> Result<f64>) -> Result<f64> {
+    java.map_or(Ok(f64::NAN), measure)
+}
+
 impl Comparison {
+    pub fn new(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            pairs: Vec::new(),
+            floor: Vec::new(),
+        }
+    }
+
+    /// Adds neighbouring rounds without a floor.
+    pub fn push(&mut self, ours: Round, java: Option<Round>) {
+        self.pairs.push((ours, java));
+        self.floor.push(0.0);
+    }
+
+    pub fn median_of_ours(&self, of: impl Fn(&Round) -> f64) -> f64 {
+        self.medians(|round, _| of(round)).0
+    }
+
     fn medians(&self, figure: impl Fn(&Round, f64) -> f64) -> (f64, f64, f64) {
         let rounds = self.pairs.iter().zip(&self.floor);
-        let values =
-            rounds.map(|((ours, java), &floor)| (figure(ours, floor), figure(java, floor)));
+        let values = rounds.map(|((ours, java), &floor)| {
+            let java = java.as_ref().map_or(f64::NAN, |java| figure(java, floor));
+            (figure(ours, floor), java)
+        });
         medians(&values.collect::<Vec<_>>())
     }
 }
@@ -131,6 +157,11 @@ impl Table {
         }
     }
 
+    /// Adds a metric that only ours has.
+    pub fn alone(&mut self, load: &str, metric: &str, ours: f64, target: Target) {
+        self.plain(load, metric, (ours, f64::NAN, f64::NAN), target);
+    }
+
     /// Adds a metric that is not taken from rounds: ours, Apache's, their ratio. What is not a number was not
     /// measured.
     pub fn plain(&mut self, load: &str, figure: &str, values: (f64, f64, f64), target: Target) {
@@ -143,6 +174,7 @@ impl Table {
         let mut line = format!("| {load} | {figure} | {ours_is} | {java_is} | {share} | ");
         let (limit, met) = match target {
             Target::None => (String::new(), true),
+            Target::Ratio(_) if java.is_nan() => (String::new(), true),
             Target::Ratio(limit) => (format!("<= {limit} "), ratio <= limit),
             Target::Ours(limit) => (format!("ours <= {limit} "), ours <= limit),
         };

@@ -32,7 +32,7 @@ pub fn name() -> String {
     format!("{WATCHERS} sessions with a watch")
 }
 
-pub fn run(plan: &Plan, ours: &Ensemble, java: &Ensemble, table: &mut Table) -> Result<()> {
+pub fn run(plan: &Plan, ours: &Ensemble, java: Option<&Ensemble>, table: &mut Table) -> Result<()> {
     let load = name();
     if !plan.wants(&load) {
         return Ok(());
@@ -40,12 +40,12 @@ pub fn run(plan: &Plan, ours: &Ensemble, java: &Ensemble, table: &mut Table) -> 
     service_common::limits::raise_open_files()?;
     let rounds = plan.rounds.max(3);
     // One after the other: both at once are more files than many systems let a process have.
-    let (java, ours) = (measure(java, rounds)?, measure(ours, rounds)?);
-    let c = Comparison {
-        name: load.clone(),
-        pairs: ours.rounds.into_iter().zip(java.rounds).collect(),
-        floor: vec![0.0; rounds],
-    };
+    let java = java.map(|java| measure(java, rounds)).transpose()?;
+    let ours = measure(ours, rounds)?;
+    let mut c = Comparison::new(&load);
+    for (at, round) in ours.rounds.into_iter().enumerate() {
+        c.push(round, java.as_ref().map(|java| java.rounds[at].clone()));
+    }
     table.row(&c, "ms until all are told", Target::None, |round| {
         round.elapsed.as_secs_f64() * 1e3
     });
@@ -59,13 +59,13 @@ pub fn run(plan: &Plan, ours: &Ensemble, java: &Ensemble, table: &mut Table) -> 
         (
             "bytes per session, that server",
             ours.per_session,
-            java.per_session,
+            java.as_ref().map_or(f64::NAN, |java| java.per_session),
             2048.0,
         ),
         (
             "bytes per watch, that server",
             ours.per_watch,
-            java.per_watch,
+            java.as_ref().map_or(f64::NAN, |java| java.per_watch),
             100.0,
         ),
     ] {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::Plan;
-use super::measure::{DiskProbe, EchoProbe, Kind, Measured, Pair};
+use super::measure::{DiskProbe, EchoProbe, Kind, Pair};
 use super::round::Round;
 use super::side::{Side, answers_srvr, free_addr};
 use super::table::{Table, Target};
@@ -87,28 +87,20 @@ fn in_ram(load: &str, window: usize) -> String {
 }
 
 /// Both servers with their data under `dir`.
-pub(super) fn sides(plan: &Plan, dir: &Path) -> Result<(Side, Side)> {
-    let class_path = crate::peers::java()
-        .map_err(anyhow::Error::msg)?
-        .class_path(ZOOKEEPER);
+pub(super) fn sides(plan: &Plan, dir: &Path) -> Result<(Side, Option<Side>)> {
     let ours = start(plan, None, &dir.join("zk-ours"))?;
-    let java = start(plan, Some(&class_path), &dir.join("zk-java"))?;
+    let java = plan.with_java(|| start(plan, Some(&class_path()?), &dir.join("zk-java")))?;
     Ok((ours, java))
 }
 
+fn class_path() -> Result<String> {
+    let java = crate::peers::java().map_err(anyhow::Error::msg)?;
+    Ok(java.class_path(ZOOKEEPER))
+}
+
 /// The two under load, warm.
-fn pair(plan: &Plan, (ours, java): (Side, Side)) -> Result<Pair<ZkLoad>> {
-    let measured = |side: Side| -> Result<_> {
-        let load = ZkLoad::prepare(side.addr, "load")?;
-        let servers = vec![side];
-        Ok(Measured { servers, load })
-    };
-    let mut pair = Pair {
-        ours: measured(ours)?,
-        java: measured(java)?,
-        rounds: plan.rounds,
-        time: plan.time,
-    };
+fn pair(plan: &Plan, sides: (Side, Option<Side>)) -> Result<Pair<ZkLoad>> {
+    let mut pair = Pair::of_servers(plan, sides, |addr| ZkLoad::prepare(addr, "load"))?;
     for (op, _, kind) in LOADS {
         pair.warm_up(kind, Duration::from_secs(2), &|load, until| {
             load.run(op, 64, until)
@@ -119,7 +111,7 @@ fn pair(plan: &Plan, (ours, java): (Side, Side)) -> Result<Pair<ZkLoad>> {
 
 fn on_disk(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
     let (ours, java) = sides(plan, dir)?;
-    super::start_figures(table, &ours, &java, 0.1, 12.0)?;
+    super::start_figures(table, &ours, java.as_ref(), 0.1, 12.0)?;
     let mut pair = pair(plan, (ours, java))?;
     let (mut disk, mut echo) = (DiskProbe::new(dir)?, EchoProbe::new()?);
     // One in flight first: with the mass of znodes that the other leaves behind, snapshots take
@@ -157,7 +149,7 @@ fn on_disk(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
             }
         }
     }
-    let (ours, java) = (&pair.ours.servers[0], &pair.java.servers[0]);
+    let (ours, java) = pair.servers();
     super::resident(table, "loaded", ours, java, Target::None)
 }
 

@@ -1,23 +1,47 @@
-//! One of the three processes of the benchmark's bare relay: `bench-relay NUMBER CLIENTS QUORUM FILE`.
+//! One process of the benchmark's bare programs, which make only the system calls that a load needs.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Parser;
-use integration_tests::bench::relay;
+use integration_tests::bench::{bare_broker, relay};
 
 #[derive(Debug, Parser)]
-struct Args {
-    number: usize,
-    /// where clients come
-    clients: std::net::SocketAddr,
-    /// where number 0 listens for the others
-    quorum: std::net::SocketAddr,
-    /// what stands for the log
-    file: PathBuf,
+enum Args {
+    /// One of three servers of an ensemble
+    Zookeeper {
+        number: usize,
+        /// where clients connect
+        clients: SocketAddr,
+        /// where number 0 listens for the others
+        quorum: SocketAddr,
+        /// the file that stands for the log
+        file: PathBuf,
+    },
+    /// A replica of a partition
+    Broker {
+        /// where a client or the leader connects
+        listener: SocketAddr,
+        /// the folder of the segments
+        dir: PathBuf,
+        /// the listeners of the followers
+        followers: Vec<SocketAddr>,
+    },
 }
 
 fn main() -> Result<()> {
-    let args = Args::parse();
-    relay::serve(args.number, args.clients, args.quorum, &args.file)
+    match Args::parse() {
+        Args::Zookeeper {
+            number,
+            clients,
+            quorum,
+            file,
+        } => relay::serve(number, clients, quorum, &file),
+        Args::Broker {
+            listener,
+            dir,
+            followers,
+        } => bare_broker::serve(listener, &dir, &followers),
+    }
 }

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
-use integration_tests::bench::{Plan, brokers, disk, ensemble, kafka, logs, record, zookeeper};
+use integration_tests::bench::{
+    Plan, brokers, disk, ensemble, kafka, logs, record, steady, zookeeper,
+};
 
 #[derive(Debug, Parser)]
 #[command(about = "Ours and Apache's servers, side by side")]
@@ -29,12 +31,15 @@ struct Args {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "zookeeper,ensemble,kafka,logs,brokers,disk"
+        default_value = "zookeeper,ensemble,kafka,logs,brokers,steady,disk"
     )]
     loads: Vec<Loads>,
-    /// only loads whose name has this in it; nothing is recorded
-    #[arg(long, default_value = "")]
-    only: String,
+    /// only loads whose name has this in it (can be repeated); nothing is recorded
+    #[arg(long)]
+    only: Vec<String>,
+    /// starts none of Apache's servers; nothing is recorded
+    #[arg(long)]
+    ours_only: bool,
     /// a folder on the disk to be measured: the servers keep their data in a new one below it while the
     /// benchmark runs
     #[arg(long)]
@@ -51,6 +56,7 @@ enum Loads {
     Kafka,
     Logs,
     Brokers,
+    Steady,
     Disk,
 }
 
@@ -67,7 +73,11 @@ fn main() -> Result<()> {
         rounds: args.rounds,
         time: Duration::from_secs_f64(args.seconds),
         only: args.only,
+        ours_only: args.ours_only,
     };
+    let page = args
+        .record
+        .filter(|_| plan.only.is_empty() && !plan.ours_only);
     let mut failed = Vec::new();
     for loads in args.loads {
         let (name, table) = match loads {
@@ -76,6 +86,7 @@ fn main() -> Result<()> {
             Loads::Kafka => ("kafka", kafka::run(&plan, dir)),
             Loads::Logs => ("logs", logs::run(&plan, dir)),
             Loads::Brokers => ("brokers", brokers::run(&plan, dir)),
+            Loads::Steady => ("steady", steady::run(&plan, dir)),
             Loads::Disk => ("disk", disk::run(&plan, dir)),
         };
         // The others have their tables nevertheless.
@@ -87,7 +98,7 @@ fn main() -> Result<()> {
                 continue;
             }
         };
-        if let Some(file) = args.record.as_ref().filter(|_| plan.only.is_empty()) {
+        if let Some(file) = &page {
             record::write(file, name, &table.text)?;
         }
         println!();

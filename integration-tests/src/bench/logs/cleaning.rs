@@ -23,7 +23,7 @@ use crate::bench::kafka_load::{self, KafkaLoad};
 use crate::bench::measure::{Measured, settle, until_warm};
 use crate::bench::round::{Round, Until};
 use crate::bench::side::Side;
-use crate::bench::table::{Comparison, Table, Target, medians};
+use crate::bench::table::{Comparison, Table, Target, medians, or_nan};
 use crate::rng::Rng;
 
 pub(super) const LOAD: &str = "compaction";
@@ -45,27 +45,24 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
     let mut ours = Compacting::start(plan, None, dir)?;
-    let mut java = Compacting::start(plan, Some(class_path()?), dir)?;
-    until_warm(|| {
-        let second = Until::Time(Duration::from_secs(1));
-        java.load.elsewhere.produce(1_000, 16, second)?;
-        compact(&mut java)
-    })?;
-    let mut c = Comparison {
-        name: LOAD.to_owned(),
-        pairs: Vec::new(),
-        floor: Vec::new(),
-    };
+    let mut java = plan.with_java(|| Compacting::start(plan, Some(class_path()?), dir))?;
+    if let Some(java) = &mut java {
+        until_warm(|| {
+            let second = Until::Time(Duration::from_secs(1));
+            java.load.elsewhere.produce(1_000, 16, second)?;
+            compact(java)
+        })?;
+    }
+    let mut c = Comparison::new(LOAD);
     for _ in 0..plan.rounds {
-        let java = compact(&mut java)?;
-        c.pairs.push((compact(&mut ours)?, java));
-        c.floor.push(0.0);
+        let java = java.as_mut().map(compact).transpose()?;
+        c.push(compact(&mut ours)?, java);
     }
     table.row(&c, "CPU s/GB", Target::Ratio(0.333), Round::cpu_s_per_gb);
 
     let mut multiples = Vec::new();
     for _ in 0..plan.rounds {
-        let java = multiple(&mut java, plan.time)?;
+        let java = or_nan(java.as_mut(), |java| multiple(java, plan.time))?;
         multiples.push((multiple(&mut ours, plan.time)?, java));
     }
     let figure = "p99 of produces to another topic, in those without compaction";

@@ -31,7 +31,7 @@ pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
     let (without, _another) = measured("")?;
     let mut pair = Pair {
         ours: with,
-        java: without,
+        java: Some(without),
         rounds: plan.rounds,
         time: plan.time,
     };
@@ -50,11 +50,10 @@ pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
         let pairs = c
             .pairs
             .iter()
-            .map(|(with, without)| (of(with), of(without)));
+            .map(|(with, without)| (of(with), without.as_ref().map_or(f64::NAN, of)));
         let (with, without, _) = medians(&pairs.collect::<Vec<_>>());
         for (whose, value) in [("", without), (", log.flush.before.ack", with)] {
-            let alone = (value, f64::NAN, f64::NAN);
-            table.plain(&format!("{LOAD}{whose}"), figure, alone, Target::None);
+            table.alone(&format!("{LOAD}{whose}"), figure, value, Target::None);
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ use crate::bench::kafka::{Installation, class_path};
 use crate::bench::kafka_load::KafkaLoad;
 use crate::bench::measure::settle;
 use crate::bench::side::Side;
-use crate::bench::table::{Table, Target, medians};
+use crate::bench::table::{Table, Target, medians, or_nan};
 use crate::bench::{Plan, many};
 use crate::zk::ZkClient;
 
@@ -108,18 +108,21 @@ fn await_end_of_session(zookeeper: SocketAddr) -> Result<()> {
 
 pub(super) fn restarted(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
     let mut ours = Full::start(plan, None, dir, 1)?;
-    let mut java = Full::start(plan, Some(class_path()?), dir, 1)?;
+    let mut java = plan.with_java(|| Full::start(plan, Some(class_path()?), dir, 1))?;
     let (mut times, mut memory) = (Vec::new(), Vec::new());
     for _ in 0..plan.rounds.min(3) {
         let (a, b);
-        (java, b) = java.again(Side::stop)?;
+        (java, b) = java.map(|java| java.again(Side::stop)).transpose()?.unzip();
         (ours, a) = ours.again(Side::stop)?;
-        times.push((a, b));
+        times.push((a, b.unwrap_or(f64::NAN)));
         let mib = |side: &Side| -> Result<f64> {
             settle(side.pid())?;
             Ok(side.resident_kib()? as f64 / 1024.0)
         };
-        memory.push((mib(&ours.running)?, mib(&java.running)?));
+        memory.push((
+            mib(&ours.running)?,
+            or_nan(java.as_ref(), |java| mib(&java.running))?,
+        ));
     }
     let tenth = Target::Ratio(0.1);
     table.plain(RESTARTED, FIGURE, medians(&times), tenth);
@@ -143,7 +146,7 @@ pub(super) fn killed(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
         Ok(full.again(kill)?.1)
     };
     let ours = seconds(None)?;
-    let java = seconds(Some(class_path()?));
+    let java = or_nan(plan.with_java(class_path)?, |path| seconds(Some(path)));
     let theirs = java.as_ref().map_or(f64::NAN, |seconds| *seconds);
     let values = (ours, theirs, ours / theirs);
     table.plain(KILLED, FIGURE, values, Target::Ours(5.0));

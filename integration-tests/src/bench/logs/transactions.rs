@@ -22,9 +22,8 @@ use proto::records::{BatchBuilder, BatchOptions};
 use crate::bench::Plan;
 use crate::bench::kafka::{self, Sides};
 use crate::bench::kafka_load::{self, KafkaLoad};
-use crate::bench::measure::{Kind, Measured, Pair};
+use crate::bench::measure::{Kind, Pair};
 use crate::bench::round::{Round, Until};
-use crate::bench::side::Side;
 use crate::bench::table::{Table, Target};
 
 pub(super) const LOAD: &str = "transactions of 100 records";
@@ -41,17 +40,7 @@ pub(super) fn run(plan: &Plan, dir: &Path, table: &mut Table) -> Result<()> {
         java,
         _zookeepers,
     } = kafka::sides(plan, dir)?;
-    let measured = |side: Side| -> Result<_> {
-        let load = Producer::prepare(side.addr)?;
-        let servers = vec![side];
-        Ok(Measured { servers, load })
-    };
-    let mut pair = Pair {
-        ours: measured(ours)?,
-        java: measured(java)?,
-        rounds: plan.rounds,
-        time: plan.time,
-    };
+    let mut pair = Pair::of_servers(plan, (ours, java), Producer::prepare)?;
     pair.warm_up(Kind::Writes, Duration::from_secs(2), &Producer::run)?;
     let c = pair.compare(LOAD, Kind::Writes, &mut || Ok(0.0), &Producer::run)?;
     let (figure, sixth) = ("CPU us a transaction", Target::Ratio(0.167));

@@ -14,4 +14,5 @@ pub mod records;
 pub mod sasl;
 pub mod telemetry;
 pub mod text;
+pub mod xerial;
 pub mod zk;

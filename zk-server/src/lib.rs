@@ -10,6 +10,7 @@ pub mod image;
 pub mod loggers;
 pub mod mutants;
 pub mod net;
+pub mod options;
 pub mod peer;
 pub mod quorum;
 pub mod session;

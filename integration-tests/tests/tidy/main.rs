@@ -195,7 +195,7 @@ fn the_broker_knows_nothing_of_zk_server() {
 
 /// The modules of zk-server, lowest first: each uses those before it only. The two drivers use each other.
 const ZK_SERVER_LAYERS: [&[&str]; 16] = [
-    &["ids", "loggers"],
+    &["ids", "loggers", "options"],
     &["mutants"],
     &["image"],
     &["tree"],

@@ -3,7 +3,6 @@
 //! lists or exits: that is in `bin/`.
 
 pub mod compare;
-pub mod options;
 pub mod snapshot_text;
 pub mod tree;
 pub mod txn_text;

@@ -131,7 +131,7 @@ impl Incoming {
         let read = read.map_err(StoreError::io("read", &self.path))?;
         let compression = match &head[..read] {
             [0x1f, 0x8b, ..] => Compression::Gzip,
-            [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0] => Compression::Snappy,
+            proto::xerial::MAGIC => Compression::Snappy,
             _ => return Ok(()),
         };
         let mut name = self.path.clone().into_os_string();

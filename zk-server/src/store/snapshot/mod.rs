@@ -188,7 +188,7 @@ pub fn looks_whole(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
     let mut bytes = [0; 8];
     Ok(match Compression::of_file(path) {
         Compression::Gzip => file.read_at(&mut bytes[..2], 0)? == 2 && bytes[..2] == [0x1f, 0x8b],
-        Compression::Snappy => file.read_at(&mut bytes, 0)? == 8 && &bytes == snappy::MAGIC,
+        Compression::Snappy => file.read_at(&mut bytes, 0)? == 8 && bytes == proto::xerial::MAGIC,
         Compression::None => {
             let len = file.size()?;
             len >= 10

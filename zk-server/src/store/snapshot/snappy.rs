@@ -1,14 +1,11 @@
-//! The stream format of Java's `SnappyOutputStream` (xerial): a header, then blocks, each with its
-//! compressed length. Not the framing format of Snappy's own specification.
+//! Snapshots in the stream format of [`xerial`], written and read block by block (Java: `SnappyOutputStream`).
 
 use std::io::{self, Read, Write};
 
+use proto::xerial::{self, BLOCK_BYTES, BlockError, HEADER, MAGIC};
+
 use super::input::bad;
 
-pub(super) const MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
-/// version and least compatible version of the stream format
-const VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
-const BLOCK_BYTES: usize = 32 << 10;
 /// No block that Java writes comes near it.
 const MAX_BLOCK: usize = 64 << 20;
 
@@ -16,18 +13,17 @@ pub(super) struct Writer<W> {
     inner: W,
     block: Vec<u8>,
     compressed: Vec<u8>,
-    encoder: snap::raw::Encoder,
+    encoder: xerial::Encoder,
 }
 
 impl<W: Write> Writer<W> {
     pub(super) fn open(mut inner: W) -> io::Result<Self> {
-        inner.write_all(MAGIC)?;
-        inner.write_all(&VERSIONS)?;
+        inner.write_all(HEADER)?;
         Ok(Self {
             inner,
             block: Vec::with_capacity(BLOCK_BYTES),
-            compressed: vec![0; 4 + snap::raw::max_compress_len(BLOCK_BYTES)],
-            encoder: snap::raw::Encoder::new(),
+            compressed: Vec::new(),
+            encoder: xerial::Encoder::default(),
         })
     }
 
@@ -35,13 +31,11 @@ impl<W: Write> Writer<W> {
         if self.block.is_empty() {
             return Ok(());
         }
-        let n = self
-            .encoder
-            .compress(&self.block, &mut self.compressed[4..])
-            .map_err(io::Error::other)?;
-        self.compressed[..4].copy_from_slice(&(n as u32).to_be_bytes());
+        self.compressed.clear();
+        let compressed = self.encoder.compress(&self.block, &mut self.compressed);
+        compressed.map_err(io::Error::other)?;
         self.block.clear();
-        self.inner.write_all(&self.compressed[..4 + n])
+        self.inner.write_all(&self.compressed)
     }
 
     pub(super) fn finish(mut self) -> io::Result<W> {
@@ -74,9 +68,9 @@ pub(super) struct Reader<R> {
 impl<R: Read> Reader<R> {
     pub(super) fn open(inner: R) -> io::Result<Self> {
         let mut inner = io::BufReader::with_capacity(64 << 10, inner);
-        let mut header = [0; 16];
+        let mut header = [0; HEADER.len()];
         inner.read_exact(&mut header)?;
-        if &header[..8] != MAGIC {
+        if !header.starts_with(MAGIC) {
             return Err(bad("this is not a Snappy stream"));
         }
         Ok(Self {
@@ -108,14 +102,14 @@ impl<R: Read> Reader<R> {
         if compressed.len() < len {
             return Err(bad("the Snappy stream is cut off"));
         }
-        let size = snap::raw::decompress_len(&compressed).map_err(io::Error::other)?;
-        if size > MAX_BLOCK {
-            return Err(bad("a Snappy block's size is impossible"));
-        }
-        self.block = snap::raw::Decoder::new()
-            .decompress_vec(&compressed)
-            .map_err(io::Error::other)?;
+        self.block.clear();
         self.at = 0;
+        xerial::decompress(&compressed, MAX_BLOCK, &mut self.block).map_err(
+            |error| match error {
+                BlockError::TooLarge => bad("a Snappy block's size is impossible"),
+                error => io::Error::other(error),
+            },
+        )?;
         Ok(true)
     }
 }

@@ -13,27 +13,19 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use proto::properties::decode_long;
-use zk_server::store::toolkit::options::{Parsed, Spec, parse};
+use zk_server::options::{Group, Opt, ParseError, Parsed, long, parse};
 use zk_server::store::toolkit::txnlog::{Repair, ToolError, chop, dump};
 use zk_server::store::{FolderLock, RealDisk, StoreError, cut};
 
-const fn spec(short: Option<char>, long: &'static str, takes_value: bool) -> Spec {
-    Spec {
-        short,
-        long,
-        takes_value,
-    }
-}
-
-const SPECS: &[Spec] = &[
-    spec(Some('c'), "chop", false),
-    spec(None, "cut", false),
-    spec(Some('d'), "dump", false),
-    spec(Some('h'), "help", false),
-    spec(Some('r'), "recover", false),
-    spec(Some('v'), "verbose", false),
-    spec(Some('y'), "yes", false),
-    spec(Some('z'), "zxid", true),
+const OPTIONS: &[Opt] = &[
+    long("c", "chop", false),
+    long("cut", "cut", false),
+    long("d", "dump", false),
+    long("h", "help", false),
+    long("r", "recover", false),
+    long("v", "verbose", false),
+    long("y", "yes", false),
+    long("z", "zxid", true),
 ];
 
 const HELP: &str = "\
@@ -49,9 +41,9 @@ usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
 
 pub(crate) fn main() -> ExitCode {
     service_common::console::end_with_the_reader();
-    let parsed = match parse(SPECS, service_common::console::arguments().into_iter()) {
+    let parsed = match parse(OPTIONS, Group::Free, &service_common::console::arguments()) {
         Ok(parsed) => parsed,
-        Err(message) => {
+        Err(ParseError { message, .. }) => {
             eprintln!("{message}\n");
             println!("{HELP}");
             return ExitCode::from(1);
@@ -61,7 +53,7 @@ pub(crate) fn main() -> ExitCode {
         println!("{HELP}");
         return ExitCode::SUCCESS;
     }
-    let Some(file) = parsed.arguments.first() else {
+    let Some(file) = parsed.args.first() else {
         println!("{HELP}");
         return ExitCode::from(1);
     };

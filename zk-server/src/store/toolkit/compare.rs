@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
 
-use super::options::{Spec, parse};
 use super::tree::Tree;
+use crate::options::{self, Group};
 
 pub const HELP: &str = "\
 usage: java -cp <classPath> org.apache.zookeeper.server.SnapshotComparer
@@ -16,11 +16,11 @@ usage: java -cp <classPath> org.apache.zookeeper.server.SnapshotComparer
  -r,--right <RIGHT>           (Required) The right snapshot file.";
 
 /// In the order in which Java misses them.
-const REQUIRED: [(char, &str); 4] = [
-    ('l', "left"),
-    ('r', "right"),
-    ('b', "bytes"),
-    ('n', "nodes"),
+const REQUIRED: [(&str, &str); 4] = [
+    ("l", "left"),
+    ("r", "right"),
+    ("b", "bytes"),
+    ("n", "nodes"),
 ];
 
 /// Options of a comparison.
@@ -36,19 +36,14 @@ pub struct Comparison {
 
 impl Comparison {
     pub fn parse(args: &[String]) -> Result<Self, String> {
-        let spec = |short, long, takes_value| Spec {
-            short: Some(short),
-            long,
-            takes_value,
-        };
-        let mut specs: Vec<_> = REQUIRED.iter().map(|(c, l)| spec(*c, l, true)).collect();
-        specs.push(spec('d', "debug", false));
-        specs.push(spec('i', "interactive", false));
-        let parsed = parse(&specs, args.iter().cloned())?;
+        let mut known = Vec::from(REQUIRED.map(|(name, long)| options::long(name, long, true)));
+        known.push(options::long("d", "debug", false));
+        known.push(options::long("i", "interactive", false));
+        let parsed = options::parse(&known, Group::Free, args).map_err(|error| error.message)?;
         let missing: Vec<_> = REQUIRED
             .iter()
             .filter(|(_, long)| !parsed.has(long))
-            .map(|(short, _)| short.to_string())
+            .map(|(short, _)| *short)
             .collect();
         if !missing.is_empty() {
             let plural = if missing.len() == 1 { "" } else { "s" };

@@ -1,0 +1,353 @@
+//! The options of a command line as Apache Commons CLI 1.5 reads them (Java: `DefaultParser`), with its messages:
+//! `-rv`, `-z5`, `--recover`, `-recover`, `--rec`, `--zxid=5`, anywhere between the arguments.
+//!
+//! The commands of `zkCli.sh` have short options, the toolkits long ones too. A value of an option with a long name
+//! keeps its quotes, and begins with a dash only if it is joined to the option.
+
+/// One option: `-name`, with a value when `takes_value`.
+#[derive(Debug)]
+pub struct Opt {
+    pub name: &'static str,
+    long: Option<&'static str>,
+    pub takes_value: bool,
+    pub help: &'static str,
+}
+
+pub const fn flag(name: &'static str, help: &'static str) -> Opt {
+    Opt {
+        name,
+        long: None,
+        takes_value: false,
+        help,
+    }
+}
+
+pub const fn value(name: &'static str, help: &'static str) -> Opt {
+    Opt {
+        takes_value: true,
+        ..flag(name, help)
+    }
+}
+
+/// An option that is also spelled `--long`. One without a letter has `long` as its name too.
+pub const fn long(name: &'static str, long: &'static str, takes_value: bool) -> Opt {
+    Opt {
+        name,
+        long: Some(long),
+        takes_value,
+        help: "",
+    }
+}
+
+impl Opt {
+    /// The name by which [`Parsed`] is asked for it.
+    fn key(&self) -> &'static str {
+        self.long.unwrap_or(self.name)
+    }
+}
+
+/// Java's `ParseException`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ParseError {
+    /// name of the class, without its package and `Exception`
+    pub class: &'static str,
+    pub message: String,
+}
+
+/// Relation between the options of a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Group {
+    /// any of them
+    Free,
+    /// at most one
+    AtMostOne,
+    /// exactly one
+    ExactlyOne,
+}
+
+/// Parsed options: options with their values, and the other words. An option with a long name has that one.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Parsed {
+    options: Vec<(&'static str, Option<String>)>,
+    pub args: Vec<String>,
+}
+
+impl Parsed {
+    pub fn has(&self, name: &str) -> bool {
+        self.options.iter().any(|(n, _)| *n == name)
+    }
+
+    /// The first value given for an option.
+    pub fn value(&self, name: &str) -> Option<&str> {
+        let mut values = self.options.iter().filter(|(n, _)| *n == name);
+        values.find_map(|(_, value)| value.as_deref())
+    }
+}
+
+struct Parser<'a> {
+    known: &'a [Opt],
+    group: Group,
+    parsed: Parsed,
+    /// an option that waits for its value
+    open: Option<&'a Opt>,
+    only_args: bool,
+}
+
+pub fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Parsed, ParseError> {
+    let mut parser = Parser {
+        known,
+        group,
+        parsed: Parsed::default(),
+        open: None,
+        only_args: false,
+    };
+    for word in words {
+        parser.word(word)?;
+    }
+    parser.check_open()?;
+    if group == Group::ExactlyOne && parser.parsed.options.is_empty() {
+        let one = |o: &Opt| format!("-{} {}", o.name, o.help);
+        let all: Vec<_> = known.iter().map(one).collect();
+        return Err(exception(
+            "MissingOption",
+            format!("Missing required option: [{}]", all.join(", ")),
+        ));
+    }
+    Ok(parser.parsed)
+}
+
+fn exception(class: &'static str, message: String) -> ParseError {
+    ParseError { class, message }
+}
+
+fn unrecognized(word: &str) -> ParseError {
+    exception("UnrecognizedOption", format!("Unrecognized option: {word}"))
+}
+
+/// Without the double quotes around it, if there are none inside.
+fn unquoted(value: &str) -> &str {
+    match value.strip_prefix('"').and_then(|v| v.strip_suffix('"')) {
+        Some(inner) if !inner.contains('"') => inner,
+        _ => value,
+    }
+}
+
+impl<'a> Parser<'a> {
+    fn find(&self, name: &str) -> Option<&'a Opt> {
+        self.known.iter().find(|o| o.name == name)
+    }
+
+    fn word(&mut self, word: &str) -> Result<(), ParseError> {
+        if self.open.is_some_and(|open| open.long.is_some()) {
+            if word.starts_with('-') {
+                return self.check_open();
+            }
+            self.give(word);
+        } else if self.only_args {
+            self.parsed.args.push(word.to_owned());
+        } else if word == "--" {
+            self.only_args = true;
+        } else if self.open.is_some() && !self.looks_like_option(word) {
+            self.give(unquoted(word));
+        } else if word.starts_with('-') && word != "-" {
+            self.option_word(word)?;
+        } else {
+            self.parsed.args.push(word.to_owned());
+        }
+        Ok(())
+    }
+
+    /// `-s`, `-sv`, `-s=x`: whether it begins with a known option.
+    fn looks_like_option(&self, word: &str) -> bool {
+        let Some(rest) = word.strip_prefix('-') else {
+            return false;
+        };
+        let name = rest.split('=').next().unwrap_or(rest);
+        let first = name.chars().next().map(String::from);
+        self.find(name).is_some() || first.is_some_and(|first| self.find(&first).is_some())
+    }
+
+    fn option_word(&mut self, word: &str) -> Result<(), ParseError> {
+        let (name, value) = match word.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (word, None),
+        };
+        let name = name.trim_start_matches('-');
+        let whole = self.named(word, name)?;
+        // Among short options only a letter that takes a value may have `=`.
+        let allows_equals = self.known.iter().any(|o| o.long.is_some())
+            || whole.is_some_and(|o| o.takes_value && o.name.len() == 1);
+        match whole {
+            _ if value.is_some() && !allows_equals => Err(unrecognized(word)),
+            Some(option) => self.option(option, value),
+            None if word.starts_with("--") => Err(unrecognized(word)),
+            None => self.joined_options(word, name, value),
+        }
+    }
+
+    /// The option that has `name`, or the only one whose long name begins with it.
+    fn named(&self, word: &str, name: &str) -> Result<Option<&'a Opt>, ParseError> {
+        let has_two_dashes = word.starts_with("--");
+        let long = self.known.iter().find(|o| o.long == Some(name));
+        if let Some(option) = long.or(self.find(name).filter(|_| !has_two_dashes)) {
+            return Ok(Some(option));
+        }
+        let begins = |o: &&Opt| o.long.is_some_and(|long| long.starts_with(name));
+        let longer: Vec<_> = self.known.iter().filter(begins).collect();
+        match longer[..] {
+            [option] if !name.is_empty() => Ok(Some(option)),
+            [_, ..] if has_two_dashes => {
+                let names: Vec<_> = longer.iter().map(|o| format!("'{}'", o.key())).collect();
+                let names = names.join(", ");
+                let message = format!("Ambiguous option: '{word}'  (could be: {names})");
+                Err(exception("AmbiguousOption", message))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// `-sw`, `-t5`: one letter an option, what follows one with a value is its value.
+    fn joined_options(
+        &mut self,
+        word: &str,
+        letters: &str,
+        value: Option<&str>,
+    ) -> Result<(), ParseError> {
+        for (at, letter) in letters.char_indices() {
+            let option = self.find(letter.encode_utf8(&mut [0; 4]));
+            let option = option.ok_or_else(|| unrecognized(word))?;
+            if option.takes_value {
+                let rest = &letters[at + letter.len_utf8()..];
+                return self.option(option, if rest.is_empty() { value } else { Some(rest) });
+            }
+            self.option(option, None)?;
+        }
+        Ok(())
+    }
+
+    /// Adds an option. `value` is what its own word has.
+    fn option(&mut self, option: &'a Opt, value: Option<&str>) -> Result<(), ParseError> {
+        let name = option.key();
+        self.check_open()?;
+        if self.group != Group::Free {
+            let other = self.parsed.options.iter().find(|(n, _)| *n != name);
+            if let Some((other, _)) = other {
+                let message = format!(
+                    "The option '{name}' was specified but an option from this group has already been selected: '{other}'"
+                );
+                return Err(exception("AlreadySelected", message));
+            }
+        }
+        let value = value.filter(|_| option.takes_value);
+        self.parsed.options.push((name, value.map(str::to_owned)));
+        self.open = (option.takes_value && value.is_none()).then_some(option);
+        Ok(())
+    }
+
+    fn give(&mut self, value: &str) {
+        if let Some((_, slot)) = self.parsed.options.last_mut() {
+            *slot = Some(value.to_owned());
+        }
+        self.open = None;
+    }
+
+    fn check_open(&self) -> Result<(), ParseError> {
+        match self.open {
+            None => Ok(()),
+            Some(Opt { name, .. }) => Err(exception(
+                "MissingArgument",
+                format!("Missing argument for option: {name}"),
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    static OPTIONS: [Opt; 3] = [
+        flag("s", "stats"),
+        value("v", "version"),
+        value("file", "path"),
+    ];
+
+    fn run(line: &str) -> Result<Parsed, ParseError> {
+        run_with(&OPTIONS, line)
+    }
+
+    fn run_with(known: &[Opt], line: &str) -> Result<Parsed, ParseError> {
+        let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
+        parse(known, Group::Free, &words)
+    }
+
+    #[test]
+    fn values_stand_apart_or_joined() {
+        for line in [
+            "c -s -v 5 /a",
+            "c -v5 -s /a",
+            "c /a -sv5",
+            "c -v=5 /a -s",
+            "c -sv 5 /a",
+        ] {
+            let parsed = run(line).unwrap();
+            assert!(parsed.has("s"), "{line}");
+            assert_eq!(parsed.value("v"), Some("5"), "{line}");
+            assert_eq!(parsed.args, ["c", "/a"], "{line}");
+        }
+        assert_eq!(run("c -v -1").unwrap().value("v"), Some("-1"));
+        assert_eq!(run("c -file x -- -s").unwrap().args, ["c", "-s"]);
+        assert_eq!(run("c -").unwrap().args, ["c", "-"]);
+    }
+
+    #[test]
+    fn all_spellings_of_long_options_mean_the_same() {
+        let known = [
+            long("r", "recover", false),
+            long("v", "verbose", false),
+            long("z", "zxid", true),
+        ];
+        for line in [
+            "-rv -z 5 file",
+            "file --recover --verbose --zxid=5",
+            "-recover file -ver -z5",
+            "--rec -v --zxid 5 -- file",
+        ] {
+            let parsed = run_with(&known, line).unwrap();
+            assert!(parsed.has("recover") && parsed.has("verbose"), "{line}");
+            assert_eq!(parsed.value("zxid"), Some("5"), "{line}");
+            assert_eq!(parsed.args, ["file"], "{line}");
+        }
+        let message = |line| run_with(&known, line).unwrap_err().message;
+        assert_eq!(message("-x"), "Unrecognized option: -x");
+        assert_eq!(message("--zxid"), "Missing argument for option: z");
+    }
+
+    #[test]
+    fn messages_are_those_of_commons_cli() {
+        for (line, name, message) in [
+            ("c -z", "UnrecognizedOption", "Unrecognized option: -z"),
+            ("c --s", "UnrecognizedOption", "Unrecognized option: --s"),
+            ("c -sz", "UnrecognizedOption", "Unrecognized option: -sz"),
+            (
+                "c -file=x",
+                "UnrecognizedOption",
+                "Unrecognized option: -file=x",
+            ),
+            ("c -s=x", "UnrecognizedOption", "Unrecognized option: -s=x"),
+            ("c -1", "UnrecognizedOption", "Unrecognized option: -1"),
+            ("c -v", "MissingArgument", "Missing argument for option: v"),
+            (
+                "c -v -s",
+                "MissingArgument",
+                "Missing argument for option: v",
+            ),
+        ] {
+            assert_eq!(
+                run(line),
+                Err(exception(name, message.to_owned())),
+                "{line}"
+            );
+        }
+    }
+}

@@ -101,7 +101,6 @@ fn strangers_are_closed_and_named() {
             "more than socket.request.max.bytes=100000",
         ),
     ] {
-        // one line a second at most about what strangers do
         wait_until(part, || {
             assert!(exchange(broker.addr(), bytes).is_empty());
             broker.process.log().contains(part)

@@ -4,10 +4,11 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use service_common::complaints::Complaints;
 use service_common::limits::Descriptors;
 use service_common::listen;
 use tokio::net::{TcpListener, TcpStream};
@@ -313,7 +314,10 @@ impl Acceptor {
                 Err(e) => {
                     // out of file descriptors, mostly: the backlog waits with us
                     let text = format!("listener {} cannot accept: {e}", self.name);
-                    self.shared.complaints.log(self.shared.start, &text);
+                    let no_client = Ipv4Addr::UNSPECIFIED.into();
+                    if self.shared.complaints.may_complain(no_client, &text) {
+                        warn!("{text}");
+                    }
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
@@ -403,9 +407,10 @@ impl Acceptor {
         }
         let opened = self.shared.lock().open(&self.name, ip);
         if let Err(too_many) = opened {
-            self.shared
-                .complaints
-                .log(self.shared.start, &format!("{address} refused: {too_many}"));
+            let why = too_many.to_string();
+            if self.shared.complaints.may_complain(ip, &why) {
+                warn!("{address} refused: {why}");
+            }
             return;
         }
         let socket = socket2::SockRef::from(&stream);
@@ -452,10 +457,9 @@ impl Acceptor {
                     debug!("connection of {address}: {end}");
                 }
                 CloseReason::Frame(_) | CloseReason::Refused | CloseReason::Evicted(_) => {
-                    shared.complaints.log(
-                        shared.start,
-                        &format!("connection of {address} closed: {end}"),
-                    );
+                    if shared.complaints.may_complain(ip, &end.to_string()) {
+                        warn!("connection of {address} closed: {end}");
+                    }
                 }
             }
         });
@@ -520,27 +524,6 @@ impl Shared {
 
     fn now_us(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
-    }
-}
-
-/// One line a second at most about what strangers do, and how many were left out.
-#[derive(Debug, Default)]
-struct Complaints {
-    last_s: AtomicU64,
-    hidden: AtomicU64,
-}
-
-impl Complaints {
-    fn log(&self, start: Instant, text: &str) {
-        let now = start.elapsed().as_secs() + 1;
-        if self.last_s.swap(now, Ordering::Relaxed) == now {
-            self.hidden.fetch_add(1, Ordering::Relaxed);
-            return;
-        }
-        match self.hidden.swap(0, Ordering::Relaxed) {
-            0 => warn!("{text}"),
-            hidden => warn!("{text} ({hidden} more like this)"),
-        }
     }
 }
 

@@ -5,7 +5,7 @@
 #   scripts/bench.sh [OPTION]...
 #
 #   --loads LIST     which loads, with commas between them: zookeeper, ensemble, kafka,
-#                    logs, brokers, steady, disk (default: all)
+#                    logs, brokers, steady, security, disk (default: all)
 #   --rounds N       pairs of rounds of each load (5)
 #   --seconds S      seconds of a round of Apache's; ours does as many writes (2)
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated); the page stays as it is

@@ -33,6 +33,7 @@ impl<'a> Cluster<'a> {
             dir: dir.join(format!("broker-{id}")),
             id,
             zookeeper: zookeeper.to_owned(),
+            tls: None,
             lines,
         });
         let files: Vec<_> = files.collect();

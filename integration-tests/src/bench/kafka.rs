@@ -33,6 +33,8 @@ pub(super) struct Installation<'a> {
     pub(super) dir: PathBuf,
     pub(super) id: i32,
     pub(super) zookeeper: String,
+    /// a second listener, with TLS
+    pub(super) tls: Option<SocketAddr>,
     /// of `server.properties`, behind those that all have
     pub(super) lines: &'a str,
 }
@@ -59,6 +61,7 @@ impl<'a> Installation<'a> {
             dir: dir.join(format!("kafka-{whose}")),
             id: 0,
             zookeeper: zookeeper.addr.to_string(),
+            tls: None,
             lines,
         };
         Ok((broker, zookeeper))
@@ -77,11 +80,14 @@ impl<'a> Installation<'a> {
         let Self { dir, id, lines, .. } = self;
         fs::create_dir_all(dir)?;
         let addr = free_addr()?;
+        let tls = self
+            .tls
+            .map_or(String::new(), |tls| format!(",SSL://{tls}"));
         let config = dir.join("server.properties");
         fs::write(
             &config,
             format!(
-                "broker.id={id}\nlisteners=PLAINTEXT://{addr}\nlog.dirs={}\nzookeeper.connect={}\n\
+                "broker.id={id}\nlisteners=PLAINTEXT://{addr}{tls}\nlog.dirs={}\nzookeeper.connect={}\n\
                  offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\n\
                  transaction.state.log.min.isr=1\nlog.retention.check.interval.ms=1000\n{lines}\n",
                 self.logs().display(),

@@ -6,7 +6,7 @@
 )]
 
 use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -27,13 +27,14 @@ use proto::kafka::{ErrorCode, Records, Request, Str};
 use proto::records::{BatchBuilder, BatchOptions};
 
 use super::round::{Inbox, Round, Until, paced, pipelined};
+use super::wire::Wire;
 
 pub(super) const PRODUCE: i16 = 9;
 const FETCH: i16 = 12;
 
 #[derive(Debug)]
 pub struct KafkaLoad {
-    stream: TcpStream,
+    stream: Wire,
     inbox: Inbox,
     topic: String,
     /// the one that gets the produced records
@@ -72,16 +73,17 @@ impl KafkaLoad {
 
     /// For a topic that is there.
     pub fn connect(addr: SocketAddr, topic: &str, acks: i16) -> Result<Self> {
-        let stream = TcpStream::connect(addr)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
-        Ok(Self {
+        Ok(Self::over(Wire::connect(addr, None)?, topic, acks))
+    }
+
+    pub(super) fn over(stream: Wire, topic: &str, acks: i16) -> Self {
+        Self {
             stream,
             inbox: Inbox::default(),
             topic: topic.to_owned(),
             partition: 0,
             acks,
-        })
+        }
     }
 
     /// A Java broker answers before it is in its own metadata, and has no brokers for a replica then. Where many
@@ -293,7 +295,7 @@ pub(super) fn produce_paced(
     let batch = builder.build()?;
     let mut connections = Vec::new();
     for load in loads {
-        connections.push((&load.stream, load.produce_frame(batch.clone())?));
+        connections.push((load.stream.plain()?, load.produce_frame(batch.clone())?));
     }
     let mut round = paced(&connections, interval, count, check_produced)?;
     round.bytes = round.operations * batch.len() as u64;

@@ -150,6 +150,20 @@ impl<L> Pair<L> {
         })
     }
 
+    /// Replaces the load generators by those that `load` makes for the first server of each side.
+    pub fn with_load<M>(self, load: impl Fn(&Side) -> M) -> Pair<M> {
+        let replace = |Measured { servers, .. }: Measured<L>| Measured {
+            load: load(&servers[0]),
+            servers,
+        };
+        Pair {
+            ours: replace(self.ours),
+            java: self.java.map(replace),
+            rounds: self.rounds,
+            time: self.time,
+        }
+    }
+
     /// The first server of each side.
     pub fn servers(&self) -> (&Side, Option<&Side>) {
         let java = self.java.as_ref().map(|java| &java.servers[0]);
@@ -185,6 +199,15 @@ impl<L> Pair<L> {
             return self.pair(kind, time, run).map(drop);
         }
         until_warm(|| Ok(self.pair(kind, time, run)?.1.unwrap_or_default()))
+    }
+
+    /// As [`Self::warm_up`] in less time: ours gets a single round.
+    pub fn warm_up_java(&mut self, run: &dyn Fn(&mut L, Until) -> Result<Round>) -> Result<()> {
+        let until = Until::Time(self.time);
+        if let Some(java) = &mut self.java {
+            until_warm(|| java.round(|load| run(load, until)))?;
+        }
+        run(&mut self.ours.load, Until::Time(self.time / 4)).map(drop)
     }
 
     fn pair(

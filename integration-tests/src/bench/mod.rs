@@ -2,7 +2,7 @@
 //! measured and not a client library, the accounting of the measured processes, and what is
 //! compared with what.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -21,11 +21,13 @@ pub mod process;
 pub mod record;
 pub mod relay;
 pub mod round;
+pub mod security;
 pub mod side;
 pub mod steady;
 mod system_calls;
 pub mod table;
 pub mod watch_fanout;
+pub mod wire;
 pub mod zk_load;
 pub mod zookeeper;
 
@@ -57,6 +59,22 @@ impl Plan {
     fn with_java<T>(&self, start: impl FnOnce() -> Result<T>) -> Result<Option<T>> {
         (!self.ours_only).then(start).transpose()
     }
+}
+
+/// Loads that start servers of their own in a folder, and add their rows to a table.
+type Run = fn(&Plan, &Path, &mut Table) -> Result<()>;
+
+/// Calls each function of which a load is wanted. One that fails leaves the others' rows.
+fn run_each(plan: &Plan, dir: &Path, all: &[(&[&str], Run)]) -> Table {
+    let mut table = Table::default();
+    for (loads, run) in all {
+        if let Some(load) = loads.iter().find(|load| plan.wants(load)) {
+            table.attempt(load, |table| run(plan, dir, table));
+            // The next one needs the room. The folder is missing if no server has started.
+            let _ = std::fs::remove_dir_all(dir);
+        }
+    }
+    table
 }
 
 /// Ready time and idle memory, with the absolute limits of ours.

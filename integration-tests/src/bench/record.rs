@@ -112,6 +112,20 @@ const HEADLINES: &[(&str, &str, &str, &str, &str)] = &[
         "`broker`, produce 64 KB at 100 MB/s: p99.9",
         "ms",
     ),
+    (
+        "security",
+        "broker, produce 64 KB over TLS",
+        "CPU s/GB",
+        "`broker`, produce 64 KB over TLS: CPU time for each GB",
+        "s",
+    ),
+    (
+        "security",
+        "zk-server, 10000 idle TLS clients",
+        "resident MB",
+        "`zk-server`, 10,000 idle clients with TLS: memory",
+        "MB",
+    ),
 ];
 
 /// The table at the top, made of those below.

@@ -75,7 +75,7 @@ impl Until {
 /// frame to the buffer; `reply` checks one reply frame (length stripped) and returns its payload
 /// bytes.
 pub fn pipelined(
-    stream: &mut TcpStream,
+    stream: &mut (impl Read + Write),
     window: usize,
     until: Until,
     mut request: impl FnMut(&mut Vec<u8>),

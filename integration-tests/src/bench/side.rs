@@ -112,13 +112,15 @@ pub fn answers_srvr(addr: SocketAddr) -> bool {
     ask().is_ok_and(|text| text.contains("Mode: "))
 }
 
+/// An ApiVersions request: size 10, key 18, version 0, correlation 1, no client id.
+pub const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+
 /// Whether a broker answers ApiVersions v0.
 pub fn answers_api_versions(addr: SocketAddr) -> bool {
     let ask = || -> std::io::Result<[u8; 10]> {
         let mut stream = TcpStream::connect_timeout(&addr, Duration::from_secs(1))?;
         stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-        // size 10, key 18, version 0, correlation 1, no client id
-        stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])?;
+        stream.write_all(&API_VERSIONS)?;
         let mut head = [0; 10];
         stream.read_exact(&mut head)?;
         Ok(head)

@@ -181,7 +181,7 @@ impl Rounds {
     /// Adds the row of a metric, and the bare program's below it.
     fn rows(&self, table: &mut Table, metric: &str, target: Target, of: impl Fn(&Round) -> f64) {
         table.row(&self.ours, metric, target, &of);
-        table.row(&self.bare, &of_bare(metric), Target::None, &of);
+        table.row(&self.bare, &of_bare(metric), Target::None, of);
     }
 
     /// Adds the row of a metric as a multiple of the bare program's.

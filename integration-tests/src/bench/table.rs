@@ -51,8 +51,9 @@ impl Comparison {
         self.floor.push(0.0);
     }
 
-    pub fn median_of_ours(&self, of: impl Fn(&Round) -> f64) -> f64 {
-        self.medians(|round, _| of(round)).0
+    /// Medians of a metric: of ours, of Apache's and of the ratios of neighbours.
+    pub fn medians_of(&self, of: impl Fn(&Round) -> f64) -> (f64, f64, f64) {
+        self.medians(|round, _| of(round))
     }
 
     fn medians(&self, figure: impl Fn(&Round, f64) -> f64) -> (f64, f64, f64) {
@@ -71,6 +72,8 @@ pub enum Target {
     None,
     /// at most this share of Apache's
     Ratio(f64),
+    /// at least this multiple of Apache's
+    Multiple(f64),
     /// ours at most this
     Ours(f64),
 }
@@ -174,8 +177,9 @@ impl Table {
         let mut line = format!("| {load} | {figure} | {ours_is} | {java_is} | {share} | ");
         let (limit, met) = match target {
             Target::None => (String::new(), true),
-            Target::Ratio(_) if java.is_nan() => (String::new(), true),
+            Target::Ratio(_) | Target::Multiple(_) if java.is_nan() => (String::new(), true),
             Target::Ratio(limit) => (format!("<= {limit} "), ratio <= limit),
+            Target::Multiple(limit) => (format!(">= {limit} "), ratio >= limit),
             Target::Ours(limit) => (format!("ours <= {limit} "), ours <= limit),
         };
         let verdict = match (limit.is_empty(), met) {

@@ -1,8 +1,7 @@
 //! ZooKeeper load: one session, a window of requests in flight.
 
 use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+use std::net::SocketAddr;
 
 use anyhow::{Context, Result, bail};
 use proto::jute::Jute;
@@ -14,6 +13,7 @@ use proto::zk::request::{
 use proto::zk::response::{ConnectResponse, ReplyHeader};
 
 use super::round::{Inbox, Round, Until, pipelined};
+use super::wire::Wire;
 
 /// Bytes of data in each znode.
 pub const DATA: usize = 100;
@@ -33,7 +33,7 @@ pub enum ZkOp {
 
 #[derive(Debug)]
 pub struct ZkLoad {
-    stream: TcpStream,
+    stream: Wire,
     xid: i32,
     counter: usize,
     folder: String,
@@ -42,7 +42,12 @@ pub struct ZkLoad {
 impl ZkLoad {
     /// Connects, opens a session and makes the znodes under `/bench-TAG`.
     pub fn prepare(addr: SocketAddr, tag: &str) -> Result<Self> {
-        let mut load = Self::connect(addr)?;
+        Self::prepare_over(Wire::connect(addr, None)?, tag)
+    }
+
+    /// As [`Self::prepare`], on a connection that is open.
+    pub(super) fn prepare_over(stream: Wire, tag: &str) -> Result<Self> {
+        let mut load = Self::over(stream)?;
         load.folder = format!("/bench-{tag}");
         load.make(&load.folder.clone())?;
         let folder = load.folder.clone();
@@ -55,9 +60,11 @@ impl ZkLoad {
 
     /// Connects and opens a session.
     pub fn connect(addr: SocketAddr) -> Result<Self> {
-        let mut stream = TcpStream::connect(addr)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
+        Self::over(Wire::connect(addr, None)?)
+    }
+
+    /// Opens a session.
+    pub(super) fn over(mut stream: Wire) -> Result<Self> {
         let connect = ConnectRequest {
             // As long as the server lets it: it is silent while others have their rounds.
             timeout: 600_000,
@@ -100,6 +107,12 @@ impl ZkLoad {
         pipelined(stream, window, Until::Count(count), next, check)
     }
 
+    /// Reads the root, which fails if the session has ended.
+    pub(super) fn check_session(&mut self) -> Result<()> {
+        let get = |out: &mut Vec<u8>| get(out, 1, "/");
+        pipelined(&mut self.stream, 1, Until::Count(1), get, check).map(drop)
+    }
+
     fn make(&mut self, path: &str) -> Result<()> {
         let mut out = Vec::new();
         self.xid += 1;
@@ -139,18 +152,7 @@ impl ZkLoad {
                 };
                 match op {
                     ZkOp::Create => create(out, *xid, &path),
-                    ZkOp::Get => frame(out, |out| {
-                        RequestHeader {
-                            xid: *xid,
-                            op: OpCode::GetData.code(),
-                        }
-                        .write(out);
-                        PathWatchRequest {
-                            path: &path,
-                            watch: false,
-                        }
-                        .write(out);
-                    }),
+                    ZkOp::Get => get(out, *xid, &path),
                     ZkOp::Set | ZkOp::Mix => frame(out, |out| {
                         RequestHeader {
                             xid: *xid,
@@ -169,6 +171,14 @@ impl ZkLoad {
             check,
         )
     }
+}
+
+fn get(out: &mut Vec<u8>, xid: i32, path: &str) {
+    frame(out, |out| {
+        let op = OpCode::GetData.code();
+        RequestHeader { xid, op }.write(out);
+        PathWatchRequest { path, watch: false }.write(out);
+    });
 }
 
 fn create(out: &mut Vec<u8>, xid: i32, path: &str) {

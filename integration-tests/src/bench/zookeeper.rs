@@ -24,6 +24,11 @@ const ZOOKEEPER: &str = "zookeeper-3.9.5";
 
 /// Starts a server with its data under `dir`; Java when a class path is given.
 pub fn start(plan: &Plan, java: Option<&str>, dir: &Path) -> Result<Side> {
+    start_with(plan, java, dir, "")
+}
+
+/// As [`start`], with further `lines` in `zoo.cfg`.
+pub(super) fn start_with(plan: &Plan, java: Option<&str>, dir: &Path, lines: &str) -> Result<Side> {
     fs::create_dir_all(dir)?;
     let addr = free_addr()?;
     let config = dir.join("zoo.cfg");
@@ -32,7 +37,7 @@ pub fn start(plan: &Plan, java: Option<&str>, dir: &Path) -> Result<Side> {
         &config,
         format!(
             "tickTime=2000\ndataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\n\
-             admin.enableServer=false\n",
+             admin.enableServer=false\n{lines}\n",
             data.display(),
             addr.port()
         ),
@@ -93,7 +98,7 @@ pub(super) fn sides(plan: &Plan, dir: &Path) -> Result<(Side, Option<Side>)> {
     Ok((ours, java))
 }
 
-fn class_path() -> Result<String> {
+pub(super) fn class_path() -> Result<String> {
     let java = crate::peers::java().map_err(anyhow::Error::msg)?;
     Ok(java.class_path(ZOOKEEPER))
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use integration_tests::bench::{
-    Plan, brokers, disk, ensemble, kafka, logs, record, steady, zookeeper,
+    Plan, brokers, disk, ensemble, kafka, logs, record, security, steady, zookeeper,
 };
 
 #[derive(Debug, Parser)]
@@ -31,7 +31,7 @@ struct Args {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "zookeeper,ensemble,kafka,logs,brokers,steady,disk"
+        default_value = "zookeeper,ensemble,kafka,logs,brokers,steady,security,disk"
     )]
     loads: Vec<Loads>,
     /// only loads whose name has this in it (can be repeated); nothing is recorded
@@ -57,6 +57,7 @@ enum Loads {
     Logs,
     Brokers,
     Steady,
+    Security,
     Disk,
 }
 
@@ -87,6 +88,7 @@ fn main() -> Result<()> {
             Loads::Logs => ("logs", logs::run(&plan, dir)),
             Loads::Brokers => ("brokers", brokers::run(&plan, dir)),
             Loads::Steady => ("steady", steady::run(&plan, dir)),
+            Loads::Security => ("security", security::run(&plan, dir)),
             Loads::Disk => ("disk", disk::run(&plan, dir)),
         };
         // The others have their tables nevertheless.

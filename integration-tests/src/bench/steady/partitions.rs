@@ -113,7 +113,7 @@ fn measure(plan: &Plan, load: &str, clusters: &Clusters<'_>, table: &mut Table) 
     let metric = "idle CPU, % of a core, all brokers";
     table.plain(load, metric, (ours, java, ours / java), Target::None);
     Ok(Cost {
-        p50_ms: rounds.ours.median_of_ours(percentile_ms(0.5)),
+        p50_ms: rounds.ours.medians_of(percentile_ms(0.5)).0,
         idle_percent: ours,
     })
 }

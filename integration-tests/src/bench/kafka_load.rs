@@ -6,7 +6,7 @@
 )]
 
 use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -26,16 +26,19 @@ use proto::kafka::messages::produce::{
 use proto::kafka::{ErrorCode, Records, Request, Str};
 use proto::records::{BatchBuilder, BatchOptions};
 
-use super::round::{Inbox, Round, Until, pipelined};
+use super::round::{Inbox, Round, Until, paced, pipelined};
+use super::wire::Wire;
 
 pub(super) const PRODUCE: i16 = 9;
 const FETCH: i16 = 12;
 
 #[derive(Debug)]
 pub struct KafkaLoad {
-    stream: TcpStream,
+    stream: Wire,
     inbox: Inbox,
     topic: String,
+    /// the one that gets the produced records
+    pub(super) partition: i32,
     /// who has to have a record before it is acknowledged: 1, or -1 for all replicas in sync
     acks: i16,
 }
@@ -70,15 +73,17 @@ impl KafkaLoad {
 
     /// For a topic that is there.
     pub fn connect(addr: SocketAddr, topic: &str, acks: i16) -> Result<Self> {
-        let stream = TcpStream::connect(addr)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
-        Ok(Self {
+        Ok(Self::over(Wire::connect(addr, None)?, topic, acks))
+    }
+
+    pub(super) fn over(stream: Wire, topic: &str, acks: i16) -> Self {
+        Self {
             stream,
             inbox: Inbox::default(),
             topic: topic.to_owned(),
+            partition: 0,
             acks,
-        })
+        }
     }
 
     /// A Java broker answers before it is in its own metadata, and has no brokers for a replica then. Where many
@@ -156,8 +161,7 @@ impl KafkaLoad {
     /// One request and its answer.
     pub(super) fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         self.stream.write_all(&encode(version, 0, request)?)?;
-        self.inbox.fill(&mut self.stream)?;
-        let frame = Bytes::copy_from_slice(self.inbox.next().context("no reply")?);
+        let frame = Bytes::copy_from_slice(self.inbox.receive(&mut self.stream)?);
         Ok(frame::read_response::<R>(&frame, version)?.1)
     }
 
@@ -195,7 +199,11 @@ impl KafkaLoad {
 
     /// The request that appends a batch to the load's partition.
     pub(super) fn produce_frame(&self, batch: Vec<u8>) -> Result<Vec<u8>> {
-        encode(PRODUCE, 0, &append(&self.topic, self.acks, [(0, batch)]))
+        encode(
+            PRODUCE,
+            0,
+            &append(&self.topic, self.acks, [(self.partition, batch)]),
+        )
     }
 
     /// Sends what `next` appends: one such request each time.
@@ -205,11 +213,18 @@ impl KafkaLoad {
         until: Until,
         next: impl FnMut(&mut Vec<u8>),
     ) -> Result<Round> {
-        pipelined(&mut self.stream, window, until, next, |reply| {
-            let reply = Bytes::copy_from_slice(reply);
-            let (_, body) = frame::read_response::<ProduceRequest>(&reply, PRODUCE)?;
-            all_taken(&body).map(|()| 0)
-        })
+        pipelined(&mut self.stream, window, until, next, check_produced)
+    }
+
+    /// Appends a record. A broker refuses that for a moment after the creation of the partition.
+    pub(super) fn await_append(&mut self) -> Result<()> {
+        for _ in 0..600 {
+            if self.produce(1_000, 1, Until::Count(1)).is_ok() {
+                return Ok(());
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        self.produce(1_000, 1, Until::Count(1)).map(drop)
     }
 
     /// Appends a batch to each of these partitions, and waits for the answer.
@@ -264,6 +279,34 @@ impl KafkaLoad {
             },
         )
     }
+}
+
+/// Sends `count` batches of `records` records, one each `interval`, to the partitions of `loads` in turn.
+pub(super) fn produce_paced(
+    loads: &[KafkaLoad],
+    records: usize,
+    interval: Duration,
+    count: u32,
+) -> Result<Round> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    for _ in 0..records {
+        builder.append(now_ms()?, None, Some(&[b'x'; 1_000]), std::iter::empty());
+    }
+    let batch = builder.build()?;
+    let mut connections = Vec::new();
+    for load in loads {
+        connections.push((load.stream.plain()?, load.produce_frame(batch.clone())?));
+    }
+    let mut round = paced(&connections, interval, count, check_produced)?;
+    round.bytes = round.operations * batch.len() as u64;
+    Ok(round)
+}
+
+/// Checks the reply to a produce, which has no payload bytes.
+fn check_produced(reply: &[u8]) -> Result<u64> {
+    let reply = Bytes::copy_from_slice(reply);
+    let (_, body) = frame::read_response::<ProduceRequest>(&reply, PRODUCE)?;
+    all_taken(&body).map(|()| 0)
 }
 
 /// A request for one topic.

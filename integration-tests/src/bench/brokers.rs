@@ -224,7 +224,7 @@ fn follower(plan: &Plan, dir: &Path, pair: &mut Pair<KafkaLoad>, table: &mut Tab
         LARGE_PRODUCE_LOAD,
         figure,
         medians(&multiples),
-        Target::Ours(1.3),
+        Target::Ours(2.0),
     );
     Ok(())
 }

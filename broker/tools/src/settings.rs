@@ -16,7 +16,7 @@ use proto::jaas::parse_value;
 use proto::properties::Properties;
 use proto::sasl::Mechanism;
 use proto::text::{is_word, trim};
-use service_common::kafka_client::{Login, Security, jaas, ssl};
+use service_common::kafka_client::{Login, LoginError, Security, jaas, ssl};
 use service_common::tls::Connector;
 
 use super::Failure;
@@ -194,17 +194,19 @@ impl Settings {
                 .map_err(Failure)?
                 .unwrap_or_default(),
         };
-        let login = Login::new(mechanism, &modules).ok_or_else(|| {
-            Failure(format!(
-                "the user is missing: write {KEY}=CLASS required username=\"NAME\" password=\"PASSWORD\"; with CLASS \
-                 org.apache.kafka.common.security.{}LoginModule",
-                match mechanism {
-                    Mechanism::Plain => "plain.Plain",
-                    Mechanism::Scram(_) => "scram.Scram",
-                }
-            ))
-        })?;
-        Ok(Arc::new(login))
+        let mut get = |key: &str| self.get(key).map(str::to_owned);
+        let login = Login::new(mechanism, &modules, &mut get);
+        login.map(Arc::new).map_err(|error| match error {
+            LoginError::Invalid(key, why) => {
+                Failure(format!("Invalid value for configuration {key}: {why}"))
+            }
+            LoginError::NoUser => {
+                let (class, options) = Login::template(mechanism);
+                Failure(format!(
+                    "the user is missing: write {KEY}={class} required {options};"
+                ))
+            }
+        })
     }
 
     /// Reads the key stores that the `ssl.` keys name.

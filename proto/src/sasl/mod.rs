@@ -4,6 +4,7 @@
 //! client claims, and continues with the credential that the caller has looked up.
 
 pub mod digest_md5;
+pub mod jwt;
 pub mod oauthbearer;
 pub mod plain;
 pub mod scram;
@@ -14,26 +15,29 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-pub use unsecured_jws::{UnsecuredJws, UnsecuredValidator};
+pub use unsecured_jws::{UnsecuredLogin, UnsecuredValidator};
 
-/// Mechanisms with a user's password.
+/// Mechanisms of Kafka's listeners.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mechanism {
     Plain,
     Scram(scram::Mechanism),
+    OauthBearer,
 }
 
 impl Mechanism {
-    pub const ALL: [Self; 3] = [
+    pub const ALL: [Self; 4] = [
         Self::Plain,
         Self::Scram(scram::Mechanism::Sha256),
         Self::Scram(scram::Mechanism::Sha512),
+        Self::OauthBearer,
     ];
 
     pub fn name(self) -> &'static str {
         match self {
             Self::Plain => plain::MECHANISM,
             Self::Scram(mechanism) => mechanism.name(),
+            Self::OauthBearer => oauthbearer::MECHANISM,
         }
     }
 
@@ -69,7 +73,7 @@ pub fn nonce(random: &[u8; 24]) -> String {
 }
 
 /// Compares in constant time for slices of one length.
-fn is_same(a: &[u8], b: &[u8]) -> bool {
+pub fn is_same(a: &[u8], b: &[u8]) -> bool {
     let differences = a.iter().zip(b).fold(0, |all, (a, b)| all | (a ^ b));
     a.len() == b.len() && std::hint::black_box(differences) == 0
 }

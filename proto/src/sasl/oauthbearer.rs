@@ -15,6 +15,9 @@ pub struct OauthClient(());
 impl OauthClient {
     /// `extensions` are names of letters with values of visible ASCII. The bytes are the first message.
     pub fn new(token: &str, extensions: &[(&str, &str)]) -> Result<(Self, Vec<u8>), SaslError> {
+        if !is_token(token) {
+            return private("The token is empty, or has other characters than those of base64");
+        }
         let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
         for (name, value) in extensions {
             if *name == "auth" || !is_extension(name, value) {
@@ -115,6 +118,14 @@ fn is_token(token: &str) -> bool {
     !token.is_empty() && token.bytes().all(of_token)
 }
 
+/// The content of a token that a server has accepted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ValidToken {
+    pub principal: String,
+    /// end of the login, in milliseconds since 1970
+    pub expires_ms: i64,
+}
+
 /// A server's reason to refuse a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenRefusal {
@@ -127,6 +138,14 @@ pub struct TokenRefusal {
 }
 
 impl TokenRefusal {
+    pub fn invalid(reason: impl Into<String>) -> Self {
+        Self {
+            status: "invalid_token",
+            scope: None,
+            reason: reason.into(),
+        }
+    }
+
     /// The server's answer.
     pub fn message(&self) -> Vec<u8> {
         self.json().into_bytes()

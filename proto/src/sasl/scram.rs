@@ -63,7 +63,8 @@ impl Mechanism {
         }
     }
 
-    fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
+    /// HMAC with the mechanism's hash function.
+    pub fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => once(keyed::<Hmac<Sha256>>(key), data),
             Self::Sha512 => once(keyed::<Hmac<Sha512>>(key), data),

@@ -1,29 +1,13 @@
-//! Tokens without a signature, which Kafka accepts by default: for development only. Mirrors `OAuthBearerUnsecuredJws`
-//! and `OAuthBearerUnsecuredValidatorCallbackHandler`.
+//! Tokens without a signature, which Kafka accepts by default: for development only. Mirrors `OAuthBearerUnsecuredJws`,
+//! `OAuthBearerUnsecuredValidatorCallbackHandler` and `OAuthBearerUnsecuredLoginCallbackHandler`.
 
 use base64::Engine;
-use base64::alphabet;
-use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
-use super::oauthbearer::TokenRefusal;
+use super::jwt::Jwt;
+use super::oauthbearer::{TokenRefusal, ValidToken};
 use crate::jaas::LoginModule;
-
-/// With padding or without.
-const LENIENT: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::URL_SAFE,
-    GeneralPurposeConfig::new()
-        .with_decode_allow_trailing_bits(true)
-        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
-);
-
-/// A token that has been checked.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnsecuredJws {
-    pub principal: String,
-    /// when the login ends, in milliseconds since 1970
-    pub expires_ms: i64,
-}
 
 /// Requirements for tokens, from the options of the login module.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +16,17 @@ pub struct UnsecuredValidator {
     scope_claim: String,
     required_scope: Vec<String>,
     clock_skew_ms: i32,
+}
+
+impl Default for UnsecuredValidator {
+    fn default() -> Self {
+        Self {
+            principal_claim: "sub".to_owned(),
+            scope_claim: "scope".to_owned(),
+            required_scope: Vec::new(),
+            clock_skew_ms: 0,
+        }
+    }
 }
 
 impl UnsecuredValidator {
@@ -61,7 +56,7 @@ impl UnsecuredValidator {
         })
     }
 
-    pub fn check(&self, token: &str, now_ms: i64) -> Result<UnsecuredJws, TokenRefusal> {
+    pub fn check(&self, token: &str, now_ms: i64) -> Result<ValidToken, TokenRefusal> {
         let claims = claims(token)?;
         let number = |name: &str| match claims.get(name) {
             None => Ok(None),
@@ -96,7 +91,7 @@ impl UnsecuredValidator {
             return invalid("The token expires before it was issued".to_owned());
         }
         self.check_scope(&claims)?;
-        Ok(UnsecuredJws {
+        Ok(ValidToken {
             principal,
             expires_ms: (expires * 1000.0).round() as i64,
         })
@@ -134,31 +129,87 @@ fn as_text(value: &Value) -> String {
 }
 
 fn invalid<T>(reason: String) -> Result<T, TokenRefusal> {
-    Err(TokenRefusal {
-        status: "invalid_token",
-        scope: None,
-        reason,
-    })
+    Err(TokenRefusal::invalid(reason))
 }
 
 /// `HEADER.CLAIMS.`, both JSON in base64.
 fn claims(token: &str) -> Result<Map<String, Value>, TokenRefusal> {
-    let parts: Vec<&str> = token.split('.').collect();
-    let [header, claims, signature] = parts[..] else {
-        return invalid("An unsecured token has two dots".to_owned());
-    };
-    let (header, claims) = (object(header)?, object(claims)?);
-    if header.get("alg").and_then(Value::as_str) != Some("none") || !signature.is_empty() {
+    let token = Jwt::read(token)?;
+    if token.header("alg") != Some("none") || !token.signature.is_empty() {
         return invalid("The token is signed, and only unsigned ones are accepted here".to_owned());
     }
-    Ok(claims)
+    Ok(token.claims)
 }
 
-fn object(part: &str) -> Result<Map<String, Value>, TokenRefusal> {
-    let part = part.replace('+', "-").replace('/', "_");
-    let json = LENIENT.decode(part).ok();
-    match json.and_then(|json| serde_json::from_slice(&json).ok()) {
-        Some(Value::Object(object)) => Ok(object),
-        _ => invalid("A part of the token is no JSON in base64".to_owned()),
+/// The tokens that a client writes for itself, from the options of its login module.
+#[derive(Debug, Clone)]
+pub struct UnsecuredLogin {
+    principal: String,
+    claims: Map<String, Value>,
+    lifetime_seconds: i32,
+}
+
+impl UnsecuredLogin {
+    /// Returns `None` if no option has the principal. The error names the invalid option.
+    pub fn new(module: &LoginModule) -> Result<Option<Self>, String> {
+        let mut claims = Map::new();
+        for (option, text) in module.options() {
+            let claim = option.strip_prefix("unsecuredLogin");
+            let Some((kind, name)) = claim.and_then(|claim| claim.split_once("Claim_")) else {
+                continue;
+            };
+            if ["iat", "exp"].contains(&name) {
+                return Err(format!(
+                    "the claim {name} cannot be set: use unsecuredLoginLifetimeSeconds"
+                ));
+            }
+            let value = match kind {
+                "String" => Value::from(text),
+                "Number" => match text.trim().parse::<f64>() {
+                    Ok(number) if number.is_finite() => Value::from(number),
+                    _ => return Err("each unsecuredLoginNumberClaim_ takes a number".to_owned()),
+                },
+                "List" => Value::from(list(text)),
+                _ => continue,
+            };
+            claims.insert(name.to_owned(), value);
+        }
+        let lifetime = module.option("unsecuredLoginLifetimeSeconds");
+        let lifetime = lifetime.unwrap_or("3600").trim().parse();
+        let lifetime_seconds =
+            lifetime.map_err(|_| "unsecuredLoginLifetimeSeconds takes a whole number")?;
+        let name = module.option("unsecuredLoginPrincipalClaimName");
+        let name = name.map(str::trim).filter(|name| !name.is_empty());
+        let principal = claims.get(name.unwrap_or("sub")).and_then(Value::as_str);
+        let principal = principal.map(str::to_owned);
+        Ok(principal.map(|principal| Self {
+            principal,
+            claims,
+            lifetime_seconds,
+        }))
+    }
+
+    pub fn principal(&self) -> &str {
+        &self.principal
+    }
+
+    /// Writes a token that is issued at this time.
+    pub fn token(&self, now_ms: i64) -> String {
+        let (mut claims, now) = (self.claims.clone(), now_ms as f64 / 1000.0);
+        let expires = now + f64::from(self.lifetime_seconds);
+        claims.insert("exp".to_owned(), expires.into());
+        claims.insert("iat".to_owned(), now.into());
+        let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
+        let claims = URL_SAFE_NO_PAD.encode(Value::Object(claims).to_string());
+        format!("{header}.{claims}.")
+    }
+}
+
+/// Splits `|a|b` at its first character.
+fn list(text: &str) -> Vec<&str> {
+    let mut characters = text.chars();
+    match (characters.next(), characters.as_str()) {
+        (None, _) | (_, "") => Vec::new(),
+        (Some(separator), rest) => rest.split(separator).collect(),
     }
 }

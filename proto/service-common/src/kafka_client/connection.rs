@@ -26,7 +26,7 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::hold::Hold;
-use super::login::Security;
+use super::login::{Security, Session};
 use super::reports::WaitReporter;
 use crate::resolver;
 use crate::silence;
@@ -244,10 +244,11 @@ impl Connection {
         let late = |_| failed(io::ErrorKind::TimedOut.into());
         let connecting = timeout(options.connect_timeout, connecting).await;
         let mut stream = connecting.map_err(late)?.map_err(failed)?;
+        let mut session = None;
         if let Some(login) = &options.security.login {
             let login = login.run(&mut stream, &options.client_id);
             let login = timeout(options.request_timeout, login).await;
-            login.map_err(late)?.map_err(failed)?;
+            session = login.map_err(late)?.map_err(failed)?;
         }
         let (calls, inbox) = mpsc::channel(64);
         let end = ConnectionEnd::default();
@@ -259,6 +260,7 @@ impl Connection {
                     reader,
                     writer,
                     inbox,
+                    session,
                     max_frame,
                     end.clone(),
                 ))
@@ -269,6 +271,7 @@ impl Connection {
                     reader,
                     writer,
                     inbox,
+                    session,
                     max_frame,
                     end.clone(),
                 ))
@@ -522,9 +525,9 @@ async fn dial(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
 }
 
 /// Requests without an answer yet, in order.
-type Waiting = Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>;
+pub(super) type Waiting = Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>;
 
-fn lock(waiting: &Waiting) -> MutexGuard<'_, VecDeque<(i32, oneshot::Sender<Bytes>)>> {
+pub(super) fn lock(waiting: &Waiting) -> MutexGuard<'_, VecDeque<(i32, oneshot::Sender<Bytes>)>> {
     waiting.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -538,14 +541,15 @@ struct ConnectionEnd {
 /// Writes requests and reads answers until one of the two ends. All callers are notified then.
 async fn exchange_frames(
     reader: impl AsyncRead + Unpin,
-    writer: impl AsyncWrite + Unpin,
+    writer: impl AsyncWrite + Unpin + Send,
     mut inbox: mpsc::Receiver<Call>,
+    session: Option<Box<Session>>,
     max_frame: usize,
     end: ConnectionEnd,
 ) {
     let waiting = Mutex::new(VecDeque::new());
     let ended = tokio::select! {
-        ended = write_calls(writer, &mut inbox, &waiting) => ended,
+        ended = write_calls(writer, &mut inbox, session, &waiting) => ended,
         ended = read_answers(reader, &waiting, max_frame) => ended,
     };
     if let Err(error) = ended {
@@ -558,11 +562,16 @@ async fn exchange_frames(
 }
 
 async fn write_calls(
-    mut writer: impl AsyncWrite + Unpin,
+    mut writer: impl AsyncWrite + Unpin + Send,
     inbox: &mut mpsc::Receiver<Call>,
+    mut session: Option<Box<Session>>,
     waiting: &Waiting,
 ) -> io::Result<()> {
     while let Some(call) = inbox.recv().await {
+        if let Some(session) = session.as_mut().filter(|session| session.is_due()) {
+            // on the heap: connections without a login have no room for it
+            Box::pin(session.renew(&mut writer, waiting)).await?;
+        }
         if let Some(answer) = call.answer {
             lock(waiting).push_back((call.correlation_id, answer));
         }

@@ -37,7 +37,7 @@ pub fn path_in(options: &str) -> Option<String> {
 }
 
 /// The last definition of a property counts. `docker --env-file` leaves quotes around values.
-fn property(options: &str, name: &str) -> Option<String> {
+pub(crate) fn property(options: &str, name: &str) -> Option<String> {
     let mut definitions = options.split_whitespace().filter_map(|option| {
         let (key, value) = option
             .trim_matches(QUOTES)

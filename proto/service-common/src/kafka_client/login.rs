@@ -1,8 +1,10 @@
-//! A client's login with SASL, before its first other request (Java: `SaslClientAuthenticator`, `LoginManager`).
+//! A client's login with SASL: before its first other request, and again before its session ends (Java:
+//! `SaslClientAuthenticator`, `LoginManager`).
 
 use std::fmt;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::jaas::LoginModule;
@@ -10,16 +12,23 @@ use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::sasl_authenticate::SaslAuthenticateRequest;
 use proto::kafka::messages::sasl_handshake::SaslHandshakeRequest;
 use proto::kafka::{ApiKey, ErrorCode, Request, Str, frame};
-use proto::sasl::scram::{ScramClient, ScramProof};
+use proto::sasl::scram::{self, ScramClient, ScramProof};
 use proto::sasl::{Mechanism, SaslError, nonce, plain};
 use ring::rand::{SecureRandom, SystemRandom};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until};
 
-use super::connection::read_frame;
+use super::connection::{Waiting, lock, read_frame};
+use crate::oauth::TokenSource;
 use crate::tls::{Connector, Stream};
 
 /// Bytes of the largest answer that a broker may give during a login.
 const MAX_ANSWER_BYTES: usize = 1 << 20;
+/// Share of a session after which the client logs in again.
+const RENEWAL_SHARE: f64 = 0.85;
+/// Brokers refuse a second re-authentication within this time.
+const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The protection of connections: `security.protocol`.
 #[derive(Debug, Clone, Default)]
@@ -41,21 +50,50 @@ impl Security {
     }
 }
 
-/// A user with a password, and the mechanism that proves it.
-pub struct Login {
-    mechanism: Mechanism,
+/// A mechanism with the credential that it proves.
+pub struct Login(Credential);
+
+enum Credential {
+    Plain(Password),
+    Scram(scram::Mechanism, Password),
+    Bearer(TokenSource),
+}
+
+struct Password {
     user: String,
     password: String,
     /// user and password are a delegation token's id and HMAC
     is_token: bool,
 }
 
+/// A configuration without a usable login.
+#[derive(Debug)]
+pub enum LoginError {
+    /// No login module has the options of [`Login::template`].
+    NoUser,
+    /// a key, and what is wrong with its value
+    Invalid(&'static str, String),
+}
+
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Login")
-            .field("mechanism", &self.mechanism)
-            .field("user", &self.user)
-            .finish_non_exhaustive()
+        write!(f, "Login({self})")
+    }
+}
+
+/// User and mechanism, without a secret.
+impl fmt::Display for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let issuer = match &self.0 {
+            Credential::Bearer(tokens) => tokens.issuer(),
+            _ => None,
+        };
+        match (self.user(), issuer) {
+            (Some(user), _) => f.write_str(user)?,
+            (None, Some(issuer)) => write!(f, "that of the tokens from {issuer}")?,
+            (None, None) => f.write_str("the owner of a delegation token")?,
+        }
+        write!(f, " ({})", self.mechanism().name())
     }
 }
 
@@ -64,60 +102,177 @@ fn refused(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
+impl Password {
+    fn of(module: &LoginModule) -> Option<Self> {
+        let is_token = module.option("tokenauth");
+        Some(Self {
+            user: module.option("username")?.to_owned(),
+            password: module.option("password")?.to_owned(),
+            is_token: is_token.is_some_and(|word| word.eq_ignore_ascii_case("true")),
+        })
+    }
+}
+
 impl Login {
-    /// Takes user and password from the first login module that has them. `None`: there is none.
-    pub fn new(mechanism: Mechanism, modules: &[LoginModule]) -> Option<Self> {
-        let login = |module: &LoginModule| {
-            let is_token = module.option("tokenauth");
-            Some(Self {
-                mechanism,
-                user: module.option("username")?.to_owned(),
-                password: module.option("password")?.to_owned(),
-                is_token: is_token.is_some_and(|word| word.eq_ignore_ascii_case("true")),
-            })
+    /// Takes the credential from the first login module that has one. `get` returns the client's `sasl.` keys.
+    pub fn new(
+        mechanism: Mechanism,
+        modules: &[LoginModule],
+        get: &mut dyn FnMut(&str) -> Option<String>,
+    ) -> Result<Self, LoginError> {
+        let password = modules.iter().find_map(Password::of);
+        let credential = match mechanism {
+            Mechanism::Plain => password.map(Credential::Plain),
+            Mechanism::Scram(scram) => password.map(|password| Credential::Scram(scram, password)),
+            Mechanism::OauthBearer => {
+                let module = Self::oauth_module(modules).ok_or(LoginError::NoUser)?;
+                let tokens = TokenSource::new(module, get);
+                let tokens = tokens.map_err(|(key, why)| LoginError::Invalid(key, why))?;
+                tokens.map(Credential::Bearer)
+            }
         };
-        modules.iter().find_map(login)
+        credential.map(Self).ok_or(LoginError::NoUser)
+    }
+
+    /// Finds the login module of OAUTHBEARER.
+    pub fn oauth_module(modules: &[LoginModule]) -> Option<&LoginModule> {
+        let (class, _) = Self::template(Mechanism::OauthBearer);
+        modules.iter().find(|module| module.class == class)
+    }
+
+    /// The class of a mechanism's login module, and the options that name a user.
+    pub fn template(mechanism: Mechanism) -> (&'static str, &'static str) {
+        const PASSWORD: &str = "username=\"NAME\" password=\"PASSWORD\"";
+        match mechanism {
+            Mechanism::Plain => (
+                "org.apache.kafka.common.security.plain.PlainLoginModule",
+                PASSWORD,
+            ),
+            Mechanism::Scram(_) => (
+                "org.apache.kafka.common.security.scram.ScramLoginModule",
+                PASSWORD,
+            ),
+            Mechanism::OauthBearer => (
+                "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
+                "unsecuredLoginStringClaim_sub=\"NAME\"",
+            ),
+        }
     }
 
     pub fn mechanism(&self) -> Mechanism {
-        self.mechanism
+        match &self.0 {
+            Credential::Plain(_) => Mechanism::Plain,
+            Credential::Scram(mechanism, _) => Mechanism::Scram(*mechanism),
+            Credential::Bearer(_) => Mechanism::OauthBearer,
+        }
     }
 
-    pub fn user(&self) -> &str {
-        &self.user
+    /// The user, if the configuration names it.
+    pub fn user(&self) -> Option<&str> {
+        match &self.0 {
+            Credential::Bearer(tokens) => tokens.principal(),
+            _ => self.user_and_password().map(|(user, _)| user),
+        }
     }
 
-    pub fn password(&self) -> &str {
-        &self.password
+    /// Returns `None` for tokens of any kind.
+    pub fn user_and_password(&self) -> Option<(&str, &str)> {
+        match &self.0 {
+            Credential::Scram(_, own) if own.is_token => None,
+            Credential::Plain(own) | Credential::Scram(_, own) => Some((&own.user, &own.password)),
+            Credential::Bearer(_) => None,
+        }
     }
 
-    /// Logs in. An error of the kind `InvalidData` is final: another try has the same result.
-    pub(super) async fn run(&self, stream: &mut Stream, client_id: &Str) -> io::Result<()> {
-        let mut exchange = Exchange {
-            stream,
-            client_id,
-            next_id: 0,
-            has_headers: false,
-        };
-        exchange.shake_hands(self.mechanism).await?;
-        match self.mechanism {
-            Mechanism::Plain => {
-                let message = plain::client_message(&self.user, &self.password);
+    /// Logs in, and returns the session if it ends. An error of the kind `InvalidData` is final: another try has the same
+    /// result.
+    pub(super) async fn run(
+        self: &Arc<Self>,
+        stream: &mut Stream,
+        client_id: &Str,
+    ) -> io::Result<Option<Box<Session>>> {
+        let mut exchange = Exchange::new(Channel::New(stream), client_id, Versions::default());
+        exchange.ask_versions().await?;
+        self.authenticate(&mut exchange).await?;
+        Ok(exchange.renew_at.map(|renew_at| {
+            Box::new(Session {
+                login: self.clone(),
+                client_id: client_id.clone(),
+                versions: exchange.versions,
+                renew_at: Some(renew_at),
+                renewed_at: None,
+            })
+        }))
+    }
+
+    async fn authenticate(&self, exchange: &mut Exchange<'_>) -> io::Result<()> {
+        exchange.shake_hands(self.mechanism()).await?;
+        match &self.0 {
+            Credential::Plain(own) => {
+                let message = plain::client_message(&own.user, &own.password);
                 exchange.send(message).await.map(drop)
             }
-            Mechanism::Scram(mechanism) => {
+            Credential::Scram(mechanism, own) => {
                 let mut random = [0; 24];
                 let filled = SystemRandom::new().fill(&mut random);
                 filled.map_err(|_| io::Error::other("the system has no random numbers"))?;
-                let (user, password, nonce) = (&self.user, &self.password, nonce(&random));
+                let (user, password, nonce) = (&own.user, &own.password, nonce(&random));
                 let (client, first) =
-                    ScramClient::new(mechanism, user, password, self.is_token, &nonce);
+                    ScramClient::new(*mechanism, user, password, own.is_token, &nonce);
                 let answer = exchange.send(first).await?;
                 let (proof, last) = prove(client, answer).await?;
                 let answer = exchange.send(last).await?;
                 proof.check(&answer).map_err(|why| refused(why.to_string()))
             }
+            Credential::Bearer(tokens) => {
+                let (client, first) = tokens.begin().await?;
+                let answer = exchange.send(first).await?;
+                let Some(confirmation) = client.answer(&answer) else {
+                    return Ok(());
+                };
+                tokens.discard().await;
+                // the answer to it repeats the refusal
+                let _ = exchange.send(confirmation).await;
+                let status = String::from_utf8_lossy(&answer);
+                Err(refused(format!(
+                    "the broker refused the token, and its log has the reason: {status}"
+                )))
+            }
         }
+    }
+}
+
+/// A login that the broker ends after a time (KIP-368).
+pub(super) struct Session {
+    login: Arc<Login>,
+    client_id: Str,
+    versions: Versions,
+    /// `None`: the last login does not end
+    renew_at: Option<Instant>,
+    renewed_at: Option<Instant>,
+}
+
+impl Session {
+    /// Whether the next request needs a new login first. An idle connection needs none: brokers accept a login after the
+    /// end of a session too.
+    pub(super) fn is_due(&self) -> bool {
+        self.renew_at.is_some_and(|time| time <= Instant::now())
+    }
+
+    /// Logs in again. The answers arrive after those to the requests in `waiting`.
+    pub(super) async fn renew(
+        &mut self,
+        writer: &mut (dyn AsyncWrite + Unpin + Send),
+        waiting: &Waiting,
+    ) -> io::Result<()> {
+        if let Some(previous) = self.renewed_at {
+            sleep_until(previous + MIN_RENEWAL_INTERVAL).await;
+        }
+        let channel = Channel::InUse(writer, waiting);
+        let mut exchange = Exchange::new(channel, &self.client_id, self.versions);
+        self.login.authenticate(&mut exchange).await?;
+        (self.renew_at, self.renewed_at) = (exchange.renew_at, Some(Instant::now()));
+        Ok(())
     }
 }
 
@@ -128,26 +283,61 @@ async fn prove(client: ScramClient, answer: Bytes) -> io::Result<(ScramProof, Ve
     proved.map_err(|why| refused(why.to_string()))
 }
 
-struct Exchange<'a> {
-    stream: &'a mut Stream,
-    client_id: &'a Str,
-    next_id: i32,
-    /// tokens are in requests of SaslAuthenticate; brokers before 1.0 take them alone
-    has_headers: bool,
+/// The connection of a login.
+enum Channel<'a> {
+    New(&'a mut Stream),
+    /// The connection's reader delivers the answers.
+    InUse(&'a mut (dyn AsyncWrite + Unpin + Send), &'a Waiting),
 }
 
-impl Exchange<'_> {
-    async fn shake_hands(&mut self, mechanism: Mechanism) -> io::Result<()> {
+/// Versions of the two requests that the broker speaks.
+#[derive(Clone, Copy, Default)]
+struct Versions {
+    /// After version 0, which brokers before 1.0 have, tokens are sent without a header.
+    handshake: i16,
+    /// Version 1 has the session's lifetime.
+    authenticate: i16,
+}
+
+struct Exchange<'a> {
+    channel: Channel<'a>,
+    client_id: &'a Str,
+    next_id: i32,
+    versions: Versions,
+    /// from the last answer
+    renew_at: Option<Instant>,
+}
+
+impl<'a> Exchange<'a> {
+    fn new(channel: Channel<'a>, client_id: &'a Str, versions: Versions) -> Self {
+        Self {
+            channel,
+            client_id,
+            next_id: 0,
+            versions,
+            renew_at: None,
+        }
+    }
+
+    async fn ask_versions(&mut self) -> io::Result<()> {
         let known = self.call(0, &ApiVersionsRequest::default()).await?;
-        let mut known = known.api_keys.iter();
-        let handshake = known.find(|api| api.api_key == ApiKey::SaslHandshake as i16);
-        let version = handshake.map_or(0, |api| api.max_version.clamp(0, 1));
+        let version = |key: ApiKey| {
+            let api = known.api_keys.iter().find(|api| api.api_key == key as i16);
+            api.map_or(0, |api| api.max_version.clamp(0, 1))
+        };
+        self.versions = Versions {
+            handshake: version(ApiKey::SaslHandshake),
+            authenticate: version(ApiKey::SaslAuthenticate),
+        };
+        Ok(())
+    }
+
+    async fn shake_hands(&mut self, mechanism: Mechanism) -> io::Result<()> {
         let request = SaslHandshakeRequest {
             mechanism: Str::from_static(mechanism.name()),
             ..SaslHandshakeRequest::default()
         };
-        let answer = self.call(version, &request).await?;
-        self.has_headers = version > 0;
+        let answer = self.call(self.versions.handshake, &request).await?;
         match answer.error_code {
             ErrorCode::NONE => Ok(()),
             ErrorCode::UNSUPPORTED_SASL_MECHANISM => Err(refused(format!(
@@ -164,7 +354,7 @@ impl Exchange<'_> {
 
     /// Sends a token, and returns the broker's.
     async fn send(&mut self, token: Vec<u8>) -> io::Result<Bytes> {
-        if !self.has_headers {
+        if self.versions.handshake == 0 {
             let size = i32::try_from(token.len()).map_err(io::Error::other)?;
             let frame = [&size.to_be_bytes()[..], &token].concat();
             return self.exchange(&frame).await;
@@ -173,11 +363,17 @@ impl Exchange<'_> {
             auth_bytes: token.into(),
             ..SaslAuthenticateRequest::default()
         };
-        let answer = self.call(0, &request).await?;
+        let sent = Instant::now();
+        let answer = self.call(self.versions.authenticate, &request).await?;
         if answer.error_code.is_some() {
             let why = answer.error_message.as_deref();
             return Err(refused(why.unwrap_or("Authentication failed")));
         }
+        let lifetime = u64::try_from(answer.session_lifetime_ms)
+            .ok()
+            .filter(|ms| *ms > 0);
+        let usable = lifetime.map(|ms| Duration::from_millis(ms).mul_f64(RENEWAL_SHARE));
+        self.renew_at = usable.and_then(|usable| sent.checked_add(usable));
         Ok(answer.auth_bytes)
     }
 
@@ -196,9 +392,19 @@ impl Exchange<'_> {
             let why = "the broker closed the connection during the login: its log has the reason";
             io::Error::new(io::ErrorKind::ConnectionAborted, why)
         };
-        self.stream.write_all(frame).await?;
-        self.stream.flush().await?;
-        match read_frame(&mut self.stream, MAX_ANSWER_BYTES).await {
+        let stream = match &mut self.channel {
+            Channel::New(stream) => stream,
+            Channel::InUse(writer, waiting) => {
+                let (sender, answer) = oneshot::channel();
+                lock(waiting).push_back((self.next_id, sender));
+                writer.write_all(frame).await?;
+                writer.flush().await?;
+                return answer.await.map_err(|_| closed());
+            }
+        };
+        stream.write_all(frame).await?;
+        stream.flush().await?;
+        match read_frame(stream, MAX_ANSWER_BYTES).await {
             Ok(answer) => answer.ok_or_else(closed),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(closed()),
             Err(error) => Err(error),

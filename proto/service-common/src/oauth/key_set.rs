@@ -1,0 +1,146 @@
+//! The public keys of an identity provider (JWKS, RFC 7517), and the signatures of its tokens (RFC 7518). Pure. Mirrors
+//! jose4j's `JsonWebKeySet` and `VerificationJwkSelector`.
+
+use proto::sasl::jwt::{Jwt, decode};
+use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
+use serde_json::Value;
+
+/// Keys that verify signatures. Others in the document are left out.
+#[derive(Debug, PartialEq, Eq)]
+pub struct KeySet(Vec<Key>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct Key {
+    id: Option<String>,
+    material: Material,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Material {
+    Rsa {
+        n: Vec<u8>,
+        e: Vec<u8>,
+    },
+    /// the curve's name, and the point as ring reads it
+    Point(&'static str, Vec<u8>),
+}
+
+enum Algorithm {
+    Rsa(&'static RsaParameters),
+    Curve(&'static str, &'static dyn signature::VerificationAlgorithm),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum SignatureError {
+    #[error("The token has no signature")]
+    Missing,
+    #[error(
+        "The token is not signed with one of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 and EdDSA"
+    )]
+    Algorithm,
+    /// A newer key set may have the key.
+    #[error("The token is signed with a key that the identity provider does not publish")]
+    UnknownKey,
+    #[error("The signature of the token is wrong, or its RSA key has fewer than 2048 bits")]
+    Wrong,
+}
+
+impl KeySet {
+    /// Returns `None` if the bytes are not a key set.
+    pub fn read(json: &[u8]) -> Option<Self> {
+        let json: Value = serde_json::from_slice(json).ok()?;
+        let keys = json.get("keys")?.as_array()?;
+        Some(Self(keys.iter().filter_map(Key::read).collect()))
+    }
+
+    /// The `kid` of each key.
+    pub fn ids(&self) -> Vec<&str> {
+        let ids = self.0.iter().map(|key| key.id.as_deref());
+        ids.map(Option::unwrap_or_default).collect()
+    }
+
+    /// Verifies the signature with the key that the token names, or else with each key.
+    pub fn verify(&self, token: &Jwt<'_>) -> Result<(), SignatureError> {
+        let algorithm = Algorithm::by_name(token.header("alg").unwrap_or_default())?;
+        let id = token.header("kid");
+        let is_meant = |key: &&Key| id.is_none() || key.id.as_deref() == id;
+        let mut keys = self.0.iter().filter(is_meant).peekable();
+        let is_known = id.is_some() && keys.peek().is_some();
+        match keys.any(|key| key.verifies(&algorithm, token)) {
+            true => Ok(()),
+            false if is_known => Err(SignatureError::Wrong),
+            false => Err(SignatureError::UnknownKey),
+        }
+    }
+}
+
+impl Algorithm {
+    fn by_name(name: &str) -> Result<Self, SignatureError> {
+        Ok(match name {
+            "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
+            "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
+            "RS512" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
+            "PS256" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA256),
+            "PS384" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA384),
+            "PS512" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA512),
+            "ES256" => Self::Curve("P-256", &signature::ECDSA_P256_SHA256_FIXED),
+            "ES384" => Self::Curve("P-384", &signature::ECDSA_P384_SHA384_FIXED),
+            "EdDSA" => Self::Curve("Ed25519", &signature::ED25519),
+            "none" => return Err(SignatureError::Missing),
+            _ => return Err(SignatureError::Algorithm),
+        })
+    }
+}
+
+impl Key {
+    fn read(json: &Value) -> Option<Self> {
+        let text = |name: &str| json.get(name)?.as_str();
+        let operations = json.get("key_ops").and_then(Value::as_array);
+        if text("use").is_some_and(|purpose| purpose != "sig")
+            || operations.is_some_and(|all| !all.iter().any(|one| one == "verify"))
+        {
+            return None;
+        }
+        // providers write numbers with zeros in front, and without
+        let number = |name: &str| {
+            let bytes = decode(text(name)?)?.into_iter();
+            Some(bytes.skip_while(|byte| *byte == 0).collect::<Vec<u8>>())
+        };
+        let point = |curve: &'static str, size: usize| {
+            // uncompressed
+            let mut point = vec![4];
+            for coordinate in [number("x")?, number("y")?] {
+                point.resize(point.len() + size.checked_sub(coordinate.len())?, 0);
+                point.extend(coordinate);
+            }
+            Some(Material::Point(curve, point))
+        };
+        let material = match (text("kty")?, text("crv")) {
+            ("RSA", _) => Material::Rsa {
+                n: number("n")?,
+                e: number("e")?,
+            },
+            ("EC", Some("P-256")) => point("P-256", 32)?,
+            ("EC", Some("P-384")) => point("P-384", 48)?,
+            ("OKP", Some("Ed25519")) => Material::Point("Ed25519", decode(text("x")?)?),
+            _ => return None,
+        };
+        let id = text("kid").map(str::to_owned);
+        Some(Self { id, material })
+    }
+
+    fn verifies(&self, algorithm: &Algorithm, token: &Jwt<'_>) -> bool {
+        let (message, signature) = (token.signed.as_bytes(), &token.signature[..]);
+        match (&self.material, algorithm) {
+            (Material::Rsa { n, e }, Algorithm::Rsa(parameters)) => {
+                let key = RsaPublicKeyComponents { n, e };
+                key.verify(parameters, message, signature).is_ok()
+            }
+            (Material::Point(own, point), Algorithm::Curve(curve, algorithm)) if own == curve => {
+                let key = UnparsedPublicKey::new(*algorithm, point);
+                key.verify(message, signature).is_ok()
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! A client's tokens: written by itself, read from a file, or issued for its client credentials (RFC 6749, section 4.4).
+//! A login asks for a new one when it is due; no task runs between logins. Mirrors `OAuthBearerLoginCallbackHandler`,
+//! `HttpAccessTokenRetriever` and `ExpiringCredentialRefreshingLogin`.
+
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use proto::jaas::LoginModule;
+use proto::sasl::UnsecuredLogin;
+use proto::sasl::jwt::Jwt;
+use proto::sasl::oauthbearer::OauthClient;
+use proto::text::{is_word, trim};
+use serde_json::Value;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::endpoint::{Endpoint, RequestError};
+use super::{Handler, JAAS, Keys, now_ms};
+use crate::kafka_client::ssl::Invalid;
+
+const CLASS: &str = "sasl.login.callback.handler.class";
+const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+
+pub struct TokenSource {
+    origin: Origin,
+    extensions: Vec<(String, String)>,
+}
+
+enum Origin {
+    Unsecured(UnsecuredLogin),
+    /// read for each login: another program replaces it
+    File(Endpoint),
+    Provider(Box<Provider>),
+}
+
+struct Provider {
+    endpoint: Endpoint,
+    authorization: String,
+    form: String,
+    backoff: (Duration, Duration),
+    schedule: Schedule,
+    /// The lock is held during a request, so logins share one token.
+    issued: Mutex<Option<Issued>>,
+}
+
+/// A token, with times in milliseconds since 1970.
+struct Issued {
+    token: String,
+    refresh_ms: i64,
+    expires_ms: i64,
+}
+
+/// The keys `sasl.login.refresh.*`.
+pub(super) struct Schedule {
+    pub(super) factor: f64,
+    pub(super) jitter: f64,
+    pub(super) min_period_ms: f64,
+    pub(super) buffer_ms: f64,
+}
+
+impl Schedule {
+    /// The age at which a token is replaced. `random` is between 0 and 1.
+    pub(super) fn refresh_after_ms(&self, lifetime_ms: f64, random: f64) -> f64 {
+        let share = lifetime_ms * (self.factor + self.jitter * random).min(1.0);
+        if self.min_period_ms + self.buffer_ms > lifetime_ms {
+            return share;
+        }
+        share
+            .max(self.min_period_ms)
+            .min(lifetime_ms - self.buffer_ms)
+    }
+}
+
+impl TokenSource {
+    /// Reads the client's keys through `get`. Returns `None` if an unsecured login has no principal.
+    pub fn new(
+        module: &LoginModule,
+        get: &mut dyn FnMut(&str) -> Option<String>,
+    ) -> Result<Option<Self>, Invalid> {
+        let mut keys = Keys(get);
+        let (origin, prefix) = match keys.handler(CLASS, "Login")? {
+            Handler::Unsecured => match UnsecuredLogin::new(module).map_err(|why| (JAAS, why))? {
+                Some(login) => (Origin::Unsecured(login), "unsecuredLoginExtension_"),
+                None if keys.text(URL).is_some() => {
+                    let class = Handler::provider_class("Login");
+                    return Err((CLASS, format!("{URL} counts only with {class}")));
+                }
+                None => return Ok(None),
+            },
+            Handler::Provider => match Endpoint::new(URL, &mut keys, Some(module))? {
+                file @ Endpoint::File(_) => (Origin::File(file), "extension_"),
+                server => {
+                    let provider = Provider::new(server, module, &mut keys)?;
+                    (Origin::Provider(Box::new(provider)), "extension_")
+                }
+            },
+        };
+        let extension = |(option, value): (&str, &str)| {
+            Some((option.strip_prefix(prefix)?.to_owned(), value.to_owned()))
+        };
+        let extensions = module.options().filter_map(extension).collect();
+        let this = Self { origin, extensions };
+        if this.message("token").is_err() {
+            let why =
+                format!("each {prefix}NAME needs letters as NAME, not auth, and a value of ASCII");
+            return Err((JAAS, why));
+        }
+        Ok(Some(this))
+    }
+
+    /// The user, if the configuration names it.
+    pub fn principal(&self) -> Option<&str> {
+        match &self.origin {
+            Origin::Unsecured(login) => Some(login.principal()),
+            Origin::File(_) | Origin::Provider(_) => None,
+        }
+    }
+
+    /// The place that tokens are from. `None`: the client writes them.
+    pub fn issuer(&self) -> Option<String> {
+        match &self.origin {
+            Origin::Unsecured(_) => None,
+            Origin::File(file) => Some(file.to_string()),
+            Origin::Provider(provider) => Some(provider.endpoint.to_string()),
+        }
+    }
+
+    /// Gets a token, and returns the first message of a login. An error of the kind `InvalidData` is final.
+    pub async fn begin(&self) -> io::Result<(OauthClient, Vec<u8>)> {
+        let token = match &self.origin {
+            Origin::Unsecured(login) => Ok(login.token(now_ms())),
+            Origin::File(file) => {
+                let text = file.read(None).await;
+                text.map(|text| trim(&String::from_utf8_lossy(&text)).to_owned())
+            }
+            Origin::Provider(provider) => provider.token().await,
+        };
+        self.message(&token.map_err(|error| {
+            let kind = match error.is_final {
+                true => io::ErrorKind::InvalidData,
+                false => io::ErrorKind::Other,
+            };
+            io::Error::new(kind, format!("{URL}: {}", error.why))
+        })?)
+    }
+
+    /// Drops the token after a broker has refused it: its key may be withdrawn.
+    pub async fn discard(&self) {
+        if let Origin::Provider(provider) = &self.origin {
+            *provider.issued.lock().await = None;
+        }
+    }
+
+    fn message(&self, token: &str) -> io::Result<(OauthClient, Vec<u8>)> {
+        let extensions = self.extensions.iter();
+        let extensions: Vec<(&str, &str)> = extensions.map(|(a, b)| (&**a, &**b)).collect();
+        OauthClient::new(token, &extensions)
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    }
+}
+
+/// Encodes a value of a form, as Java's `URLEncoder`.
+fn form_encode(text: &str) -> String {
+    let encode = |byte: u8| match byte {
+        b' ' => "+".to_owned(),
+        _ if byte.is_ascii_alphanumeric() || b".-*_".contains(&byte) => {
+            char::from(byte).to_string()
+        }
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
+impl Provider {
+    fn new(endpoint: Endpoint, module: &LoginModule, keys: &mut Keys<'_>) -> Result<Self, Invalid> {
+        let option = |name: &str| {
+            module
+                .option(name)
+                .map(trim)
+                .filter(|text| !text.is_empty())
+        };
+        let (Some(id), Some(secret)) = (option("clientId"), option("clientSecret")) else {
+            let why = "it needs clientId=\"ID\" and clientSecret=\"SECRET\"";
+            return Err((JAAS, why.to_owned()));
+        };
+        let credentials = match keys.text("sasl.oauthbearer.header.urlencode") {
+            Some(word) if is_word(&word, "true") => [id, secret].map(form_encode).join(":"),
+            _ => format!("{id}:{secret}"),
+        };
+        let scope = option("scope").map(|scope| format!("&scope={}", form_encode(scope)));
+        Ok(Self {
+            endpoint,
+            authorization: format!("Basic {}", STANDARD.encode(credentials)),
+            form: format!("grant_type=client_credentials{}", scope.unwrap_or_default()),
+            backoff: keys.backoff(
+                "sasl.login.retry.backoff.ms",
+                "sasl.login.retry.backoff.max.ms",
+            )?,
+            schedule: Schedule {
+                factor: keys.number("sasl.login.refresh.window.factor", 0.8)?,
+                jitter: keys.number("sasl.login.refresh.window.jitter", 0.05)?,
+                min_period_ms: keys.number("sasl.login.refresh.min.period.seconds", 60.0)? * 1000.0,
+                buffer_ms: keys.number("sasl.login.refresh.buffer.seconds", 300.0)? * 1000.0,
+            },
+            issued: Mutex::new(None),
+        })
+    }
+
+    async fn token(&self) -> Result<String, RequestError> {
+        let mut issued = self.issued.lock().await;
+        let now = now_ms();
+        let Some(valid) = issued.as_mut().filter(|issued| now < issued.expires_ms) else {
+            let new = self.request_with_retries().await?;
+            return Ok(issued.insert(new).token.clone());
+        };
+        if now >= valid.refresh_ms {
+            // Set first: a login that is cancelled during the request must not make the next one wait too.
+            let pause = i64::try_from(self.backoff.1.as_millis()).unwrap_or(i64::MAX);
+            valid.refresh_ms = now.saturating_add(pause);
+            match self.request().await {
+                Ok(new) => *valid = new,
+                Err(error) => warn!(
+                    "{URL}: {}; the previous token is used until it expires",
+                    error.why
+                ),
+            }
+        }
+        Ok(valid.token.clone())
+    }
+
+    /// Retries for as long as the longest backoff.
+    async fn request_with_retries(&self) -> Result<Issued, RequestError> {
+        let (begun, (mut backoff, limit)) = (Instant::now(), self.backoff);
+        loop {
+            match self.request().await {
+                Err(error) if !error.is_final && begun.elapsed() + backoff < limit => {}
+                result => return result,
+            }
+            sleep(backoff).await;
+            backoff = backoff.saturating_mul(2);
+        }
+    }
+
+    async fn request(&self) -> Result<Issued, RequestError> {
+        let now = now_ms();
+        let body = self
+            .endpoint
+            .read(Some((&self.authorization, &self.form)))
+            .await?;
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let token = json["access_token"]
+            .as_str()
+            .map(trim)
+            .ok_or_else(|| RequestError {
+                why: format!("{}: the answer has no access_token", self.endpoint),
+                is_final: true,
+            })?;
+        let claimed = Jwt::read(token).ok().and_then(|token| token.expires_ms());
+        let claimed = claimed.map(|expires| expires.saturating_sub(now) as f64);
+        let announced = json["expires_in"].as_f64().map(|seconds| seconds * 1000.0);
+        let lifetime = claimed
+            .into_iter()
+            .chain(announced)
+            .reduce(f64::min)
+            .unwrap_or(0.0);
+        let random = RandomState::new().hash_one(now) as f64 / u64::MAX as f64;
+        let refresh_after = self.schedule.refresh_after_ms(lifetime, random);
+        Ok(Issued {
+            token: token.to_owned(),
+            refresh_ms: now.saturating_add(refresh_after as i64),
+            expires_ms: now.saturating_add(lifetime as i64),
+        })
+    }
+}

@@ -2,7 +2,7 @@
 //! much time of threads it has taken. Mirrors ThrottledChannel, and the times in RequestChannel.Request.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ pub struct Peer {
     /// name of the listener that it came through
     pub listener: Arc<str>,
     pub principal: Principal,
+    /// it has a name, and not by a delegation token
+    may_request_tokens: AtomicBool,
     /// from the first request on that an authorizer looks at
     access: OnceLock<Box<Mutex<PeerAccess>>>,
     /// by the broker's uptime; 0: it is not held
@@ -27,10 +29,19 @@ impl Peer {
             address,
             listener,
             principal: Principal::anonymous(),
+            may_request_tokens: AtomicBool::new(false),
             access: OnceLock::new(),
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
         }
+    }
+
+    pub(super) fn may_request_tokens(&self) -> bool {
+        self.may_request_tokens.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn allow_token_requests(&self, is_allowed: bool) {
+        self.may_request_tokens.store(is_allowed, Ordering::Relaxed);
     }
 
     /// The permissions of this client that are known already.

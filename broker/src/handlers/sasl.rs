@@ -1,7 +1,8 @@
-//! The login of a client, before its first other request. Mirrors SaslServerAuthenticator. SaslHandshake and
-//! SaslAuthenticate on connections that need none, or have theirs, are refused as KafkaApis does it.
+//! The login of a client, before its first other request and for each later session. Mirrors SaslServerAuthenticator.
+//! SaslHandshake and SaslAuthenticate on connections that need none, or have theirs, are refused as KafkaApis does it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::kafka::decode::Decoder;
@@ -11,10 +12,11 @@ use proto::kafka::messages::sasl_authenticate::{
 };
 use proto::kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use proto::kafka::{ApiKey, ErrorCode, Message, Request, Str, frame};
-use proto::sasl::scram::{ClientFirst, ScramServer};
-use proto::sasl::{Mechanism, SaslError, nonce, plain, scram};
+use proto::sasl::{Mechanism, SaslError};
 
+use super::mechanisms::{Expected, Failure, Identity, Progress, Verifier};
 use super::{Call, Handled, Peer, dispatch};
+use crate::clock::now_ms;
 use crate::config::SaslSettings;
 use crate::security::Principal;
 use crate::service::Broker;
@@ -44,6 +46,8 @@ pub(crate) struct Login {
     mechanism: Option<Mechanism>,
     /// the claimed name, for the log
     user: Option<String>,
+    /// of the session that this login renews
+    previous: Option<(Mechanism, Principal)>,
 }
 
 /// The next message.
@@ -51,8 +55,7 @@ enum Stage {
     /// ApiVersions or SaslHandshake
     Start,
     Handshake,
-    Token(Mechanism),
-    Proof(ScramServer, String),
+    Token(Box<Expected>),
     Over,
 }
 
@@ -60,7 +63,16 @@ enum Stage {
 #[derive(Debug)]
 pub(crate) enum Step {
     Continue(Bytes),
-    Done(Bytes, Principal),
+    Done(Bytes, Granted),
+}
+
+/// A successful login.
+#[derive(Debug)]
+pub(crate) struct Granted {
+    pub(crate) mechanism: Mechanism,
+    pub(crate) identity: Identity,
+    /// `None`: the session does not end
+    pub(crate) lifetime: Option<Duration>,
 }
 
 /// The end of a login without a principal.
@@ -79,28 +91,10 @@ fn closed(why: impl Into<String>) -> Refusal {
     }
 }
 
-const NO_ZOOKEEPER: &str =
-    "user or password is unknown, and may be new: there is no connection to ZooKeeper";
-
 /// A stranger's text for the log.
 fn shown(text: &str) -> String {
     const MAX_CHARS: usize = 100;
     format!("{:?}", text.chars().take(MAX_CHARS).collect::<String>())
-}
-
-/// Failure of a token.
-enum Failure {
-    /// with the reason for the log
-    Refused(SaslError, String),
-    /// the client has to try again
-    Unready(&'static str),
-}
-
-impl From<SaslError> for Failure {
-    fn from(error: SaslError) -> Self {
-        let why = error.to_string();
-        Self::Refused(error, why)
-    }
 }
 
 fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
@@ -117,10 +111,15 @@ fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R,
 }
 
 impl Login {
-    pub(crate) fn new(settings: Arc<SaslSettings>) -> Self {
+    /// A login that renews a session must have the mechanism and the principal of the `previous` one.
+    pub(crate) fn new(
+        settings: Arc<SaslSettings>,
+        previous: Option<(Mechanism, Principal)>,
+    ) -> Self {
         Self {
             settings,
             stage: Stage::Start,
+            previous,
             has_headers: false,
             mechanism: None,
             user: None,
@@ -136,26 +135,47 @@ impl Login {
         }
     }
 
+    /// `authentication` or `re-authentication`
+    pub(crate) fn kind(&self) -> &'static str {
+        match self.previous {
+            Some(_) => "re-authentication",
+            None => "authentication",
+        }
+    }
+
+    /// The reason of a refusal that the client has not confirmed yet.
+    pub(crate) fn pending_refusal(&self) -> Option<Refusal> {
+        let Stage::Token(expected) = &self.stage else {
+            return None;
+        };
+        match &**expected {
+            Expected::Confirmation(refusal) => Some(closed(&refusal.reason)),
+            _ => None,
+        }
+    }
+
     /// Takes the next message, without its length.
-    pub(crate) fn receive(
+    pub(crate) async fn receive(
         &mut self,
         broker: &Arc<Broker>,
         peer: &Arc<Peer>,
         message: Bytes,
     ) -> Result<Step, Refusal> {
-        let stage = std::mem::replace(&mut self.stage, Stage::Over);
-        if matches!(stage, Stage::Start | Stage::Handshake) {
-            return self.begin(broker, peer, message, &stage);
-        }
+        let (expected, mechanism) = match (
+            std::mem::replace(&mut self.stage, Stage::Over),
+            self.mechanism,
+        ) {
+            (Stage::Token(expected), Some(mechanism)) => (*expected, mechanism),
+            (stage, _) => return self.begin(broker, peer, message, &stage),
+        };
         if !self.has_headers {
-            let answer = self.token(broker, stage, &message);
-            let (answer, user) = answer.map_err(|failure| match failure {
-                Failure::Refused(_, why) => closed(why),
-                Failure::Unready(why) => closed(why),
+            let answer = self.token(broker, mechanism, expected, &message).await;
+            let (answer, granted) = answer.map_err(|failure| match failure {
+                Failure::Refused(_, why) | Failure::Unready(why) => closed(why),
             })?;
             let size = i32::try_from(answer.len()).unwrap_or(0);
             let answer = [&size.to_be_bytes()[..], &answer].concat().into();
-            return Ok(step(answer, user));
+            return Ok(step(answer, granted));
         }
         let mut decoder = Decoder::new(&message);
         let header = RequestHeader::read(&mut decoder).map_err(|e| closed(e.to_string()))?;
@@ -164,22 +184,28 @@ impl Login {
             return Err(closed(format!("it sent {key} before its login was done")));
         }
         let request: SaslAuthenticateRequest = read(&header, &mut decoder)?;
-        match self.token(broker, stage, &request.auth_bytes) {
-            Ok((answer, user)) => {
+        match self
+            .token(broker, mechanism, expected, &request.auth_bytes)
+            .await
+        {
+            Ok((answer, granted)) => {
+                let lifetime = granted.as_ref().and_then(|granted| granted.lifetime);
                 let body = SaslAuthenticateResponse {
+                    session_lifetime_ms: lifetime.map_or(0, |time| time.as_millis() as i64),
                     auth_bytes: answer.into(),
                     ..SaslAuthenticateResponse::default()
                 };
                 let answer = response(&header, &body).ok_or_else(|| closed("no answer"))?;
-                Ok(step(answer, user))
+                Ok(step(answer, granted))
             }
             Err(Failure::Unready(why)) => Err(closed(why)),
             Err(Failure::Refused(error, why)) => {
                 let message = match error {
                     SaslError::Public(text) => text.into_owned(),
                     SaslError::Private(_) => format!(
-                        "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
-                        self.mechanism.map_or("", Mechanism::name)
+                        "Authentication failed during {} due to invalid credentials with SASL mechanism {}",
+                        self.kind(),
+                        mechanism.name()
                     ),
                 };
                 let body = SaslAuthenticateResponse {
@@ -232,13 +258,16 @@ impl Login {
         body: &mut Decoder<'_>,
     ) -> Result<Step, Refusal> {
         let request: SaslHandshakeRequest = read(header, body)?;
-        let served = &self.settings.mechanisms;
+        let (served, holder) = match &self.previous {
+            Some((mechanism, _)) => (std::slice::from_ref(mechanism), "its session"),
+            None => (&self.settings.mechanisms[..], "the listener"),
+        };
         let names = served.iter().map(|one| Str::from_static(one.name()));
         let names: Vec<Str> = names.collect();
         let wanted = Mechanism::by_name(&request.mechanism).filter(|one| served.contains(one));
         let Some(mechanism) = wanted else {
             let why = format!(
-                "it wants {}, and the listener has {}: set sasl.mechanism in the client",
+                "it wants {}, and {holder} has {}: set sasl.mechanism in the client",
                 shown(&request.mechanism),
                 names.join(", ")
             );
@@ -252,7 +281,7 @@ impl Login {
         };
         self.mechanism = Some(mechanism);
         self.has_headers = header.api_version > 0;
-        self.stage = Stage::Token(mechanism);
+        self.stage = Stage::Token(Box::new(Expected::First(mechanism)));
         let body = SaslHandshakeResponse {
             mechanisms: names,
             ..SaslHandshakeResponse::default()
@@ -261,83 +290,55 @@ impl Login {
         Ok(Step::Continue(answer))
     }
 
-    /// Returns the answer to a token, and the user once the login is done.
-    fn token(
+    /// Returns the answer to a token, and the login once it is done.
+    async fn token(
         &mut self,
         broker: &Broker,
-        stage: Stage,
+        mechanism: Mechanism,
+        expected: Expected,
         token: &[u8],
-    ) -> Result<(Vec<u8>, Option<String>), Failure> {
-        match stage {
-            Stage::Token(Mechanism::Plain) => {
-                let login = plain::Login::read(token)?;
-                let user = self.user.insert(login.user().to_owned());
-                let known = self.settings.password_of(user);
-                let checked = login.check(known);
-                let user = checked.map_err(|error| match known {
-                    Some(_) => Failure::from(error),
-                    None => Failure::Refused(error, "sasl.jaas.config has no such user".to_owned()),
-                })?;
-                Ok((Vec::new(), Some(user)))
+    ) -> Result<(Vec<u8>, Option<Granted>), Failure> {
+        let mut verifier = Verifier {
+            broker,
+            settings: &self.settings,
+            user: &mut self.user,
+        };
+        let (answer, progress) = verifier.receive(expected, token).await?;
+        let granted = match progress {
+            Progress::Continue(expected) => {
+                self.stage = Stage::Token(Box::new(expected));
+                None
             }
-            Stage::Token(Mechanism::Scram(mechanism)) => {
-                self.first_of_scram(broker, mechanism, token)
-            }
-            Stage::Proof(server, user) => {
-                let proved = server.finish(token).map_err(|error| {
-                    match broker.zk.is_connected() {
-                        true => Failure::Refused(error, "wrong password".to_owned()),
-                        // and the password may be new
-                        false => Failure::Unready(NO_ZOOKEEPER),
-                    }
-                })?;
-                Ok((proved, Some(user)))
-            }
-            Stage::Start | Stage::Handshake | Stage::Over => Err(Failure::Unready("no exchange")),
-        }
+            Progress::Done(identity) => Some(self.grant(mechanism, identity)?),
+        };
+        Ok((answer, granted))
     }
 
-    fn first_of_scram(
-        &mut self,
-        broker: &Broker,
-        mechanism: scram::Mechanism,
-        token: &[u8],
-    ) -> Result<(Vec<u8>, Option<String>), Failure> {
-        let first = ClientFirst::read(token)?;
-        let user = first.user().to_owned();
-        self.user = Some(user.clone());
-        let known = match first.is_token() {
-            true => None,
-            false => broker.scram_credential(&user, mechanism),
-        };
-        let unknown = match &known {
-            Some(_) => None,
-            None if first.is_token() => Some("this version has no delegation tokens".to_owned()),
-            None if !broker.zk.is_connected() => {
-                return Err(Failure::Unready(NO_ZOOKEEPER));
-            }
-            None => Some(format!(
-                "ZooKeeper has no {} credential of this user",
-                mechanism.name()
-            )),
-        };
-        let mut random = [0; 24];
-        if getrandom::fill(&mut random).is_err() {
-            return Err(Failure::Unready("the system has no random numbers"));
+    fn grant(&self, mechanism: Mechanism, identity: Identity) -> Result<Granted, Failure> {
+        let new = &identity.principal;
+        if let Some((_, old)) = self.previous.as_ref().filter(|(_, old)| old != new) {
+            let why = format!("its session is that of {}", shown(old.as_str()));
+            let [old, new] = [old, new].map(|one| format!("{}.{}", one.kind(), one.name()));
+            let message =
+                format!("Cannot change principals during re-authentication from {old}: {new}");
+            return Err(Failure::Refused(SaslError::Public(message.into()), why));
         }
-        let answered = first.answer(mechanism, known, &nonce(&random));
-        let (server, answer) = answered.map_err(|error| match unknown {
-            Some(why) => Failure::Refused(error, why),
-            None => Failure::from(error),
-        })?;
-        self.stage = Stage::Proof(server, user);
-        Ok((answer, None))
+        let left = identity
+            .expires_ms
+            .map(|end| end.saturating_sub(now_ms()).max(0));
+        let left = left.map(|ms| Duration::from_millis(ms.unsigned_abs()));
+        let limits = left.into_iter().chain(self.settings.max_session(mechanism));
+        Ok(Granted {
+            mechanism,
+            identity,
+            lifetime: limits.min(),
+        })
     }
 }
 
-fn step(answer: Bytes, user: Option<String>) -> Step {
-    match user {
-        Some(user) => Step::Done(answer, Principal::user(&user)),
+fn step(answer: Bytes, granted: Option<Granted>) -> Step {
+    match granted {
+        Some(granted) => Step::Done(answer, granted),
         None => Step::Continue(answer),
     }
 }

@@ -38,7 +38,8 @@ pub(super) fn set_user(users: &mut ScramUsers, entity: &str, config: &TopicOverr
 pub(crate) fn unknown_own_user(broker: &Broker) -> Option<String> {
     let config = broker.config();
     let login = config.peer_security.login.as_ref()?;
-    let (user, listener) = (login.user(), &config.inter_broker_listener);
+    let (user, password) = login.user_and_password()?;
+    let listener = &config.inter_broker_listener;
     let begin = format!("brokers log in at each other's listener {listener} as user {user:?}, and");
     let Mechanism::Scram(mechanism) = login.mechanism() else {
         let point = config
@@ -46,7 +47,7 @@ pub(crate) fn unknown_own_user(broker: &Broker) -> Option<String> {
             .iter()
             .find(|point| point.name == *listener);
         let known = config.sasl_of(point?).ok()?;
-        let is_known = known.password_of(user) == Some(login.password());
+        let is_known = known.password_of(user) == Some(password);
         return (!is_known).then(|| {
             format!(
                 "{begin} that user is unknown there or has another password: add user_{user}=\"PASSWORD\" to the login \
@@ -56,7 +57,7 @@ pub(crate) fn unknown_own_user(broker: &Broker) -> Option<String> {
     };
     if let Some(known) = broker.scram_credential(user, mechanism) {
         let (salt, iterations) = (known.salt.clone(), known.iterations);
-        let own = ScramCredential::new(mechanism, login.password(), salt, iterations);
+        let own = ScramCredential::new(mechanism, password, salt, iterations);
         return (own != known).then(|| {
             // The command below would lock out all brokers that have the right password.
             format!(

@@ -16,12 +16,15 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::buffers::ReadBuffer;
+use super::close_reason::CloseReason;
 use super::entrance::Entered;
-use super::frames::{self, FrameError, Next};
+use super::frames::{self, Next};
+use super::login::Wire;
 use super::memory::{Memory, Reserved};
-use super::open::{Activity, Eviction};
+use super::open::Activity;
 use super::outbox::Outbox;
 use super::page_cache::Readers;
+use super::session::Session;
 use super::signals::{Signal, Signals};
 use crate::handlers::Peer;
 use crate::handlers::{Answer, Handled, dispatch};
@@ -49,26 +52,6 @@ pub(super) struct Rules {
     pub(super) max_idle: Option<Duration>,
     pub(super) memory: Memory,
     pub(super) readers: Readers,
-}
-
-/// Why a connection ended.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum CloseReason {
-    #[error("closed by the peer")]
-    Closed,
-    #[error("idle")]
-    Idle,
-    #[error("{0}")]
-    Frame(#[from] FrameError),
-    #[error("a request that cannot be served")]
-    Refused,
-    /// the only sign for a client that waits for no answer
-    #[error("a request that failed")]
-    Failed,
-    #[error("{0}")]
-    Evicted(Eviction),
-    #[error("{0}")]
-    Io(#[from] io::Error),
 }
 
 type Answering = Pin<Box<dyn Future<Output = Answer> + Send>>;
@@ -198,6 +181,7 @@ pub(super) struct Connection {
     held: Option<Pin<Box<Sleep>>>,
     /// what it ends with, once all that was asked before is answered
     ending: Option<CloseReason>,
+    session: Option<Box<Session>>,
 }
 
 impl Connection {
@@ -232,12 +216,13 @@ impl Connection {
             read_closed: false,
             held: None,
             ending: None,
+            session: None,
         }
     }
 
     /// Continues after the handshakes of a listener.
     pub(super) fn after(mut self, entered: Entered) -> Self {
-        self.buf = entered.received;
+        (self.buf, self.session) = (entered.received, entered.session);
         if let Some(tls) = entered.tls {
             self.outbox.set_tls(tls);
         }
@@ -248,15 +233,32 @@ impl Connection {
     pub(super) async fn run(mut self) -> CloseReason {
         let mut last_active = Instant::now();
         let mut idle = Box::pin(sleep(self.rules.max_idle.unwrap_or(Duration::MAX)));
-        let end = poll_fn(|cx| {
-            let begun = self.broker.quotas.are_set().then(Instant::now);
-            let polled = self.poll(cx, &mut last_active, idle.as_mut());
-            if let Some(begun) = begun {
-                self.peer.spend(begun.elapsed());
+        let end = loop {
+            let end = poll_fn(|cx| {
+                let begun = self.broker.quotas.are_set().then(Instant::now);
+                let polled = self.poll(cx, &mut last_active, idle.as_mut());
+                if let Some(begun) = begun {
+                    self.peer.spend(begun.elapsed());
+                }
+                polled
+            })
+            .await;
+            let session = self.session.take();
+            let Some(session) = session.filter(|_| matches!(end, CloseReason::Reauthenticates))
+            else {
+                break end;
+            };
+            let wire = Wire {
+                stream: &self.stream,
+                tls: self.outbox.tls(),
+                received: &mut self.buf,
+            };
+            // on the heap: other connections have no room for it
+            match Box::pin(session.renew(wire, &self.peer, &self.broker)).await {
+                Ok(session) => self.session = session,
+                Err(end) => return end,
             }
-            polled
-        })
-        .await;
+        };
         if let Some(tls) = self.outbox.tls() {
             tls.close(&self.stream);
         }
@@ -318,13 +320,9 @@ impl Connection {
         }
     }
 
-    /// Gives back what ends the connection at once. A request that does so does not take the answers to
-    /// earlier ones along: who lacks them would send records again.
+    /// Returns the reason if it ends the connection at once.
     fn end_with(&mut self, end: CloseReason) -> Option<CloseReason> {
-        if matches!(
-            end,
-            CloseReason::Frame(_) | CloseReason::Refused | CloseReason::Failed
-        ) {
+        if end.waits_for_answers() {
             self.ending = Some(end);
             return None;
         }
@@ -403,6 +401,9 @@ impl Connection {
             if self.expects {
                 self.expects = false;
                 self.activity.expects_nothing();
+            }
+            if let Some(session) = &mut self.session {
+                session.admit(&self.buf.bytes, self.read_at)?;
             }
             let frame = frames::take(&mut self.buf.bytes, size);
             begun = true;

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proto::sasl::Mechanism;
+use service_common::oauth::Validator;
 use tokio::net::TcpStream;
 
 use super::buffers::ReadBuffer;
 use super::login::{Logins, Wire};
 use super::secure::Secure;
+use super::session::Session;
 use super::tls::Tls;
 use crate::config::{EndPoint, KafkaConfig};
 use crate::handlers::Peer;
@@ -20,7 +22,7 @@ use crate::service::Broker;
 #[derive(Debug)]
 pub(super) struct Entrance {
     secure: Option<Secure>,
-    logins: Option<Logins>,
+    logins: Option<Arc<Logins>>,
 }
 
 /// Listeners with handshakes by their names.
@@ -32,6 +34,7 @@ pub(super) struct Entered {
     /// bytes that it has sent behind the handshakes
     pub(super) received: ReadBuffer,
     pub(super) principal: Principal,
+    pub(super) session: Option<Box<Session>>,
 }
 
 /// Reads key stores and users. The error is a sentence that names the file.
@@ -46,7 +49,7 @@ pub(super) fn entrances(config: &KafkaConfig) -> Result<Entrances, String> {
             .then(|| Logins::new(config, point));
         let entrance = Entrance {
             secure: secure.transpose()?,
-            logins: logins.transpose()?,
+            logins: logins.transpose()?.map(Arc::new),
         };
         Ok((point.name.clone(), Arc::new(entrance)))
     };
@@ -73,19 +76,20 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
     }
     let security = config.read_peer_security()?;
     if let Some(login) = security.login {
-        let (user, mechanism) = (login.user(), login.mechanism().name());
-        found
-            .users
-            .push(format!("user at other brokers: {user} ({mechanism})"));
+        found.users.push(format!("user at other brokers: {login}"));
     }
     Ok(found)
 }
 
 impl Entrance {
-    /// Has changed files read again, and certificates that end soon warned about.
+    /// Has changed files read and the keys of an identity provider read again, and certificates that end soon warned about.
     pub(super) fn watch(&self) {
         if let Some(secure) = &self.secure {
             secure.watch();
+        }
+        let logins = self.logins.as_ref();
+        if let Some(validator) = logins.and_then(|logins| logins.settings().oauth.as_ref()) {
+            validator.watch();
         }
     }
 
@@ -96,34 +100,41 @@ impl Entrance {
         peer: &Peer,
         broker: &Arc<Broker>,
     ) -> Option<Entered> {
-        let mut wire = Wire {
-            stream,
+        let mut entered = Entered {
             tls: None,
             received: ReadBuffer::default(),
+            principal: Principal::anonymous(),
+            session: None,
         };
-        let mut principal = Principal::anonymous();
         if let Some(secure) = &self.secure {
             let (accepted, of_certificate) = secure.accept(stream, peer.address).await?;
-            principal = of_certificate;
-            wire.received.make_room(accepted.first_bytes.len());
-            wire.received.bytes.extend_from_slice(&accepted.first_bytes);
-            wire.tls = Some(Tls::new(accepted.records));
+            peer.allow_token_requests(of_certificate != entered.principal);
+            entered.principal = of_certificate;
+            entered.received.make_room(accepted.first_bytes.len());
+            entered
+                .received
+                .bytes
+                .extend_from_slice(&accepted.first_bytes);
+            entered.tls = Some(Tls::new(accepted.records));
         }
         if let Some(logins) = &self.logins {
-            principal = logins.accept(&mut wire, peer, broker).await?;
+            let mut wire = Wire {
+                stream,
+                tls: entered.tls.as_mut(),
+                received: &mut entered.received,
+            };
+            let granted = logins.accept(&mut wire, peer, broker, None).await?;
+            entered.session = Session::begin(logins, &granted, peer);
+            entered.principal = granted.identity.principal;
         }
-        Some(Entered {
-            tls: wire.tls,
-            received: wire.received,
-            principal,
-        })
+        Some(entered)
     }
 
-    /// A line for each thing that keeps clients out.
+    /// A line for each thing that keeps clients out, or lets all in.
     pub(super) fn warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let secure = self.secure.iter();
         let mut lines: Vec<String> = secure.flat_map(|one| one.missing_names(config)).collect();
-        lines.extend(self.logins.as_ref().and_then(Logins::warning));
+        lines.extend(self.logins.iter().flat_map(|logins| logins.warnings()));
         lines
     }
 
@@ -133,6 +144,14 @@ impl Entrance {
             let users = match mechanism {
                 Mechanism::Plain => settings.users().collect::<Vec<_>>().join(", "),
                 Mechanism::Scram(_) => "those in ZooKeeper".to_owned(),
+                Mechanism::OauthBearer => {
+                    match settings.oauth.as_ref().and_then(Validator::key_source) {
+                        Some(source) => {
+                            format!("those with a token that is signed by a key of {source}")
+                        }
+                        None => "any, with an unsigned token".to_owned(),
+                    }
+                }
             };
             format!("{} ({users})", mechanism.name())
         });

@@ -18,8 +18,7 @@ use super::buffers::ReadBuffer;
 use super::frames::{self, FrameError, Next};
 use super::tls::Tls;
 use crate::config::{EndPoint, KafkaConfig, SaslSettings};
-use crate::handlers::{Login, Peer, Refusal, Step};
-use crate::security::Principal;
+use crate::handlers::{Granted, Login, Peer, Refusal, Step};
 use crate::service::Broker;
 
 /// Time that a client has for each message of its login.
@@ -44,9 +43,9 @@ pub(super) struct Logins {
 /// The socket of a client that logs in, with its TLS.
 pub(super) struct Wire<'a> {
     pub(super) stream: &'a TcpStream,
-    pub(super) tls: Option<Tls>,
+    pub(super) tls: Option<&'a mut Tls>,
     /// received, and not taken yet
-    pub(super) received: ReadBuffer,
+    pub(super) received: &'a mut ReadBuffer,
 }
 
 enum End {
@@ -85,37 +84,45 @@ impl Logins {
         &self.settings
     }
 
-    /// A line where no client can log in with PLAIN.
-    pub(super) fn warning(&self) -> Option<String> {
+    /// A line for each setting that keeps all clients out, or lets all in.
+    pub(super) fn warnings(&self) -> Vec<String> {
         let name = &self.listener.name;
         let has_plain = self.settings.mechanisms.contains(&Mechanism::Plain);
         let is_empty = has_plain && self.settings.users().next().is_none();
-        is_empty.then(|| {
+        let of_plain = is_empty.then(|| {
             let line = KafkaConfig::plain_users_line(name);
-            format!("listener {name}: PLAIN has no users, and refuses all clients: write {line}")
-        })
+            format!("PLAIN has no users, and refuses all clients: write {line}")
+        });
+        let lines = of_plain.iter().chain(&self.settings.warnings);
+        lines
+            .map(|line| format!("listener {name}: {line}"))
+            .collect()
     }
 
-    /// Returns the principal that the client has proved to be. `None`: it was turned away, and the log has the reason.
+    /// Runs a login, or with the mechanism of a session the next one. `None`: the client was turned away, and the log has
+    /// the reason.
     pub(super) async fn accept(
         &self,
         wire: &mut Wire<'_>,
         peer: &Peer,
         broker: &Arc<Broker>,
-    ) -> Option<Principal> {
-        let mut login = Login::new(self.settings.clone());
+        of_session: Option<Mechanism>,
+    ) -> Option<Granted> {
+        let previous = of_session.map(|mechanism| (mechanism, peer.principal.clone()));
+        let mut login = Login::new(self.settings.clone(), previous);
         let stranger = Arc::new(Peer::new(peer.address, peer.listener.clone()));
         let refusal = match self.exchange(&mut login, wire, &stranger, broker).await {
-            Ok(principal) => {
-                debug!("connection of {}: {principal}", peer.address);
-                return Some(principal);
+            Ok(granted) => {
+                let (kind, principal) = (login.kind(), &granted.identity.principal);
+                debug!("{kind} of {}: {principal}", peer.address);
+                return Some(granted);
             }
             Err(End::Gone(error)) => {
                 debug!(
                     "connection of {} closed during its login: {error}",
                     peer.address
                 );
-                return None;
+                login.pending_refusal()?
             }
             Err(End::Refused(refusal)) => refusal,
         };
@@ -124,7 +131,8 @@ impl Logins {
         let why = why.trim_start_matches(": ");
         if self.complaints.may_complain(peer.address.ip(), why) {
             warn!(
-                "Failed authentication with {} (listener {name}, security.protocol={protocol}): {why}",
+                "Failed {} with {} (listener {name}, security.protocol={protocol}): {why}",
+                login.kind(),
                 peer.address
             );
         }
@@ -146,7 +154,7 @@ impl Logins {
         wire: &mut Wire<'_>,
         stranger: &Arc<Peer>,
         broker: &Arc<Broker>,
-    ) -> Result<Principal, End> {
+    ) -> Result<Granted, End> {
         loop {
             let message = timeout(MESSAGE_TIMEOUT, wire.receive(self.max_message)).await;
             let message = message.map_err(|_| {
@@ -155,15 +163,15 @@ impl Logins {
                     "it did not send its next message within {seconds} s"
                 ))
             })??;
-            let step = login.receive(broker, stranger, message);
-            let (answer, principal) = match step.map_err(End::Refused)? {
+            let step = login.receive(broker, stranger, message).await;
+            let (answer, granted) = match step.map_err(End::Refused)? {
                 Step::Continue(answer) => (answer, None),
-                Step::Done(answer, principal) => (answer, Some(principal)),
+                Step::Done(answer, granted) => (answer, Some(granted)),
             };
             let sent = timeout(MESSAGE_TIMEOUT, wire.send(&answer)).await;
             sent.map_err(|_| refused("it reads no answers"))??;
-            if let Some(principal) = principal {
-                return Ok(principal);
+            if let Some(granted) = granted {
+                return Ok(granted);
             }
         }
     }
@@ -200,7 +208,7 @@ impl Wire<'_> {
             }
             self.stream.readable().await?;
             let read = match &mut self.tls {
-                Some(tls) => tls.read(self.stream, &mut self.received),
+                Some(tls) => tls.read(self.stream, self.received),
                 None => {
                     // as much again as is here: memory follows what was sent
                     let room = self.received.bytes.len().max(READ_BYTES);

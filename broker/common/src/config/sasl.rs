@@ -1,22 +1,28 @@
-//! SASL of a listener, and the user of this broker at others. The keys count as `server.properties` has them at the start:
-//! `KEY`, `listener.name.NAME.KEY`, and for `sasl.jaas.config` only `listener.name.NAME.MECHANISM.KEY`. Mirrors
-//! SaslChannelBuilder and JaasContext.loadServerContext.
+//! SASL of a listener, the user of this broker at others, and the rules of delegation tokens. The keys count as
+//! `server.properties` has them at the start: `listener.name.NAME.MECHANISM.KEY`, else `listener.name.NAME.KEY`, else `KEY`.
+//! `sasl.jaas.config` has only the first form. Mirrors SaslChannelBuilder and JaasContext.loadServerContext.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use proto::jaas::{LoginModule, parse_value};
 use proto::sasl::Mechanism;
 use proto::text::trim;
-use service_common::kafka_client::{Login, Security, jaas};
+use service_common::kafka_client::{Login, LoginError, Security, jaas};
+use service_common::oauth::{Handler, Validator};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
 use super::settings::{ConfigError, Settings, Source};
+use crate::security::TokenRules;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const BETWEEN_BROKERS: &str = "sasl.mechanism.inter.broker.protocol";
 const JAAS: &str = "sasl.jaas.config";
+const MAX_SESSION: &str = "connections.max.reauth.ms";
+const SERVER_HANDLER: &str = "sasl.server.callback.handler.class";
+const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
 /// The only login module whose options are users of a server.
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
@@ -25,6 +31,12 @@ pub struct SaslSettings {
     pub mechanisms: Vec<Mechanism>,
     /// passwords of PLAIN by user
     plain_users: BTreeMap<String, String>,
+    /// of OAUTHBEARER
+    pub oauth: Option<Validator>,
+    /// of the mechanisms that have a limit
+    max_sessions: Vec<(Mechanism, Duration)>,
+    /// lines for the start, without the listener's name
+    pub warnings: Vec<String>,
 }
 
 impl fmt::Debug for SaslSettings {
@@ -36,11 +48,10 @@ impl fmt::Debug for SaslSettings {
 }
 
 impl SaslSettings {
-    pub fn new(mechanisms: Vec<Mechanism>, plain_users: BTreeMap<String, String>) -> Self {
-        Self {
-            mechanisms,
-            plain_users,
-        }
+    /// Time after which a client has to log in again.
+    pub fn max_session(&self, mechanism: Mechanism) -> Option<Duration> {
+        let found = self.max_sessions.iter().find(|(one, _)| *one == mechanism);
+        found.map(|(_, limit)| *limit)
     }
 
     pub fn password_of(&self, user: &str) -> Option<&str> {
@@ -60,6 +71,38 @@ fn key_of_listener(listener: &str, key: &str) -> String {
 fn key_of_mechanism(listener: &str, mechanism: Mechanism, key: &str) -> String {
     let mechanism = mechanism.name().to_lowercase();
     key_of_listener(listener, &format!("{mechanism}.{key}"))
+}
+
+/// The form of a key that counts for a mechanism of a listener, with its text if it is set.
+fn lookup<'a>(
+    settings: &'a Settings,
+    listener: &str,
+    mechanism: Mechanism,
+    key: &str,
+) -> Option<(String, &'a str)> {
+    let forms = [
+        key_of_mechanism(listener, mechanism, key),
+        key_of_listener(listener, key),
+        key.to_owned(),
+    ];
+    forms.into_iter().find_map(|name| {
+        let text = settings.text_in(Source::Static, &name)?;
+        Some((name, trim(text)))
+    })
+}
+
+fn max_session(
+    settings: &Settings,
+    listener: &str,
+    mechanism: Mechanism,
+) -> Result<Option<Duration>, ConfigError> {
+    let Some((key, text)) = lookup(settings, listener, mechanism, MAX_SESSION) else {
+        return Ok(None);
+    };
+    match text.parse::<i64>() {
+        Ok(ms) => Ok((ms > 0).then(|| Duration::from_millis(ms.unsigned_abs()))),
+        Err(_) => Err(settings.invalid(&key, "write milliseconds, or 0 for no limit")),
+    }
 }
 
 fn names(mechanisms: &[Mechanism]) -> String {
@@ -98,25 +141,21 @@ pub(super) fn check(
     }
     let name = &listener.name;
     let served = mechanisms(settings, name)?;
-    for (key, unset, problem) in [
-        (
-            "sasl.server.callback.handler.class",
-            "",
-            "a Java class decides who may log in, and this broker cannot load it",
-        ),
-        (
-            "connections.max.reauth.ms",
-            "0",
-            "this version does not ask clients to log in again: write 0",
-        ),
-    ] {
-        let of_mechanisms = served.iter().map(|one| key_of_mechanism(name, *one, key));
-        let all = of_mechanisms.chain([key_of_listener(name, key), key.to_owned()]);
-        for key in all {
-            let text = settings.text_in(Source::Static, &key).map(trim);
-            if text.is_some_and(|text| text != unset) {
-                return Err(settings.invalid(&key, problem));
-            }
+    for mechanism in served.iter().copied() {
+        max_session(settings, name, mechanism)?;
+        let Some((key, class)) = lookup(settings, name, mechanism, SERVER_HANDLER) else {
+            continue;
+        };
+        // without a mechanism in the key, a class of OAUTHBEARER is not meant for the others
+        let may_be_of_oauth = mechanism == Mechanism::OauthBearer
+            || key != key_of_mechanism(name, mechanism, SERVER_HANDLER);
+        let is_built_in = may_be_of_oauth && Handler::by_class(class, "Validator").is_some();
+        if !class.is_empty() && !is_built_in {
+            let problem = format!(
+                "a Java class decides who may log in, and this broker cannot load it. For OAUTHBEARER {} is built in",
+                Handler::provider_class("Validator")
+            );
+            return Err(settings.invalid(&key, problem));
         }
     }
     if is_for_brokers {
@@ -134,6 +173,23 @@ pub(super) fn check(
 
 fn between_brokers(settings: &Settings) -> Option<Mechanism> {
     Mechanism::by_name(trim(settings.text_in(Source::Static, BETWEEN_BROKERS)?))
+}
+
+/// A line if clients can choose their user.
+fn oauth_warning(listener: &str, validator: &Validator) -> Option<String> {
+    match validator.key_source() {
+        None => Some(format!(
+            "OAUTHBEARER accepts unsigned tokens, so any client can log in as any user. For signed tokens write {}={} and \
+             sasl.oauthbearer.jwks.endpoint.url",
+            key_of_mechanism(listener, Mechanism::OauthBearer, SERVER_HANDLER),
+            Handler::provider_class("Validator")
+        )),
+        Some(url) => validator.has_unprotected_keys().then(|| {
+            format!(
+                "any machine on the way to {url} can replace the keys of OAUTHBEARER: use https"
+            )
+        }),
+    }
 }
 
 impl KafkaConfig {
@@ -170,7 +226,70 @@ impl KafkaConfig {
                 known.or_insert_with(|| password.to_owned());
             }
         }
-        Ok(SaslSettings::new(mechanisms, users))
+        let has_oauth = mechanisms.contains(&Mechanism::OauthBearer);
+        let oauth = has_oauth.then(|| self.validator(name)).transpose()?;
+        let mut warnings = Vec::from_iter(oauth.as_ref().and_then(|one| oauth_warning(name, one)));
+        let mut max_sessions = Vec::new();
+        for mechanism in mechanisms.iter().copied() {
+            let limit = max_session(&self.settings, name, mechanism);
+            let limit = limit.map_err(|error| error.to_string())?;
+            max_sessions.extend(limit.map(|limit| (mechanism, limit)));
+            let class = lookup(&self.settings, name, mechanism, LOGIN_HANDLER);
+            let is_unknown =
+                |class: &str| !class.is_empty() && Handler::by_class(class, "Login").is_none();
+            if let Some((key, _)) = class.filter(|(_, class)| is_unknown(class)) {
+                warnings.push(format!(
+                    "{key} has no effect: this broker cannot load Java classes"
+                ));
+            }
+        }
+        warnings.dedup();
+        Ok(SaslSettings {
+            mechanisms,
+            plain_users: users,
+            oauth,
+            max_sessions,
+            warnings,
+        })
+    }
+
+    fn validator(&self, listener: &str) -> Result<Validator, String> {
+        let mechanism = Mechanism::OauthBearer;
+        let modules = self.login_modules(listener, mechanism)?;
+        let mut get = |key: &str| self.sasl_text(listener, mechanism, key);
+        Validator::new(Login::oauth_module(&modules), &mut get)
+            .map_err(|(key, why)| self.sasl_error(listener, mechanism, key, &why))
+    }
+
+    fn sasl_text(&self, listener: &str, mechanism: Mechanism, key: &str) -> Option<String> {
+        lookup(&self.settings, listener, mechanism, key).map(|(_, text)| text.to_owned())
+    }
+
+    /// A sentence without the key's value: a URL may have a secret.
+    fn sasl_error(&self, listener: &str, mechanism: Mechanism, key: &str, why: &str) -> String {
+        let written = lookup(&self.settings, listener, mechanism, key);
+        let key = written.map_or_else(
+            || key_of_mechanism(listener, mechanism, key),
+            |(key, _)| key,
+        );
+        format!("{}: {key}: {why}", self.settings.place(&key))
+    }
+
+    /// The rules of delegation tokens. `None`: there is no secret, and so there are no tokens.
+    pub fn token_rules(&self) -> Option<TokenRules> {
+        let text = |source, key: &str| self.settings.text_in(source, key).map(trim);
+        let secret = text(Source::Static, "delegation.token.secret.key")
+            .or_else(|| text(Source::Static, "delegation.token.master.key"));
+        let millis = |key: &str| {
+            let written = text(Source::Static, key).or_else(|| text(Source::Default, key));
+            written?.parse::<i64>().ok()
+        };
+        Some(TokenRules {
+            secret: secret.filter(|secret| !secret.is_empty())?.to_owned(),
+            max_lifetime_ms: millis("delegation.token.max.lifetime.ms")?,
+            expiry_time_ms: millis("delegation.token.expiry.time.ms")?,
+            check_interval_ms: millis("delegation.token.expiry.check.interval.ms")?,
+        })
     }
 
     /// A line to write for users of PLAIN.
@@ -184,19 +303,20 @@ impl KafkaConfig {
         let mechanism = between_brokers(&self.settings)
             .ok_or_else(|| format!("{BETWEEN_BROKERS} is missing: listener {name} needs it"))?;
         let modules = self.login_modules(name, mechanism)?;
-        Login::new(mechanism, &modules).ok_or_else(|| {
-            let module = match mechanism {
-                Mechanism::Plain => PLAIN_MODULE,
-                Mechanism::Scram(_) => "org.apache.kafka.common.security.scram.ScramLoginModule",
-            };
+        let mut get = |key: &str| self.sasl_text(name, mechanism, key);
+        Login::new(mechanism, &modules, &mut get).map_err(|error| {
+            if let LoginError::Invalid(key, why) = error {
+                return self.sasl_error(name, mechanism, key, &why);
+            }
+            let (module, options) = Login::template(mechanism);
             let key = key_of_mechanism(name, mechanism, JAAS);
             let why = format!(
                 "it has the user that this broker is at the others' listener {name}: write \
-                 {key}={module} required username=\"NAME\" password=\"PASSWORD\"; or give both to the section KafkaServer of \
+                 {key}={module} required {options}; or give that to the section KafkaServer of \
                  the JAAS file in KAFKA_OPTS"
             );
             if self.settings.is_set(&key) {
-                let why = "it needs username=\"NAME\" and password=\"PASSWORD\"";
+                let why = format!("it needs {options}");
                 return self.settings.invalid(&key, why).to_string();
             }
             self.settings.missing(&key, why).to_string()
@@ -251,8 +371,8 @@ mod tests {
                 "a Java class decides",
             ),
             (
-                "sasl.enabled.mechanisms=PLAIN\nconnections.max.reauth.ms=1000",
-                "does not ask clients to log in again",
+                "sasl.enabled.mechanisms=PLAIN\nlistener.name.sasl_plaintext.connections.max.reauth.ms=1h",
+                "write milliseconds",
             ),
         ] {
             let error = config(lines).unwrap_err();
@@ -270,7 +390,35 @@ mod tests {
         assert_eq!(sasl.users().collect::<Vec<_>>(), ["a", "me"]);
         assert_eq!(sasl.password_of("me"), Some("hush"));
         let security = config.read_peer_security().unwrap();
-        assert_eq!(security.login.unwrap().user(), "me");
+        assert_eq!(security.login.unwrap().user(), Some("me"));
+    }
+
+    #[test]
+    fn most_specific_form_of_a_key_counts() {
+        let lines = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
+                     connections.max.reauth.ms=1\nlistener.name.sasl_plaintext.connections.max.reauth.ms=2\n\
+                     listener.name.sasl_plaintext.plain.connections.max.reauth.ms=3\n\
+                     listener.name.sasl_plaintext.oauthbearer.connections.max.reauth.ms=0\n\
+                     delegation.token.master.key=hush \nsuper.user=User:a";
+        let config = config(lines).unwrap();
+        let sasl = config.sasl_of(&config.listeners[0]).unwrap();
+        let limits: Vec<_> = sasl
+            .mechanisms
+            .iter()
+            .map(|one| sasl.max_session(*one))
+            .collect();
+        assert_eq!(
+            limits,
+            [Some(3), Some(2), None].map(|ms| ms.map(Duration::from_millis))
+        );
+        assert!(sasl.warnings[0].contains("unsigned tokens"));
+        let rules = config.token_rules().unwrap();
+        assert_eq!((&*rules.secret, rules.expiry_time_ms), ("hush", 86_400_000));
+        let warnings = config.settings.warnings();
+        assert!(
+            warnings[0].ends_with("did you mean super.users?"),
+            "{warnings:?}"
+        );
     }
 
     #[test]

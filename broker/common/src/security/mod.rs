@@ -1,9 +1,10 @@
-//! Principals, access control lists and the authorizer. Pure: no sockets, no ZooKeeper, no time. A principal comes from an
-//! exchange in `proto::sasl` or from a certificate's name.
+//! Principals, access control lists, the authorizer and delegation tokens. Pure: no sockets, no ZooKeeper, no time. A principal
+//! comes from an exchange in `proto::sasl` or from a certificate's name.
 
 mod acl;
 mod acl_znodes;
 mod authorizer;
+mod delegation_token;
 mod peer_access;
 mod principal;
 mod refusals;
@@ -18,6 +19,7 @@ pub use acl_znodes::{
     encode_acls, encode_change, resource_of, roots,
 };
 pub use authorizer::{Acls, Authorizer};
+pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};
 pub use peer_access::PeerAccess;
 pub use principal::{Principal, super_users};
 pub use refusals::{RefusalLog, remedy};

@@ -9,8 +9,12 @@ use std::sync::Arc;
 pub struct Principal(Arc<str>);
 
 impl Principal {
+    pub fn new(kind: &str, name: &str) -> Self {
+        Self(format!("{kind}:{name}").into())
+    }
+
     pub fn user(name: &str) -> Self {
-        Self(format!("User:{name}").into())
+        Self::new("User", name)
     }
 
     /// Clients without a login and without a certificate.

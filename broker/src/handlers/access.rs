@@ -13,6 +13,9 @@ use crate::service::AccessControl;
 /// Value of the fields `authorized_operations` for requests that do not ask for them.
 pub(super) const NOT_ASKED: i32 = i32::MIN;
 
+/// Number of the security protocol whose clients need no settings.
+const PLAINTEXT: i16 = 0;
+
 /// Names in one request whose refusals are logged.
 const MAX_LOGGED_NAMES: usize = 1000;
 
@@ -207,10 +210,13 @@ impl Call {
         let image = self.broker.metadata.load();
         let own = image.nodes.get(&self.broker.id);
         let point = own.and_then(|node| node.on(&self.peer.listener));
-        let server = point.map_or_else(
+        let mut server = point.map_or_else(
             || "HOST:PORT".to_owned(),
             |point| format!("{}:{}", point.host, point.port),
         );
+        if point.is_none_or(|point| point.security_protocol != PLAINTEXT) {
+            server.push_str(" --command-config admin.properties");
+        }
         let remedy = remedy(&control.authorizer(), client, operation, resource, &server);
         match control.is_dry_run {
             true => warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}"),

@@ -336,7 +336,9 @@ impl Settings {
             let key = visible_key(property)?;
             keys::broker_key(&key).map(|key| invisible_key(property, key.name))
         });
-        let known = keys::broker_keys().map(|key| key.name);
+        let known = keys::broker_keys()
+            .map(|key| key.name)
+            .chain(authorizer::KEYS);
         hidden.or_else(|| {
             Some(match nearest(listener_key(name).unwrap_or(name), known) {
                 Some(key) => {

@@ -27,7 +27,7 @@ use crate::addresses::{
 use crate::config::{EndPoint, KafkaConfig, Settings, TopicOverrides, jvm};
 use crate::log::LogConfig;
 use crate::membership::session_task::{self, ClusterMembership};
-use crate::membership::{acls, configs, former_id, users};
+use crate::membership::{acls, configs, former_id, tokens, users};
 use crate::metadata::OFFSETS_TOPIC;
 use crate::metrics::BrokerState;
 use crate::monitor;
@@ -385,6 +385,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
         configs::set_quotas(&broker, entity, config).await;
     }
     acls::load(&broker, &client).await?;
+    tokens::load(&broker, &client).await.map_err(failed)?;
     let access = broker.clone();
     let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));

@@ -36,6 +36,7 @@ mod leave_group;
 mod list_groups;
 mod list_offsets;
 mod log_dirs;
+mod mechanisms;
 mod metadata;
 mod offload;
 mod offset_commit;
@@ -71,7 +72,7 @@ use tracing::{debug, warn};
 
 pub use peer::Peer;
 use refusals::Refusable;
-pub(crate) use sasl::{Login, Refusal, Step};
+pub(crate) use sasl::{Granted, Login, Refusal, Step};
 
 use crate::metrics::Account;
 use crate::security::Operation;
@@ -271,10 +272,10 @@ static APIS: &[Api] = &[
     api!(AlterClientQuotas, client_quotas::alter, AlterConfigs),
     api!(DescribeUserScramCredentials, user_credentials::describe, Describe),
     api!(AlterUserScramCredentials, user_credentials::alter, Alter),
-    api!(CreateDelegationToken, delegation_tokens::create, Nothing),
-    api!(RenewDelegationToken, delegation_tokens::renew, Nothing),
-    api!(ExpireDelegationToken, delegation_tokens::expire, Nothing),
-    api!(DescribeDelegationToken, delegation_tokens::describe, Nothing),
+    api!(CreateDelegationToken, delegation_tokens::create, Resources),
+    api!(RenewDelegationToken, delegation_tokens::renew, Resources),
+    api!(ExpireDelegationToken, delegation_tokens::expire, Resources),
+    api!(DescribeDelegationToken, delegation_tokens::describe, Resources),
     api!(UpdateFeatures, kraft::update_features, Alter),
     api!(Envelope, kraft::envelope, Nothing),
     api!(ConsumerGroupHeartbeat, kraft::heartbeat, Nothing),
@@ -415,10 +416,6 @@ mod tests {
             ApiKey::SaslHandshake,
             ApiKey::SaslAuthenticate,
             // refused to all
-            ApiKey::CreateDelegationToken,
-            ApiKey::RenewDelegationToken,
-            ApiKey::ExpireDelegationToken,
-            ApiKey::DescribeDelegationToken,
             ApiKey::Envelope,
             ApiKey::ConsumerGroupHeartbeat,
             ApiKey::ConsumerGroupDescribe,

@@ -4,7 +4,8 @@
 //! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number; `configs`
-//! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients.
+//! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
+//! delegation tokens.
 
 pub(crate) mod acls;
 pub(crate) mod configs;
@@ -15,6 +16,7 @@ pub mod lifecycle;
 pub mod registration;
 pub(crate) mod session;
 pub(crate) mod session_task;
+pub(crate) mod tokens;
 pub(crate) mod users;
 
 /// Lines about the controllership belong to the controller's logger.

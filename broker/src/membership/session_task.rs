@@ -25,12 +25,14 @@ use super::former_id::answers_elsewhere;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
 use super::session::{self, Inbox, SessionEvent};
+use super::tokens::TokenChanges;
 use crate::clock::now_ms;
 use crate::config::KafkaConfig;
 use crate::controller::Event;
 use crate::controller::driver::{ActiveController, Lost};
 use crate::controller::isr_withdrawal::{Reason, leave_all_isrs};
 use crate::controller::request::ControllerRequest;
+use crate::security::TOKEN_CHANGES;
 use crate::service::Broker;
 use crate::service::controller_channels::{Channels, rules};
 use crate::shard::{BootNotes, IdNotes};
@@ -398,6 +400,8 @@ impl ClusterMembership {
             error!("changes of configuration cannot be followed: {e}");
         }
         let mut acls = self.follow_acls(client).await;
+        let mut tokens = TokenChanges::default();
+        tokens.handle(client, &self.broker).await;
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
             tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
@@ -421,6 +425,10 @@ impl ClusterMembership {
                     SessionEvent::Ended => return,
                     SessionEvent::Changed(path, _) if AclChanges::is_about(&path) => {
                         self.acls_changed(client, &path, &mut acls).await;
+                        Ok(())
+                    }
+                    SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
+                        tokens.handle(client, &self.broker).await;
                         Ok(())
                     }
                     SessionEvent::Changed(path, waited) => {

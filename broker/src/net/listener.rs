@@ -14,7 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tracing::{debug, error, info, warn};
 
-use super::connection::{CloseReason, Connection, Rules};
+use super::close_reason::CloseReason;
+use super::connection::{Connection, Rules};
 use super::entrance::{Entrance, Entrances, entrances};
 use super::limits::{Limits, Quotas};
 use super::memory::Memory;
@@ -448,10 +449,14 @@ impl Acceptor {
                 CloseReason::Closed
                 | CloseReason::Idle
                 | CloseReason::Failed
+                | CloseReason::Reauthenticates
                 | CloseReason::Io(_) => {
                     debug!("connection of {address}: {end}");
                 }
-                CloseReason::Frame(_) | CloseReason::Refused | CloseReason::Evicted(_) => {
+                CloseReason::Frame(_)
+                | CloseReason::Refused
+                | CloseReason::Expired
+                | CloseReason::Evicted(_) => {
                     shared.complaints.log(
                         shared.start,
                         &format!("connection of {address} closed: {end}"),

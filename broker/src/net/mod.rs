@@ -3,13 +3,15 @@
 //! `listener` binds and accepts, `limits` decides who may come in, `open` who has to go, `frames` finds requests in
 //! bytes, `memory` bounds what is being read, `buffers` has where to, `connection` is one client's task, `outbox`
 //! writes, `page_cache` has files read before they are sent. `entrance` has what comes before the first request: `secure`
-//! the certificates and handshakes of listeners with TLS, `login` those with SASL. `tls` is that side of a connection.
+//! the certificates and handshakes of listeners with TLS, `login` those with SASL. `tls` is that side of a connection,
+//! `session` the end of its login.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of connections reads clocks and starts tasks"
 )]
 
 mod buffers;
+mod close_reason;
 mod connection;
 mod entrance;
 mod frames;
@@ -21,6 +23,7 @@ mod open;
 mod outbox;
 mod page_cache;
 mod secure;
+mod session;
 mod signals;
 mod tls;
 

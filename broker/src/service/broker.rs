@@ -16,6 +16,7 @@ use tracing::warn;
 
 use super::access_control::AccessControl;
 use super::connections::Connections;
+use super::token_store::TokenStore;
 use crate::clock::Clock;
 use crate::config::{KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides};
 use crate::controller::request::ControllerRequest;
@@ -64,6 +65,8 @@ pub struct Broker {
     pub quotas: Quotas,
     /// of `/config/users`
     scram_users: Mutex<ScramUsers>,
+    /// `None`: delegation tokens are off
+    pub(crate) tokens: Option<TokenStore>,
     /// turns of those who check records that take long, one for each core: what is decompressed takes memory
     pub(crate) checkers: Arc<Semaphore>,
     /// set once ZooKeeper is there
@@ -105,6 +108,7 @@ impl Broker {
             quotas: quotas(&config),
             access: config.access.as_ref().map(AccessControl::new),
             scram_users: Mutex::default(),
+            tokens: config.token_rules().map(TokenStore::new),
             checkers: Arc::new(Semaphore::new(cores.max(2))),
             producer_ids: OnceLock::new(),
             clock: Clock::start(),

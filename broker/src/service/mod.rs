@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `broker` | the state that all handlers share |
 //! | `access_control` | the ACLs in force |
+//! | `token_store` | the delegation tokens |
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
@@ -20,6 +21,7 @@ pub mod coordinators;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
+mod token_store;
 mod txn_markers;
 mod txn_verification;
 mod write_markers;
@@ -27,5 +29,6 @@ mod write_markers;
 pub use access_control::AccessControl;
 pub use broker::Broker;
 pub(crate) use connections::Connections;
+pub(crate) use token_store::{StoredToken, TokenStore};
 pub(crate) use txn_verification::verify;
 pub(crate) use write_markers::write_markers;

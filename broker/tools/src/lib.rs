@@ -13,6 +13,7 @@ pub mod consumer;
 mod consumer_perf;
 mod consuming;
 mod date_format;
+mod delegation_tokens;
 mod delete_records;
 mod doctor;
 mod dump_log;
@@ -87,7 +88,7 @@ impl From<io::Error> for Failure {
 }
 
 /// Each tool, and the classes that have been its main class in Java, which `kafka-run-class.sh` gets.
-const TOOLS: [(&str, &[&str]); 23] = [
+const TOOLS: [(&str, &[&str]); 24] = [
     (
         "kafka-topics",
         &[
@@ -203,6 +204,13 @@ const TOOLS: [(&str, &[&str]); 23] = [
     ),
     ("kafka-acls", &["kafka.admin.AclCommand"]),
     (
+        "kafka-delegation-tokens",
+        &[
+            "org.apache.kafka.tools.DelegationTokenCommand",
+            "kafka.admin.DelegationTokenCommand",
+        ],
+    ),
+    (
         "zookeeper-security-migration",
         &["kafka.admin.ZkSecurityMigrator"],
     ),
@@ -252,6 +260,7 @@ async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
         "kafka-e2e-latency" => end_to_end::run(args).await,
         "kafka-transactions" => transactions::run(args).await,
         "kafka-acls" => acls::run(args).await,
+        "kafka-delegation-tokens" => delegation_tokens::run(args).await,
         "zookeeper-security-migration" => security_migration::run(args).await,
         "kafka-doctor" => doctor::run(args).await,
         "--classes" => {

@@ -86,7 +86,7 @@ impl KafkaConfig {
         let mut points = self.listeners.iter();
         let point = points.find(|point| point.name == *name)?;
         if let Some(login) = &self.peer_security.login {
-            return Some(Principal::user(login.user()));
+            return login.user().map(Principal::user);
         }
         if point.protocol != SecurityProtocol::Ssl {
             return Some(Principal::anonymous());

@@ -96,7 +96,7 @@ impl Status {
             Self::KRaft => "belongs to KRaft mode; this broker keeps its metadata in ZooKeeper",
             Self::TieredStorage => "belongs to tiered storage, which this broker does not have",
             Self::Security => {
-                "belongs to Kerberos, OAuth, delegation tokens or encrypted passwords, which this version does not serve"
+                "belongs to Kerberos or encrypted passwords, which this version does not serve"
             }
             Self::FileWatch => {
                 "guards changes of certificates by requests; this broker reads changed files itself"

@@ -3,19 +3,7 @@
 
 pub use service_common::http::decode;
 
-/// A name as a znode has it.
-pub fn encode(name: &str) -> String {
-    let mut encoded = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => {
-                encoded.push(char::from(byte));
-            }
-            _ => encoded.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    encoded
-}
+pub use crate::names::encode;
 
 /// A number as Java prints it.
 pub fn double(value: f64) -> String {

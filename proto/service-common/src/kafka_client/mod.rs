@@ -47,4 +47,4 @@ pub mod transactions;
 
 pub use cluster::Cluster;
 pub use connection::{CallError, Connection, Options};
-pub use login::{Login, Security};
+pub use login::{Login, LoginError, Security};

@@ -43,6 +43,13 @@ pub(super) fn damaged() -> Reason {
     "is damaged: it ends early, or its parts do not fit together".to_owned()
 }
 
+impl Store {
+    /// Reads the bytes of a store whose keys have its own password.
+    pub fn from_bytes(bytes: &[u8], password: Option<&str>) -> Result<Self, String> {
+        read(bytes, password, None)
+    }
+}
+
 /// Reads a store. Keys may have a password of their own; without one that of the store counts.
 pub(super) fn read(
     bytes: &[u8],

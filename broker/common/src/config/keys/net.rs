@@ -36,7 +36,7 @@ pub(super) const KEYS: &[Key] = &[
         "Time that connecting to another broker may take after repeated failures."),
     key("connections.max.idle.ms", Long, Some("600000"), Any, Medium, ReadOnly, Both, Effective,
         "Time after which an idle connection is closed."),
-    key("connections.max.reauth.ms", Long, Some("0"), Any, Medium, ReadOnly, Both, Security,
+    key("connections.max.reauth.ms", Long, Some("0"), Any, Medium, ReadOnly, Both, Protection,
         "Time after which a SASL client must authenticate again."),
     key("connection.failed.authentication.delay.ms", Int, Some("100"), AtLeast(0), Low, ReadOnly, Both, Effective,
         "Delay before a connection that failed to authenticate is closed."),

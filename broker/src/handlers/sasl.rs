@@ -192,6 +192,8 @@ impl Login {
                 let lifetime = granted.as_ref().and_then(|granted| granted.lifetime);
                 let body = SaslAuthenticateResponse {
                     session_lifetime_ms: lifetime.map_or(0, |time| time.as_millis() as i64),
+                    // as Java's, empty and not null
+                    error_message: Some(Str::EMPTY),
                     auth_bytes: answer.into(),
                     ..SaslAuthenticateResponse::default()
                 };

@@ -7,6 +7,8 @@ use proto::sasl::jwt::{ClaimRules, Jwt};
 use proto::sasl::{UnsecuredLogin, UnsecuredValidator};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 
 use super::endpoint::Endpoint;
 use super::token_source::Schedule;
@@ -79,6 +81,20 @@ fn signature_needs_a_published_signing_key() {
     }
     for more in [r#","use":"enc""#, r#","key_ops":["encrypt"]"#] {
         assert_eq!(verify(more, &own.sign(HEADER, CLAIMS)), Err(UnknownKey));
+    }
+}
+
+#[test]
+fn ed25519_key_verifies_its_tokens() {
+    let key = ring::signature::Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
+    let x = URL_SAFE_NO_PAD.encode(key.public_key());
+    let keys = format!(r#"{{"keys":[{{"kty":"OKP","crv":"Ed25519","x":"{x}"}}]}}"#);
+    let keys = KeySet::read(keys.as_bytes()).unwrap();
+    let signed = format!("{}.e30", URL_SAFE_NO_PAD.encode(r#"{"alg":"EdDSA"}"#));
+    for (message, is_valid) in [(&*signed, true), ("other", false)] {
+        let signature = URL_SAFE_NO_PAD.encode(key.sign(message.as_bytes()));
+        let token = format!("{signed}.{signature}");
+        assert_eq!(keys.verify(&Jwt::read(&token).unwrap()).is_ok(), is_valid);
     }
 }
 
@@ -211,4 +227,53 @@ fn token_is_replaced_before_it_expires() {
     ] {
         assert_eq!(schedule.refresh_after_ms(lifetime, random), expected);
     }
+}
+
+#[tokio::test]
+async fn valid_token_outlasts_a_failing_provider() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        for (status, token) in [(503, ""), (200, "one"), (503, ""), (200, "two")] {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"client_credentials") {
+                assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
+            }
+            assert!(request.starts_with(b"POST / HTTP/1.1"));
+            let body = format!(r#"{{"access_token":"{token}","expires_in":600}}"#);
+            let answer = format!("HTTP/1.0 {status} \r\n\r\n{body}");
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    let module = parse_value(
+        "test",
+        "M required clientId=a clientSecret=b extension_x=y;",
+    );
+    let mut get = |key: &str| match key {
+        "sasl.login.callback.handler.class" => Some(Handler::provider_class("Login")),
+        "sasl.oauthbearer.token.endpoint.url" => Some(url.clone()),
+        "sasl.login.retry.backoff.ms" => Some("1".to_owned()),
+        "sasl.login.retry.backoff.max.ms" => Some("2000".to_owned()),
+        // each token is due at once
+        _ => key
+            .starts_with("sasl.login.refresh.")
+            .then(|| "0".to_owned()),
+    };
+    let source = TokenSource::new(&module.unwrap(), &mut get)
+        .unwrap()
+        .unwrap();
+    let message =
+        |token: &str| format!("n,,\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes();
+    for _ in 0..2 {
+        assert_eq!(source.begin().await.unwrap().1, message("one"));
+    }
+    let replaced = async {
+        while source.begin().await.unwrap().1 != message("two") {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), replaced)
+        .await
+        .unwrap();
 }

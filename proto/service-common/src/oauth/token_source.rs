@@ -1,9 +1,10 @@
 //! A client's tokens: written by itself, read from a file, or issued for its client credentials (RFC 6749, section 4.4).
-//! A login asks for a new one when it is due; no task runs between logins. Mirrors `OAuthBearerLoginCallbackHandler`,
+//! A login asks for a new one when it is due. Mirrors `OAuthBearerLoginCallbackHandler`,
 //! `HttpAccessTokenRetriever` and `ExpiringCredentialRefreshingLogin`.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -15,7 +16,7 @@ use proto::sasl::oauthbearer::OauthClient;
 use proto::text::{is_word, trim};
 use serde_json::Value;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 use super::endpoint::{Endpoint, RequestError};
@@ -24,6 +25,8 @@ use crate::kafka_client::ssl::Invalid;
 
 const CLASS: &str = "sasl.login.callback.handler.class";
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+/// Time that a login with a valid token waits for the next one.
+const REFRESH_WAIT: Duration = Duration::from_secs(1);
 
 pub struct TokenSource {
     origin: Origin,
@@ -34,7 +37,7 @@ enum Origin {
     Unsecured(UnsecuredLogin),
     /// read for each login: another program replaces it
     File(Endpoint),
-    Provider(Box<Provider>),
+    Provider(Arc<Provider>),
 }
 
 struct Provider {
@@ -43,7 +46,7 @@ struct Provider {
     form: String,
     backoff: (Duration, Duration),
     schedule: Schedule,
-    /// The lock is held during a request, so logins share one token.
+    /// The lock is held during a request only while there is no valid token.
     issued: Mutex<Option<Issued>>,
 }
 
@@ -95,7 +98,7 @@ impl TokenSource {
                 file @ Endpoint::File(_) => (Origin::File(file), "extension_"),
                 server => {
                     let provider = Provider::new(server, module, &mut keys)?;
-                    (Origin::Provider(Box::new(provider)), "extension_")
+                    (Origin::Provider(Arc::new(provider)), "extension_")
                 }
             },
         };
@@ -210,26 +213,41 @@ impl Provider {
         })
     }
 
-    async fn token(&self) -> Result<String, RequestError> {
+    async fn token(self: &Arc<Self>) -> Result<String, RequestError> {
         let mut issued = self.issued.lock().await;
         let now = now_ms();
         let Some(valid) = issued.as_mut().filter(|issued| now < issued.expires_ms) else {
             let new = self.request_with_retries().await?;
             return Ok(issued.insert(new).token.clone());
         };
-        if now >= valid.refresh_ms {
-            // Set first: a login that is cancelled during the request must not make the next one wait too.
-            let pause = i64::try_from(self.backoff.1.as_millis()).unwrap_or(i64::MAX);
-            valid.refresh_ms = now.saturating_add(pause);
-            match self.request().await {
-                Ok(new) => *valid = new,
-                Err(error) => warn!(
+        let previous = valid.token.clone();
+        if now < valid.refresh_ms {
+            return Ok(previous);
+        }
+        // the time of the next attempt, if this one fails
+        let pause = i64::try_from(self.backoff.1.as_millis()).unwrap_or(i64::MAX);
+        valid.refresh_ms = now.saturating_add(pause);
+        drop(issued);
+        let refreshed = timeout(REFRESH_WAIT, tokio::spawn(self.clone().refresh())).await;
+        Ok(refreshed
+            .ok()
+            .and_then(Result::ok)
+            .flatten()
+            .unwrap_or(previous))
+    }
+
+    /// Replaces a token that is still valid, and returns the new one.
+    async fn refresh(self: Arc<Self>) -> Option<String> {
+        match self.request().await {
+            Ok(new) => Some(self.issued.lock().await.insert(new).token.clone()),
+            Err(error) => {
+                warn!(
                     "{URL}: {}; the previous token is used until it expires",
                     error.why
-                ),
+                );
+                None
             }
         }
-        Ok(valid.token.clone())
     }
 
     /// Retries for as long as the longest backoff.

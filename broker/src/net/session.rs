@@ -57,7 +57,7 @@ impl Session {
 
     /// Runs the login that [`Self::admit`] has found, and returns the next session.
     pub(super) async fn renew(
-        self: Box<Self>,
+        &self,
         mut wire: Wire<'_>,
         peer: &Peer,
         broker: &Arc<Broker>,

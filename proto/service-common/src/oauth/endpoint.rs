@@ -98,7 +98,7 @@ impl Endpoint {
                 ));
             }
         };
-        let url = url.parse::<Uri>().ok().filter(|url| url.host().is_some());
+        let url = url.parse::<Uri>().ok().filter(|url| url.scheme().is_some());
         let server = Server {
             url: url.ok_or_else(|| invalid("the URL is malformed"))?,
             tls,

@@ -105,15 +105,16 @@ impl Validator {
             Kind::Unsecured(validator) => return Ok(validator.check(token, now_ms())?),
             Kind::Signed(rules, keys) => (rules, keys),
         };
-        let (token, arrived) = (Jwt::read(token)?, Instant::now());
-        let mut verified = keys.verify(&token);
+        let arrived = Instant::now();
+        // Parsed again after the wait: the values take many times the memory of their text.
+        let mut verified = keys.verify(&Jwt::read(token)?);
         if verified == Err(SignatureError::UnknownKey) {
             let read = keys.read(arrived, MIN_READ_INTERVAL).await;
             read.map_err(Rejection::Unready)?;
-            verified = keys.verify(&token);
+            verified = keys.verify(&Jwt::read(token)?);
         }
         verified.map_err(|error| TokenRefusal::invalid(error.to_string()))?;
-        Ok(rules.check(&token, now_ms())?)
+        Ok(rules.check(&Jwt::read(token)?, now_ms())?)
     }
 }
 

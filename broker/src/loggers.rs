@@ -66,6 +66,10 @@ const CLASSES: &[(&str, &str)] = &[
         "kafka.server.DynamicConfigManager",
     ),
     (
+        "service_common::oauth",
+        "org.apache.kafka.common.security.oauthbearer",
+    ),
+    (
         "service_common::zk_client",
         "org.apache.zookeeper.ClientCnxn",
     ),

@@ -330,7 +330,7 @@ fn scripts_and_their_variables_are_explained() {
 }
 
 /// Modules of handlers that answer with an error alone.
-const REFUSING: [&str; 3] = ["delegation_tokens::", "kraft::", "sasl::"];
+const REFUSING: [&str; 2] = ["kraft::", "sasl::"];
 
 /// Every request of Kafka's protocol has a handler, and those that are always refused stand in the list of these.
 #[test]

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `broker` | the state that all handlers share |
 //! | `access_control` | the ACLs in force |
+//! | `token_store` | the delegation tokens |
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
@@ -22,6 +23,7 @@ mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
 mod metadata_report;
+mod token_store;
 mod txn_markers;
 mod txn_verification;
 pub mod why;
@@ -30,5 +32,6 @@ mod write_markers;
 pub use access_control::AccessControl;
 pub use broker::Broker;
 pub(crate) use connections::Connections;
+pub(crate) use token_store::{StoredToken, TokenStore};
 pub(crate) use txn_verification::verify;
 pub(crate) use write_markers::write_markers;

@@ -14,6 +14,7 @@ pub mod consumer;
 mod consumer_perf;
 mod consuming;
 mod date_format;
+mod delegation_tokens;
 mod delete_records;
 mod doctor;
 mod dump_log;
@@ -89,7 +90,7 @@ impl From<io::Error> for Failure {
 }
 
 /// Each tool, and the classes that have been its main class in Java, which `kafka-run-class.sh` gets.
-const TOOLS: [(&str, &[&str]); 25] = [
+const TOOLS: [(&str, &[&str]); 26] = [
     (
         "kafka-topics",
         &[
@@ -205,6 +206,13 @@ const TOOLS: [(&str, &[&str]); 25] = [
     ),
     ("kafka-acls", &["kafka.admin.AclCommand"]),
     (
+        "kafka-delegation-tokens",
+        &[
+            "org.apache.kafka.tools.DelegationTokenCommand",
+            "kafka.admin.DelegationTokenCommand",
+        ],
+    ),
+    (
         "zookeeper-security-migration",
         &["kafka.admin.ZkSecurityMigrator"],
     ),
@@ -256,6 +264,7 @@ async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
         "kafka-e2e-latency" => end_to_end::run(args).await,
         "kafka-transactions" => transactions::run(args).await,
         "kafka-acls" => acls::run(args).await,
+        "kafka-delegation-tokens" => delegation_tokens::run(args).await,
         "zookeeper-security-migration" => security_migration::run(args).await,
         "kafka-doctor" => doctor::run(args).await,
         "kafka-why" => why::run(args).await,

@@ -167,10 +167,10 @@ async fn is_of_this_machine(ip: IpAddr) -> bool {
     UdpSocket::bind((ip, 0)).await.is_ok()
 }
 
-/// The name that brokers connect to, this one included, must have an address, and not one of this machine where nobody
-/// listens: Java's controller could not reach its own broker there. Clients may know a name that is unknown here,
-/// and have another way to the same address, such as a container's port under another number. Gives what does not
-/// lead straight to a listener.
+/// The name that brokers connect to, this one included, must resolve, and not to a local address without a listener: Java's
+/// controller could not reach its own broker there. Clients may know a name that is unknown here, or have another route to
+/// the same address, such as a container's port under another number. Returns the endpoints that do not lead straight to a
+/// listener.
 pub(crate) async fn check_advertised(
     config: &KafkaConfig,
     net: &Net,

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn those_who_wait_continue_and_later_ones_need_not_wait() {
+    async fn open_latch_releases_current_and_later_waiters() {
         let gate = Arc::new(Latch::default());
         let waiting = (0..3).map(|_| {
             let gate = gate.clone();

@@ -12,11 +12,11 @@ pub enum Mutant {
     CountDiverging,
     /// a follower joins the ISR before it has what was there when the leader's epoch began
     JoinBeforeEpochStart,
-    /// replicas that are to leave the ISR count no more, before the controller has written that
+    /// replicas that leave the ISR stop counting before the controller has written the change
     ShrinkAtOnce,
     /// a leader that has missed an epoch believes that followers have what they had fetched
     TrustFormerPositions,
-    /// a controller writes whoever is controller now (KAFKA-6082)
+    /// a controller writes even after another has replaced it (KAFKA-6082)
     WriteUnfenced,
     /// a broker obeys a controller of the past (KAFKA-3083)
     ObeyFormerController,
@@ -24,7 +24,7 @@ pub enum Mutant {
     ObeyForFormerRun,
     /// a broker that is stopping joins the ISR (KAFKA-14140)
     LetStoppingJoin,
-    /// whoever lives may lead
+    /// any live replica may lead
     LeadOutsideIsr,
     /// a broker that does not answer is taken for dead
     SilenceIsDeath,
@@ -32,15 +32,15 @@ pub enum Mutant {
     AcknowledgeAtOnce,
     /// of an offset that was committed several times a new coordinator knows the first (KAFKA-5600)
     LoadFirstCommit,
-    /// a consumer is not told that the log was cut where it had read (KIP-320)
+    /// a consumer does not learn that the log was truncated where it had read (KIP-320)
     ForgetReadersEpoch,
     /// a commit is answered before it is in the log
     CommitAtOnce,
-    /// a record that comes after its transaction's end begins one that nobody ends (KIP-890)
+    /// a record that arrives after its transaction's end opens a transaction that never ends (KIP-890)
     TakeLateRecords,
     /// readers of committed records get what is in open transactions
     ReadUndecided,
-    /// a producer is told that its transaction is committed before that is in the log
+    /// a commit is acknowledged to the producer before it is in the log
     DecideAtOnce,
     /// a new coordinator of transactions does not end what the last one has decided
     ForgetDecided,

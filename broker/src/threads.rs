@@ -26,7 +26,7 @@ pub struct Purpose {
     pub name: &'static str,
     /// they have sockets
     pub sockets: bool,
-    /// threads beside each that may wait for the disk, started when needed
+    /// extra threads for each that may block on the disk, started on demand
     pub blocking: usize,
 }
 
@@ -116,7 +116,7 @@ impl Threads {
         self.lock().seat(number)
     }
 
-    /// For who asks how busy they are.
+    /// The runtimes' metrics, which show how busy the threads are.
     pub fn runtimes(&self) -> Vec<RuntimeMetrics> {
         let pool = self.lock();
         let threads = pool.threads.iter();

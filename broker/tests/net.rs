@@ -137,7 +137,7 @@ async fn strangers_are_closed_at_once() {
 }
 
 #[tokio::test]
-async fn idle_connections_are_closed_and_one_address_may_have_so_many() {
+async fn idle_connections_are_closed_and_each_address_has_a_limit() {
     let server = start("connections.max.idle.ms=200\nmax.connections.per.ip=2");
     let mut first = connect(&server).await;
     let _second = connect(&server).await;

@@ -43,7 +43,7 @@ pub(super) struct Sender {
 }
 
 impl Batch {
-    /// The brokers of a partition learn its leader; everybody learns the metadata.
+    /// Sends a partition's leader to `brokers`, and its metadata to all brokers.
     pub(super) fn leader_and_isr(
         &mut self,
         brokers: &[i32],
@@ -57,7 +57,7 @@ impl Batch {
         self.metadata(context.brokers.keys().copied(), [tp.clone()]);
     }
 
-    /// One broker learns a partition's leader, which everybody knows already.
+    /// Sends one broker a partition's leader, which the other brokers know already.
     pub(super) fn assign(&mut self, broker: i32, tp: &TopicPartition, is_new: bool) {
         let partitions = self.leader_and_isr.entry(broker).or_default();
         *partitions.entry(tp.clone()).or_default() |= is_new;

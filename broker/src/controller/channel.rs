@@ -23,7 +23,7 @@ use crate::config::KafkaConfig;
 use crate::names::TopicPartition;
 use crate::replication::fence::Stopped;
 
-/// Requests that wait for one broker; when there are more it is sent everything anew instead.
+/// Limit of the requests queued for one broker. Above it, the broker is sent the full state again instead.
 const MAX_QUEUED_REQUESTS: usize = 4096;
 
 /// Timeouts of connections and requests.
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_that_takes_nothing_holds_nobody_up() {
+    async fn stalled_broker_does_not_block_the_sender() {
         let (_silent, broker) = listening().await;
         let (events, _received) = mpsc::channel(1);
         let minute = Duration::from_secs(60);
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(tries(timeouts(&shorter)), [100, 150, 150, 150]);
     }
 
-    /// A request that gets no answer within request.timeout.ms is sent anew on another connection.
+    /// A request that gets no answer within request.timeout.ms is sent again on another connection.
     #[tokio::test]
     async fn an_answer_is_not_waited_for_longer_than_configured() {
         let (silent, broker) = listening().await;

@@ -76,7 +76,7 @@ impl ClusterState {
             && partition.assignment.replicas.contains(&broker)
     }
 
-    /// Whether somebody leads the partition who can be reached.
+    /// Whether the partition has a reachable leader.
     pub(super) fn is_led(&self, partition: &Partition) -> bool {
         let leader = partition.leadership.as_ref().map(|now| now.state.leader);
         leader.is_some_and(|id| self.brokers.contains_key(&id) && !partition.offline.contains(&id))

@@ -43,7 +43,7 @@ pub enum Event {
     PreferredElection(Vec<(String, i32)>),
     /// what a tool wrote to /admin/reassign_partitions
     Reassignments(Reassignments),
-    /// partition states that somebody else wrote
+    /// partition states that another writer has stored
     States(Vec<(TopicPartition, LeaderAndIsr, i32)>),
     /// results of writes; states of new partitions come together, so that no broker is sent only a part of a topic
     Written(Vec<(Write, WriteResult)>),
@@ -52,7 +52,7 @@ pub enum Event {
         broker: i32,
         results: Vec<(TopicPartition, ErrorCode)>,
     },
-    /// a broker has not taken its requests for so long that nothing more is kept for it
+    /// a broker has left too many requests unread, so its queue was dropped
     Behind(i32),
     /// these brokers have lost a log directory
     LogDirFailures(BTreeSet<i32>),
@@ -111,9 +111,9 @@ pub enum Write {
 pub enum WriteResult {
     /// done; the znode has this version
     Done(i32),
-    /// somebody else was faster: the state as it is now
+    /// another writer was first: the current state
     State(LeaderAndIsr, i32),
-    /// somebody else was faster: the topic as it is now
+    /// another writer was first: the current topic
     Topic(Option<(TopicAssignment, i32)>),
     /// not done now, with the reason
     Failed(String),

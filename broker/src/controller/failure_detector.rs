@@ -17,7 +17,7 @@ const SPAN_MS: u64 = 300;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tried {
     Connected,
-    /// the machine answers that nobody listens there
+    /// the machine refuses the connection
     Refused,
     /// anything else: no answer, no way, no address
     Failed,
@@ -76,7 +76,7 @@ impl FailureDetector {
 mod tests {
     use super::*;
 
-    /// When a broker is taken for dead that goes through this, each try taking so long.
+    /// The time at which a broker is declared dead, given the result and the duration of each attempt.
     fn dies(tries: &[(Tried, u64)]) -> Option<u64> {
         let (mut detector, mut now) = (FailureDetector::default(), 0);
         for (tried, took) in tries {
@@ -112,12 +112,12 @@ mod tests {
     }
 
     #[test]
-    fn one_that_starts_slowly_lives() {
+    fn broker_that_starts_slowly_is_not_declared_dead() {
         assert_eq!(story(&[(&[REFUSED], 1000), (&[CONNECTED], 1)]), None);
     }
 
     #[test]
-    fn one_that_is_busy_lives() {
+    fn busy_broker_is_not_declared_dead() {
         // its machine accepts for it, and then nothing comes, or does not even accept
         let busy = [(Tried::Failed, 30_000), CONNECTED, (Tried::Failed, 1000)];
         assert_eq!(story(&[(&busy, 1000)]), None);

@@ -1,5 +1,4 @@
-//! In-sync replicas that leaders want changed: who may, and to what. Mirrors
-//! KafkaController.processAlterPartition.
+//! Validation of the ISR changes that leaders request. Mirrors KafkaController.processAlterPartition.
 
 use proto::kafka::ErrorCode;
 use tracing::info;

@@ -31,7 +31,7 @@ use crate::zk::paths;
 /// Between two looks at what a controller is to do.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// A controller that has not done it after so many looks does not do it any more.
+/// Number of checks after which the controller is no longer expected to do it.
 const MAX_PROGRESS_CHECKS: u32 = 600;
 
 /// Partitions that one notification names (ReplicationUtils in Kafka before 2.7).
@@ -47,12 +47,12 @@ pub enum Reason {
     Recovers(BTreeSet<TopicPartition>),
 }
 
-/// The latest leader epoch of which this broker's log of a partition has something; -1 if there is none.
+/// The latest leader epoch with records in this broker's log of a partition, or -1.
 pub type LastEpoch<'a> =
     &'a (dyn Fn(TopicPartition) -> Pin<Box<dyn Future<Output = i32> + Send>> + Send + Sync);
 
-/// The state without this broker; `None` if it is in nobody's way. Who is alone in the ISR stays, unless it has nothing from
-/// that time: then those before it have more. It leads again, but in a new epoch, since it may give offsets anew.
+/// The state without this broker, or `None` if no change is needed. The sole member of an ISR stays, unless it has no data
+/// from that time: then the previous members have more. It leads again, but in a new epoch, since it may reuse offsets.
 fn without(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<LeaderAndIsr> {
     let others =
         |isr: &[i32]| -> Vec<i32> { isr.iter().copied().filter(|one| *one != id).collect() };
@@ -82,7 +82,7 @@ fn without(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<LeaderAndIsr>
 }
 
 impl Reason {
-    /// Whether it is one against this partition's leader, who may be broker `id`.
+    /// Whether the reason applies to this partition's leader, which may be broker `id`.
     fn concerns(&self, id: i32, (tp, now, _): &State, live: &[String]) -> bool {
         let is_live = |other: &i32| *other != id && live.contains(&other.to_string());
         match self {
@@ -92,7 +92,7 @@ impl Reason {
     }
 }
 
-/// Takes broker `id` out of the ISRs. Whose id it is, if somebody is registered with it: what that one has written, and its
+/// Takes broker `id` out of the ISRs. If another broker is registered with that id, returns its registration and its
 /// session.
 pub async fn leave_all_isrs(
     client: &ZkClient,
@@ -163,7 +163,7 @@ pub async fn leave_all_isrs(
                         partitions.retain(|partition| !refused.contains(partition));
                     }
                 }
-                // whoever is elected now takes this broker out
+                // the next controller removes this broker
                 Err(Lost::Fenced) => {}
                 Err(lost) => return Err(lost),
             }
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn others_in_sync_go_before_who_may_lack_records() {
+    fn broker_that_may_have_lost_records_yields_to_other_isr_members() {
         let next = |leader, isr: &[i32]| {
             let next = without(1, &state(leader, isr), 4)?;
             assert_eq!((next.leader_epoch, next.controller_epoch), (5, 7));
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(next(1, &[1, 2, 3]), Some((-1, vec![2, 3])));
         assert_eq!(next(2, &[1, 2]), Some((2, vec![2])));
         assert_eq!(next(-1, &[3, 1]), Some((-1, vec![3])));
-        // the last one is elected anew, in a later epoch
+        // the last member is elected again, in a later epoch
         assert_eq!(next(1, &[1]), Some((-1, vec![1])));
         // and that is all
         assert_eq!(next(-1, &[1]), None);
@@ -306,7 +306,7 @@ mod tests {
         let next = without(1, &alone, 4).unwrap();
         assert_eq!((next.leader, &next.isr), (-1, &alone.isr));
         assert_eq!(without(1, &next, 4), None);
-        // and whoever was there before has no part in it
+        // and the previous members play no part
         assert_eq!(without(2, &alone, 3), None);
     }
 }

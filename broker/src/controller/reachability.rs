@@ -1,5 +1,5 @@
-//! Whether this machine reaches anybody. A firewall that rejects looks like the end of the process behind it. Where it
-//! rejects all that this machine sends, every other broker seems to have died at once, and none has.
+//! Checks whether this machine can reach any other. A firewall that rejects looks like the end of the process behind it.
+//! Where it rejects all that this machine sends, every other broker seems to have died at once, and none has.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -180,7 +180,7 @@ impl Controller {
         }
     }
 
-    /// Somebody has written a topic's znode meanwhile: what was to be written is written over that.
+    /// Writes the wanted assignment again, after another writer has changed the topic's znode.
     pub(super) fn write_topic_again(&mut self, name: &str, wanted: TopicAssignment) {
         let Some((key, topic)) = self.context.topics.get_key_value(name) else {
             return;

@@ -28,11 +28,10 @@ use crate::zk::json::BrokerInfo;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// A connection that ends sooner is not made again at once.
 const MIN_CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
-/// No ZooKeeper session of a dead process lasts as long, unless somebody has configured it.
+/// The ZooKeeper session of a dead process expires sooner than this, unless it is configured otherwise.
 const MAX_SESSION_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The first try to reach a machine that has gone silent takes so long, and each further one twice as long: one that is
-/// there takes a connection at once.
+/// Timeout of the first probe of a silent machine, doubled for each further one. A live machine accepts at once.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Result of a failed attempt to connect.
@@ -108,7 +107,7 @@ impl Dialer {
         &mut self,
         client_id: &str,
     ) -> Result<Connection, (CallError, Sign)> {
-        // who forwards a port accepts for a broker that is not there, and hangs up
+        // a port forwarder accepts the connection for an absent broker, and then closes it
         let is_early = self
             .connected
             .is_some_and(|at| at.elapsed() < MIN_CONNECTION_LIFETIME);
@@ -252,7 +251,7 @@ impl Remote {
                         );
                     }
                 }
-                // whoever is gone from ZooKeeper has no channel any more
+                // a broker that has left ZooKeeper no longer has a channel
                 Err(_) if died.is_some_and(|at| at.elapsed() > MAX_SESSION_LIFETIME) => {
                     died = None;
                     warn!(

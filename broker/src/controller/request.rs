@@ -1,5 +1,5 @@
-//! Requests to the membership task, and its answers. Types alone: who asks needs to know neither
-//! the membership nor the controller.
+//! Requests to the membership task, and its answers. The module has only types, so a caller depends on neither the
+//! membership nor the controller.
 
 use std::collections::HashMap;
 

@@ -88,7 +88,7 @@ async fn reaches(peers: &impl Peers, id: i32) -> Option<bool> {
     let dialled = timeout(DIAL_TIMEOUT, TcpStream::connect(&addresses[..])).await;
     Some(match dialled {
         Ok(Ok(_)) => true,
-        // the machine answers that nobody listens there
+        // the machine refuses the connection
         Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,
         Err(_) => false,
     })

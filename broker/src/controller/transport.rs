@@ -9,6 +9,6 @@ pub trait BrokerTransport {
     fn close(&mut self, id: i32);
     /// Whether there was room for it; `None`: there is no way.
     fn send(&mut self, id: i32, request: ControlRequest) -> Option<bool>;
-    /// Topics that a tool has made: their configurations say who may lead them.
+    /// Reports topics that a tool has created. Their configurations decide which replicas may lead.
     fn topics_found(&mut self, _names: &[String]) {}
 }

@@ -178,8 +178,8 @@ impl Writer {
         }
     }
 
-    /// From the leaves up; the request to delete goes last, so that a successor continues with it. Without it nothing is
-    /// deleted: an operator has called that off, or a client has made the topic anew.
+    /// From the leaves up; the request to delete goes last, so that a successor continues with it. Without that request
+    /// nothing is deleted: an operator has cancelled it, or a client has created the topic again.
     async fn delete_topic(&self, name: &str) -> Result<WriteResult, Lost> {
         let mark = paths::delete_topic(name);
         let is_marked = || Op::Check {
@@ -204,7 +204,7 @@ impl Writer {
                 }
             }
         }
-        // together, for a client may make the topic anew as soon as it is gone
+        // in one transaction, because a client may create the topic again as soon as it is gone
         while self.exists(&mark).await? {
             let mut last = vec![delete_op(mark.clone())];
             for path in [paths::topic(name), paths::topic_config(name)] {
@@ -220,7 +220,7 @@ impl Writer {
                     );
                     return Ok(WriteResult::Done(0));
                 }
-                // somebody has taken one of them away, or put it there
+                // another client has deleted or created one of them
                 Err(ZkCode::NoNode) => {}
                 Err(code) => return Ok(self.not_deleted(&paths::topic(name), code)),
             }
@@ -303,7 +303,7 @@ fn refused<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, Lost> {
     }
 }
 
-/// Errors that come again however often it is tried: rights and limits. All others say that somebody else was faster.
+/// Errors that come again however often it is tried: rights and limits. All other errors mean that another writer was first.
 fn is_refusal(code: ZkCode) -> bool {
     !matches!(
         code,

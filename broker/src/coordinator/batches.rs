@@ -34,7 +34,7 @@ pub fn decode<M: Machine>(
     offsets: Range<i64>,
 ) -> (Vec<Stored<M::Record>>, i64) {
     let (mut stored, mut scratch, mut end) = (Vec::new(), Vec::new(), offsets.start);
-    // a header that is none ends this piece, and the next one begins there
+    // an invalid header ends this piece, and the next piece begins there
     for batch in Batches::new(bytes).map_while(Result::ok) {
         let last = batch.header.last_offset();
         // the checksum does not cover a batch's own offset

@@ -1,6 +1,5 @@
-//! Common parts of the group and transaction coordinators. Each is a pure [`Machine`] whose records lie in an
-//! internal topic: a request is answered once its records are committed, and whoever begins to lead a partition of
-//! the topic reads them back.
+//! Common parts of the group and transaction coordinators. Each is a pure [`Machine`] whose records are in an internal
+//! topic. A request is answered once its records are committed. A new leader of a partition of that topic reads them back.
 //!
 //! | file | what |
 //! | --- | --- |

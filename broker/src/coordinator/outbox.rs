@@ -57,7 +57,7 @@ impl<M: Machine, Then> Outbox<M, Then> {
         self.appends.remove(&id).map(|(_, then)| then)
     }
 
-    /// The partition is led elsewhere: what its appends were for, whose results nobody needs any more.
+    /// Drops the pending appends of a partition that another broker leads now, and returns what they were for.
     pub(crate) fn give_up(&mut self, partition: i32) -> Vec<Then> {
         let ids = self.appends.iter().filter(|(_, (at, _))| *at == partition);
         let mut ids: Vec<AppendId> = ids.map(|(id, _)| *id).collect();

@@ -1,4 +1,4 @@
-//! The driver around a coordinator: clock, log, and who waits for which answer.
+//! The driver around a coordinator: clock, log, and the requests that wait for an answer.
 //!
 //! A coordinator's work is microseconds a request, so requests call it where they arrive, under one lock; only an append
 //! to its topic takes another way.
@@ -36,7 +36,7 @@ pub trait CoordinatorLog: Send + Sync {
     fn append(&self, led: Led, batch: Bytes, done: Done);
 }
 
-/// Carries out what a machine asks for beside replies and appends. Called under the machine's lock.
+/// Carries out a machine's effects other than replies and appends. Called under the machine's lock.
 pub type Others<M> = Box<dyn Fn(<M as Machine>::Other) + Send + Sync>;
 
 /// The coordinator of one broker.
@@ -58,7 +58,7 @@ struct State<M: Machine> {
     wakes_at_ms: u64,
     /// for the log, in the order in which the machine has decided
     appends: VecDeque<(AppendId, Led, Content<M::Record>)>,
-    /// somebody hands them over
+    /// a task is submitting the appends
     is_appending: bool,
 }
 

@@ -235,7 +235,7 @@ pub struct ShardLog {
     runtime: Handle,
     /// longest wait for the replicas that are in sync
     limit: Duration,
-    /// whoever comes while somebody waits gets in line
+    /// later appends queue up here while an earlier one waits
     line: Line,
 }
 
@@ -269,7 +269,7 @@ impl CoordinatorLog for ShardLog {
             self.runtime.spawn(async move {
                 while let Some(append) = take(&line) {
                     shards.append_for_coordinator(append).await;
-                    // only now: until then nobody may overtake it
+                    // only now, so that no later append overtakes this one
                     lock(&line).pop_front();
                 }
             });

@@ -1,7 +1,6 @@
 //! Every deadline of a coordinator, in one ordered set.
 //!
-//! A deadline that no longer holds need not be removed: whoever it names checks, when it comes due, whether it still
-//! means anything.
+//! An obsolete deadline need not be removed: its owner checks whether it still applies when it is due.
 
 use std::collections::BTreeMap;
 

@@ -5,11 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use super::session::{NO_SESSION, Session};
 
-/// A session that was not used for so long gives way to any other
-/// (`MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
+/// A session that was idle for this long may be evicted by any other (`MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 pub(super) const EVICTION_MS: u64 = 120_000;
-/// Partitions in all sessions together, about 400 bytes each with their standing reads, and the name of a topic that is not known. Whoever wants
-/// more than there is room for gets no session, and names its partitions each time.
+/// Partitions in all sessions together, about 400 bytes each with their standing reads, and the name of a topic that is not
+/// known. A client whose partitions do not fit gets no session, and lists them in every fetch.
 const PARTITIONS: usize = 1 << 20;
 
 /// Cache entry: the facts about a session that eviction needs.
@@ -89,7 +88,7 @@ impl Cache {
         }
     }
 
-    /// A session was used and has so many partitions now; false if that was too much, and ended it.
+    /// Records that a session was used and now has `size` partitions. Ends it and returns false if they do not fit.
     pub(super) fn touch(&mut self, id: i32, size: usize, now_ms: u64) -> bool {
         let Some(entry) = self.entries.get_mut(&id) else {
             return true;
@@ -118,8 +117,8 @@ impl Cache {
         true
     }
 
-    /// Room for one more: a session that nobody uses goes first, then one that is worth less, by
-    /// followers before consumers and many partitions before few.
+    /// Makes room for one more session. Evicts an idle session first, then one of lower priority: followers rank above
+    /// consumers, and many partitions above few.
     pub(super) fn make_room(&mut self, now_ms: u64, privileged: bool, size: usize) -> bool {
         if size > self.most_partitions {
             return false;

@@ -43,7 +43,7 @@ impl GroupCoordinator {
         self.write_tombstones(partition, records, token);
     }
 
-    /// `OffsetDelete`: offsets of topics that nobody of the group subscribes to.
+    /// `OffsetDelete`: deletes offsets of topics that no member of the group subscribes to.
     pub fn delete_offsets(
         &mut self,
         now: Now,
@@ -97,7 +97,7 @@ impl GroupCoordinator {
         Vec::new()
     }
 
-    /// Removes the offsets of deleted partitions: others of the same names begin anew.
+    /// Removes the offsets of deleted partitions, so that new partitions with the same names start without any.
     pub fn partitions_deleted(&mut self, now: Now, gone: &HashSet<TopicPartition>) {
         self.ctx.now = now;
         self.forget_offsets(|group, _| group.offsets.among(gone));

@@ -1,5 +1,5 @@
-//! The last transactions that ended in partitions of `__consumer_offsets`, in the order of the log. Whoever asks elsewhere
-//! whether a transaction is open can tell by them whether the answer is too old.
+//! The last transactions that ended in partitions of `__consumer_offsets`, in the order of the log. A caller that asks
+//! elsewhere whether a transaction is open uses them to detect a stale answer.
 
 use std::collections::VecDeque;
 
@@ -26,7 +26,7 @@ impl Ends {
         self.count += 1;
     }
 
-    /// Whether one of this producer may have ended there after so many.
+    /// Whether a transaction of this producer may have ended in `partition` after the first `count` ends.
     pub(super) fn has_after(&self, count: u64, partition: i32, producer_id: i64) -> bool {
         let since = usize::try_from(self.count - count.min(self.count)).unwrap_or(usize::MAX);
         let mut newest = self.last.iter().rev().take(since);

@@ -67,7 +67,7 @@ pub(super) enum GroupAppend {
         old_leader: Option<Arc<str>>,
         skip_assignment: bool,
     },
-    /// The group became empty: nobody waits.
+    /// The group became empty, so no member waits.
     Empty,
 }
 
@@ -142,8 +142,7 @@ impl Group {
         self.leader.as_deref() == Some(member)
     }
 
-    /// Checks who sends a request: an error unless the member belongs to the group, and is the one that its instance
-    /// id names now.
+    /// Checks the sender of a request. It must be a member of the group, and the current owner of its instance id.
     pub(super) fn check_member(
         &self,
         member_id: &str,
@@ -252,7 +251,7 @@ impl Group {
         u64::try_from(longest).unwrap_or(0)
     }
 
-    /// Whether somebody with these protocols can take part: one of them must be everybody's.
+    /// Whether a member with these protocols can join: all members must support one of them.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &Protocols) -> bool {
         if self.state == GroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();

@@ -354,7 +354,7 @@ fn deadlines_of_former_generations_are_not_kept() {
     let id = w.one_member();
     let before = w.coordinator.deadlines();
     for generation in 0..20 {
-        // It subscribes to something else each time, long before anybody's time is over.
+        // The member changes its subscription each time, long before any timeout expires.
         let token = w.join_with(&id, None, &["range", &format!("p{generation}")], false);
         assert_eq!(w.joined(token).error, ErrorCode::NONE);
     }
@@ -451,7 +451,7 @@ fn a_protocol_counts_once_for_each_member() {
     let again = w.join_with(&first.member_id, None, &["range", "sticky"], false);
     assert_eq!(w.joined(again).protocol.as_deref(), Some("sticky"));
     let second = w.joined(second).member_id;
-    // whoever leaves takes its support along
+    // the protocols of a member that leaves no longer count
     let who = |id: &str| {
         let member_id = id.into();
         let group_instance_id = None;
@@ -469,7 +469,7 @@ fn a_protocol_counts_once_for_each_member() {
 /// Two members with long lists that have next to nothing in common: no request may take a look at
 /// each pair of them, as the groups of all other clients would wait meanwhile.
 #[test]
-fn long_lists_of_protocols_hold_nobody_up() {
+fn long_protocol_lists_do_not_stall_the_coordinator() {
     let mut w = World::quick();
     let names = |first: &str| (0..100_000).map(|n| format!("{first}{n}")).collect();
     let (mut a, mut b): (Vec<String>, Vec<String>) = (names("a"), names("b"));

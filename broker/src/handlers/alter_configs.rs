@@ -78,8 +78,8 @@ pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled
     })
 }
 
-/// Of a name that is there more than once the last value counts, as in Kafka 2.7: clients send what DescribeConfigs told
-/// them, and behind it what they change. (Kafka 3.9 refuses that.)
+/// The last value of a repeated name wins, as in Kafka 2.7: clients send the result of DescribeConfigs, followed by their
+/// changes. (Kafka 3.9 refuses that.)
 fn whole_change(resource: &whole::AlterConfigsResource, validate_only: bool) -> Change<'_> {
     let mut steps = IndexMap::with_capacity(resource.configs.len());
     for config in &resource.configs {

@@ -123,7 +123,7 @@ async fn find(
     let zk = call.broker.zk.client().map_err(|e| topics::zk_failed(&e))?;
     let read = async {
         let mut entities = Vec::new();
-        // whoever has a part that no component names is left out by a strict filter
+        // a strict filter omits entities with a part that no component names
         let others = match request.strict {
             true => Names::Nobody,
             false => Names::All,
@@ -304,7 +304,7 @@ async fn change(
 fn value(path: &str, op: &OpData) -> Result<String, Refused> {
     const TOLERANCE: f64 = 1e-6;
     let (key, value) = (&*op.key, op.value);
-    // what users have beside limits
+    // users have credentials as well as limits
     let is_credential = Mechanism::by_name(key).is_some();
     if path.starts_with("users/") && is_credential {
         return Err(failed());

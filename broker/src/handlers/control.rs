@@ -94,7 +94,7 @@ pub(super) async fn ask<T>(
     call: &Call,
     command: impl FnOnce(oneshot::Sender<Result<T, ErrorCode>>) -> ControllerRequest,
 ) -> Result<T, ErrorCode> {
-    // without a registration nobody looks at what is asked, and this is not the controller
+    // an unregistered broker processes no commands, and is not the controller
     if call.broker.zk.client().is_err() {
         return Err(ErrorCode::NOT_CONTROLLER);
     }
@@ -145,8 +145,8 @@ pub(super) fn allocate_producer_ids(call: Call, request: AllocateProducerIdsRequ
     })
 }
 
-/// Names of the topics with these ids. A controller that has just begun knows topics which its broker has not been told
-/// of yet, and a leader does not ask again about one that is unknown.
+/// Names of the topics with these ids. A new controller knows topics that its broker has not received yet, and a leader does
+/// not ask again about an unknown topic.
 async fn names_of(call: &Call, mut ids: Vec<Uuid>) -> HashMap<Uuid, Str> {
     let mut names = HashMap::new();
     {

@@ -24,7 +24,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
     Handled::pending(async move {
         let limit = Duration::from_millis(request.timeout_ms.max(0) as u64);
         let deadline = Instant::now() + limit;
-        // Followers take their time, and all at once: none is waited for before the last has been told.
+        // All partitions get the request before the first wait, so that their followers catch up in parallel.
         let names = request.topics.iter().map(|topic| &topic.name);
         let denied = call.denied(Operation::Delete, ResourceType::Topic, names);
         let mut starts = Vec::new();

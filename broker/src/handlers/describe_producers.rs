@@ -1,5 +1,5 @@
-//! DescribeProducers: who has written to partitions with an identity, and whose transaction is open there (KIP-664).
-//! Mirrors kafka.server.KafkaApis.handleDescribeProducersRequest.
+//! DescribeProducers: the producer ids that have written to partitions, and their open transactions (KIP-664). Mirrors
+//! kafka.server.KafkaApis.handleDescribeProducersRequest.
 
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,

@@ -478,7 +478,7 @@ fn is_same(topic: &FetchableTopicResponse, one: &Wanted) -> bool {
         && (topic.topic_id != Uuid::ZERO || Some(&topic.topic) == one.topic.as_ref())
 }
 
-/// KIP-951: who leads now.
+/// Adds the current leader to the answer (KIP-951).
 fn add_current_leader(
     call: &Call,
     image: &ClusterImage,

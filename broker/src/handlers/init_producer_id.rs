@@ -57,7 +57,7 @@ fn check(request: &InitProducerIdRequest) -> Result<Option<Producer>, ErrorCode>
     }
 }
 
-/// An id that nobody has had.
+/// Allocates an unused producer id.
 async fn new_id(call: &Call) -> Result<i64, ErrorCode> {
     let id = match call.broker.producer_ids.get() {
         Some(ids) => ids.next().await,

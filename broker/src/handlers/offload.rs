@@ -29,7 +29,7 @@ async fn in_turn<T: Send + 'static>(
 
 type Found = Vec<Result<OffsetsFound, LogError>>;
 
-/// Does the searches that logs have left to whoever asked.
+/// Runs the searches that logs have deferred to the caller.
 pub(super) async fn search(broker: &Broker, found: Found) -> Option<Found> {
     let is_left = |one: &Result<_, _>| matches!(one, Err(LogError::DeferredSearch(_)));
     if !found.iter().any(is_left) {

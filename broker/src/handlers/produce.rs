@@ -435,7 +435,7 @@ fn refuse(answer: &mut PartitionProduceResponse, error: &LogError, log_start: i6
         .collect();
 }
 
-/// KIP-951: who leads now, for partitions that are led elsewhere.
+/// Adds the current leader of each partition that another broker leads (KIP-951).
 fn add_current_leaders(response: &mut ProduceResponse, image: &ClusterImage, listener: &str) {
     for topic in &mut response.responses {
         let elsewhere =

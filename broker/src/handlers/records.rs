@@ -21,7 +21,7 @@ pub(super) fn check_known(
     }
 }
 
-/// Whether the client may use a partition. One that may not is not told whether the partition exists.
+/// Whether the client may use a partition. An unauthorized client does not learn whether the partition exists.
 pub(super) fn check_allowed(
     denied: &Denied,
     image: &ClusterImage,

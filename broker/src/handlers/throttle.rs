@@ -1,5 +1,5 @@
-//! Quotas on a request's way: what it takes is counted for its client. One that has taken too much is told how long to
-//! wait, and for that time its connection is left alone, whether it waits or not (KIP-219). Mirrors
+//! Quotas on a request's way: what it takes is counted for its client. A client over its quota is sent a throttle time. Its
+//! connection is not read for that time, whether the client waits or not (KIP-219). Mirrors
 //! kafka.server.RequestHandlerHelper and ControllerMutationQuota.
 #![allow(
     clippy::disallowed_methods,
@@ -22,8 +22,8 @@ impl Call {
         }
     }
 
-    /// Whether the request is exempt from quotas. Requests among brokers are: a cluster that is
-    /// held up helps nobody.
+    /// Whether the request is exempt from quotas. Requests between brokers are exempt, because throttling them would stall
+    /// the cluster.
     fn is_exempt(&self) -> bool {
         self.account.follower
             || !self.is_refused
@@ -39,10 +39,10 @@ impl Call {
                 )
     }
 
-    /// Nothing more is read from this connection for so long.
+    /// Stops reading from this connection for `ms` milliseconds.
     fn hold(&self, kind: Kind, ms: u64) {
         let now_ms = self.broker.uptime_ms();
-        // what a client is told has room for three weeks
+        // the throttle time in a response holds about three weeks
         let ms = ms.min(i32::MAX as u64);
         if ms > 0 && self.peer.hold_until(now_ms + ms) {
             let quotas = &self.broker.quotas;
@@ -100,7 +100,7 @@ impl Call {
         counted.map(drop).map_err(|_| refused)
     }
 
-    /// A topic that was made because this client asked about it counts as well, though nobody is held up for it.
+    /// Counts a topic that was auto-created for this client against its quota, without throttling the request.
     pub(super) fn has_made_topic(&self) {
         let quotas = &self.broker.quotas;
         if quotas.are_set() {

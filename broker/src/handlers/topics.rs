@@ -19,7 +19,7 @@ use crate::service::Broker;
 use crate::zk::ZkError;
 use crate::zk::json::{Assignment, TopicAssignment};
 
-/// KRaft's own, which nobody may create
+/// KRaft's own topic, which no client may create
 pub(super) const KRAFT_TOPIC: &str = "__cluster_metadata";
 
 /// An error code and, for versions that carry it, a message.
@@ -86,7 +86,7 @@ fn exists(name: &str) -> Refused {
     )
 }
 
-/// A topic that is being deleted is in nobody's metadata, and its name is not free before all its replicas are gone.
+/// A topic that is being deleted is in no broker's metadata, but its name is taken until all its replicas are gone.
 pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Refused> {
     let marked = broker.zk.is_marked_for_deletion(name).await;
     if !marked.map_err(|e| zk_failed(&e))? {

@@ -27,7 +27,7 @@ pub struct AppendInfo {
     pub log_start: i64,
     /// the batch was there already; first and last offset are where it lies
     pub duplicate: bool,
-    /// bytes of records that were written anew, in another format or codec
+    /// bytes of records that were rewritten in another format or codec
     pub converted: Option<usize>,
 }
 
@@ -77,7 +77,7 @@ impl Log {
     }
 
     /// Stages a batch as the leader, without writing it: what was taken is in the log when [`Self::write_out`] has
-    /// succeeded. Before that no client may be answered, and nobody may read it.
+    /// succeeded. Until then no client may get an answer or read the batch.
     pub fn stage_as_leader(
         &mut self,
         records: &Bytes,

@@ -1,6 +1,5 @@
-//! The small text files beside the segments: checkpoints of offsets per log directory, the clean
-//! shutdown marker, `meta.properties` and `partition.metadata`. Byte-equal with Java's; each is
-//! replaced as a whole (KAFKA-16541).
+//! The small text files next to the segments: checkpoints of offsets per log directory, the clean shutdown marker,
+//! `meta.properties` and `partition.metadata`. Byte-equal with Java's; each is replaced as a whole (KAFKA-16541).
 
 use std::collections::BTreeMap;
 use std::io;

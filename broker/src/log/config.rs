@@ -46,9 +46,8 @@ pub struct LogConfig {
     pub decompressed_max: usize,
 }
 
-/// A batch that decompresses to more is refused (MESSAGE_TOO_LARGE): 128 times the default
-/// `max.message.bytes`, or 32 times a larger one as long as that is no danger to the memory: whoever makes a
-/// topic chooses its `max.message.bytes`.
+/// A batch that decompresses to more is refused (MESSAGE_TOO_LARGE). The limit is 128 times the default `max.message.bytes`,
+/// or 32 times a larger one while that is safe for the memory: the creator of a topic chooses its `max.message.bytes`.
 const DECOMPRESSED_MAX: usize = 128 << 20;
 pub(super) const DECOMPRESSED_LIMIT: usize = 512 << 20;
 

@@ -1,5 +1,5 @@
-//! Batches that take long to be looked into: a few kilobytes may decompress to a hundred megabytes. The
-//! thread that a log shares with many others leaves them to whoever asked.
+//! Batches that take long to be looked into: a few kilobytes may decompress to a hundred megabytes. A log shares its thread
+//! with many others, so it defers such batches to the caller.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;

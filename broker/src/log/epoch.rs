@@ -1,8 +1,8 @@
 //! Which leader epoch began at which offset, kept in `leader-epoch-checkpoint`. Mirrors Java's
 //! `LeaderEpochFileCache` (KIP-101, KIP-279).
 //!
-//! The entries are one value, which the log's owner changes in memory. Whoever flushes the log writes them first: the file
-//! is right below the recovery point, and recovery reads what follows from the records. So a new epoch of thousands of
+//! The entries are one value, which the log's owner changes in memory. A flush of the log writes them first. The file is
+//! thus correct below the recovery point, and recovery reads the rest from the records. So a new epoch of thousands of
 //! partitions makes no thread wait for the disk.
 
 use std::io;
@@ -103,7 +103,7 @@ impl LeaderEpochs {
         self.version += 1;
     }
 
-    /// A start has worked them out anew: nothing is to be written where the file has them already.
+    /// Skips the next write if the file already has the entries that the start has rebuilt.
     pub(super) fn compare_with_stored(&mut self, stored: &Self) {
         if self.entries == stored.entries {
             self.version = 0;

@@ -116,7 +116,7 @@ pub enum LogError {
         "a log directory has failed, and {partition} is there or may be: repair the disk and restart the broker"
     )]
     Offline { partition: String },
-    /// No error to a client: whoever asked is to search that batch
+    /// Not an error for the client: the caller has to search that batch
     #[error("the batch takes long to be searched")]
     DeferredSearch(Box<Search>),
     /// Damage that must not be repaired silently.

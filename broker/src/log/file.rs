@@ -31,7 +31,7 @@ pub enum Disk {
 /// Bytes of one read where the data is not in memory.
 const READ_BLOCK_BYTES: u64 = 128 << 10;
 
-/// Bytes of a file that are not in memory: somebody who may wait has to read them first.
+/// Bytes of a file that are not in memory. A thread that may block has to read them first.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{} bytes at {position} of {} are not in memory", len, path.display())]
 pub struct NotCached {
@@ -140,7 +140,7 @@ impl DataFile {
         self.len
     }
 
-    /// The open file, shared with whoever sends its bytes to a socket.
+    /// The open file, shared with the connections that send its bytes.
     pub(super) fn handle(&mut self) -> io::Result<Arc<File>> {
         self.write_out()?;
         self.open()
@@ -179,7 +179,7 @@ impl DataFile {
         Ok(())
     }
 
-    /// Appends a batch that [`Self::write_out`] writes, or whoever needs the file before.
+    /// Buffers a batch. [`Self::write_out`] writes it, or an earlier call that needs the file.
     pub(super) fn append_soon(
         &mut self,
         head: [u8; V2_OVERHEAD],

@@ -1,9 +1,9 @@
 //! Sparse indexes of a segment: offset to position, and timestamp to offset. Entries byte-equal with
 //! Java's `OffsetIndex` and `TimeIndex`.
 //!
-//! Java maps the file at its full size and trims it on roll and close; here the file simply grows,
-//! and entries wait in memory until a block of them is worth a write. A crash may lose those, as it
-//! may lose Java's unsynced pages: segments past the recovery point are indexed anew.
+//! Java maps the file at its full size and trims it on roll and close; here the file simply grows, and entries wait in
+//! memory until a block of them is worth a write. A crash may lose those, as it may lose Java's unsynced pages: segments
+//! past the recovery point are indexed again.
 
 use std::io;
 use std::path::PathBuf;
@@ -216,7 +216,7 @@ impl OffsetIndex {
         self.entries.push(entry)
     }
 
-    /// Position of the last entry at or below `offset`, 0 if there is none.
+    /// Position of the last entry at or below `offset`, or 0.
     pub(super) fn lookup(&mut self, offset: i64, disk: Disk) -> io::Result<u64> {
         let relative = offset - self.base;
         let found = self

@@ -72,7 +72,7 @@ const LOGGED_RECOVERY_BYTES: u64 = 16 << 20;
 /// No sound batch follows: why, or the rest is no whole one.
 struct Stop(Option<RecordsError>);
 
-/// The next sound batches from `position` on, and why they end there if there are no more. Where all that was written is
+/// The next valid batches from `position` on, and the reason if they are the last ones. Where all that was written is
 /// `whole`, only the last one may be torn: the others' checksums need not be compared.
 fn sound_batches(
     segment: &mut Segment,
@@ -273,7 +273,7 @@ impl Log {
         }
         for &base in &bases {
             let mut segment = Segment::open(&self.dir, base, now_ms)?;
-            // What reaches past the recovery point will be recovered, and so indexed anew, anyway.
+            // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
             let next = bases.range(base + 1..).next();
             let to_recover = !clean && next.is_none_or(|next| *next > self.recovery_point);
             if !to_recover && !segment.indexes_sane()? {
@@ -289,8 +289,7 @@ impl Log {
         Ok(())
     }
 
-    /// Reads a segment from its start: batches are checked and indexes made anew. Returns where the
-    /// sound batches end.
+    /// Reads a segment from its start, checks the batches and rebuilds the indexes. Returns where the sound batches end.
     fn recover_segment(
         &mut self,
         segment: &mut Segment,
@@ -375,8 +374,8 @@ impl Log {
         Ok(())
     }
 
-    /// Cuts off what follows a segment's sound batches, and returns how much that was. What is more
-    /// than an interrupted write is kept beside.
+    /// Cuts off what follows a segment's sound batches, and returns how much that was. Anything more than an interrupted
+    /// write is saved in a separate file.
     fn cut_off(&self, segment: &mut Segment, end: SoundEnd) -> Result<u64, LogError> {
         let cut = segment.size() - end.position;
         let is_loss = cut > 0
@@ -414,7 +413,7 @@ impl Log {
         let total = rest.len();
         let mut done = 0;
         while let Some(mut segment) = rest.pop_front() {
-            // of thousands of small ones the number is enough, which whoever loads them logs
+            // for thousands of small logs the count is enough, and the loader logs that
             if segment.size() >= LOGGED_RECOVERY_BYTES || total > 1 {
                 tracing::info!(
                     "[{}] Recovering unflushed segment {}. {done}/{total} recovered.",

@@ -83,7 +83,7 @@ pub struct Log {
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
     pub(super) alone: Alone,
-    /// somebody was asked to flush everything below
+    /// a flush of everything below this offset was requested
     pub(super) flush_asked: i64,
     /// flushes that rolling and `flush.ms` asked for
     pub(super) flush_jobs: Vec<FlushJob>,
@@ -99,12 +99,12 @@ pub enum ProducerTxnStatus {
     Outside(Option<i64>),
 }
 
-/// A file without further use, to be removed away from the log's owner: giving back the blocks of a
-/// large one takes long. What nobody removes is removed when the log is opened again.
+/// A file without further use, to be removed away from the log's owner: giving back the blocks of a large one takes long. A
+/// file that is left over is removed when the log is opened again.
 #[derive(Debug)]
 pub struct FileToDelete {
     path: PathBuf,
-    /// `file.delete.delay.ms`: whoever sends its bytes to a client may continue
+    /// `file.delete.delay.ms`: lets a connection finish sending the file's bytes
     pub delay_ms: i64,
 }
 
@@ -297,7 +297,7 @@ impl Log {
         self.high_watermark
     }
 
-    /// The time of day was set forward by so much.
+    /// Adjusts to a wall clock that was set forward by `by_ms`.
     pub fn clock_was_set(&mut self, by_ms: i64, now_ms: i64) {
         self.producers.clock_was_set(by_ms, now_ms);
     }
@@ -332,7 +332,7 @@ impl Log {
         })
     }
 
-    /// No more appends: the directory that it lies in has failed.
+    /// Refuses further appends, because the log's directory has failed.
     pub fn fail(&mut self) {
         self.poisoned = true;
     }
@@ -460,7 +460,7 @@ impl Log {
             let more = self.segments[i].files_to_sync();
             files.extend(self.guard(more)?);
         }
-        // The active segment's indexes are made anew after a crash, so its data is enough.
+        // The active segment's indexes are rebuilt after a crash, so its data is enough.
         let data = self.segments[active].handle();
         files.push(self.guard(data)?);
         let ticket = self.ticket(self.log_end);
@@ -513,8 +513,8 @@ impl Log {
         }
     }
 
-    /// Records appended since the last flush have waited longer than `flush.ms`, or nobody knows for how
-    /// long: a clock that was set back would have them wait until it is there again.
+    /// Whether unflushed records have waited longer than `flush.ms`. Also true if the clock was set back: they would
+    /// otherwise wait until it has caught up.
     pub fn flush_due(&self, now_ms: i64) -> bool {
         let waited = now_ms - self.last_flush_ms;
         self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)

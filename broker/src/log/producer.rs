@@ -130,7 +130,7 @@ pub(super) struct ProducerState {
     verifying: HashMap<i64, (i16, i32)>,
 }
 
-/// So many producers may wait for that; those that come after begin with any sequence number.
+/// Limit of the producers that wait for verification. Further ones may begin with any sequence number.
 const MOST_VERIFYING: usize = 10_000;
 
 fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
@@ -158,7 +158,7 @@ impl ProducerState {
         }
     }
 
-    /// Begins anew, with the snapshots that there are.
+    /// Clears the state, and keeps the existing snapshots.
     pub(super) fn forget_all(&mut self) {
         self.clear();
         (self.map_end_offset, self.last_snapshot_offset) = (0, 0);
@@ -387,8 +387,8 @@ impl ProducerState {
         self.count_with(other.share.all().clone());
     }
 
-    /// Forgets producers that wrote nothing for `expiration_ms`, or for less where there are many. Java goes by the
-    /// times of their records, and forgets who is copying old ones while it writes.
+    /// Forgets producers that wrote nothing for `expiration_ms`, or for less where there are many. Java uses the timestamps
+    /// of their records, and so forgets an active producer that copies old records.
     pub(super) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.verifying.clear();
         let expiration_ms = self.share.all().expiration_ms(expiration_ms);
@@ -398,7 +398,7 @@ impl ProducerState {
         self.share.set(self.producers.len());
     }
 
-    /// The time of day was set: whoever was seen a moment ago was seen a moment ago.
+    /// Shifts the producers' times after the wall clock was set, so that their ages stay the same.
     pub(super) fn clock_was_set(&mut self, by_ms: i64, now_ms: i64) {
         for producer in self.producers.values_mut() {
             // some have written since
@@ -406,8 +406,8 @@ impl ProducerState {
         }
     }
 
-    /// Sets the time of producers that were read from the disk, which does not store it. Who may be active is not
-    /// forgotten at once.
+    /// Sets the time of producers that were read from the disk, which does not store it. A producer that may be active does
+    /// not expire at once.
     pub(super) fn have_been_read(&mut self, now_ms: i64, expiration_ms: i64) {
         let least = now_ms.saturating_sub(expiration_ms.saturating_sub(ACTIVE_MS).max(0));
         for producer in self.producers.values_mut() {
@@ -508,7 +508,7 @@ impl ProducerState {
         ProducerEntry::format_all(&entries)
     }
 
-    /// Writes a snapshot at the state's end if there is none yet; the path is for whoever syncs it.
+    /// Writes a snapshot at the state's end unless one exists. Returns the path for the caller to sync.
     pub(super) fn take_snapshot(&mut self) -> io::Result<Option<PathBuf>> {
         if self.map_end_offset <= self.last_snapshot_offset {
             return Ok(None);
@@ -655,7 +655,7 @@ mod tests {
         s.apply(&old, None, now);
         s.expire(now + ACTIVE_MS - 1, day);
         assert_eq!(s.producers.len(), 1, "its records are older");
-        // there is no room for others, and it goes on
+        // there is no room for other producers, and this one continues
         let mut other = batch(1, 0, 0, 1, false);
         other.producer_id = 10;
         let refused = s.check(&other, None, Origin::Client);

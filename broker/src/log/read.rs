@@ -38,7 +38,7 @@ pub struct ReadPlan {
     pub in_memory: bool,
     /// the first batch is larger than what was asked for, and not all here
     pub first_entry_incomplete: bool,
-    /// size of the first batch, for who has a smaller budget left
+    /// size of the first batch, for a caller with a smaller budget left
     pub first_batch_len: usize,
     /// for read_committed: aborted transactions that touch these bytes
     pub aborted: Option<Vec<AbortedTxn>>,

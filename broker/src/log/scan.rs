@@ -25,7 +25,7 @@ pub(super) struct Scanner<'a> {
     end: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
-    /// bytes that are read at once by who wants all of them
+    /// bytes per read, if the caller needs all bytes
     piece: Option<usize>,
 }
 
@@ -44,7 +44,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// For who wants all bytes: so many are read at once.
+    /// Reads `bytes` at a time, for a caller that needs all bytes.
     pub(super) fn in_pieces_of(mut self, bytes: usize) -> Self {
         self.piece = Some(bytes);
         self
@@ -110,8 +110,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Goes to the first sound batch behind the damage at `position` whose offsets are `least` or
-    /// more; false if there is none.
+    /// Seeks to the first valid batch after the damage at `position` whose offsets are at least `least`. Returns whether it
+    /// found one.
     pub(super) fn seek_sound_after(&mut self, position: u64, least: i64) -> io::Result<bool> {
         self.position = position;
         // Mostly the size is right, and other batches may lie in the records.

@@ -88,7 +88,7 @@ impl Segment {
         })
     }
 
-    /// An empty one that is to take the place of others, beside them.
+    /// Creates an empty segment next to the segments that it will replace.
     pub(super) fn cleaned(dir: &Path, base_offset: i64, now_ms: i64) -> io::Result<Self> {
         let open = || Self::open_as(dir, base_offset, CLEANED, now_ms);
         // what was interrupted
@@ -96,7 +96,7 @@ impl Segment {
         open()
     }
 
-    /// One that belongs to somebody else, who may remove it at any time.
+    /// Opens a segment read-only. Its owner may remove it at any time.
     pub(super) fn to_read(dir: &Path, base_offset: i64) -> io::Result<Self> {
         let mut segment = Self::open(dir, base_offset, 0)?;
         segment.files().into_iter().for_each(DataFile::only_read);
@@ -203,7 +203,7 @@ impl Segment {
         self.log.set_modified(ms)
     }
 
-    /// For those who compact the log.
+    /// Describes the segment for the cleaner.
     pub(super) fn describe(&self) -> Sealed {
         Sealed {
             base_offset: self.base_offset,
@@ -391,7 +391,7 @@ impl Segment {
         Ok((end == self.log.len()).then_some(next))
     }
 
-    /// Forgets the indexes, for `reindex` to make them anew.
+    /// Clears the indexes, so that `reindex` can rebuild them.
     pub(super) fn reset_indexes(&mut self) -> io::Result<()> {
         self.offsets.clear()?;
         self.times.clear()?;
@@ -432,7 +432,7 @@ impl Segment {
         self.log.truncate(position)
     }
 
-    /// Copies what lies at `position` and after it into a file beside, which no log takes for its own.
+    /// Copies the bytes from `position` on into a file in the same folder, under a name that no log loads.
     pub(super) fn keep_end(&mut self, position: u64) -> io::Result<PathBuf> {
         let to = self.kept_path(position);
         self.log.copy_end(position, &to)?;
@@ -499,7 +499,7 @@ impl Segment {
         self.times.write()
     }
 
-    /// No more appends come: last time index entry, as Java writes it on roll and close.
+    /// Ends the appends, and writes the last time index entry, as Java does on roll and close.
     pub(super) fn deactivate(&mut self) -> io::Result<()> {
         self.newest_timestamp(Disk::Wait)?;
         self.recent = VecDeque::new();
@@ -567,7 +567,7 @@ impl Segment {
     }
 }
 
-/// Batches that cannot be read are damage of the medium to those who only look.
+/// Reports unreadable batches as damage of the medium, for callers that only read.
 pub(super) fn io_of(e: ScanError) -> io::Error {
     match e {
         ScanError::Io(e) => e,

@@ -1,6 +1,7 @@
-//! A broker that leads and has nobody else in sync. It commits what only it has, so after a power cut it has to lead again.
-//! But the controller may have left it alone when its machine was dark already: then the others have more. So it notes in
-//! which leader epoch it was alone and had everything from before on its disk: in a checkpoint of our own.
+//! A leader that is the only member of its ISR. It commits records that only it has, so after a power cut it has to lead
+//! again. But the controller may have shrunk the ISR to it when its machine was already off: then the others have more. So
+//! the broker notes the leader epoch in which it was alone and had all earlier records on its disk. The checkpoint for that
+//! is our own.
 
 use super::{Log, LogError};
 
@@ -13,7 +14,7 @@ pub(super) struct Alone {
 }
 
 impl Log {
-    /// Nobody else is in sync from this leader epoch on.
+    /// Notes that no other replica is in sync from this leader epoch on.
     pub fn stand_alone(&mut self, epoch: i32) -> Result<(), LogError> {
         self.alone = Alone {
             epoch: self.sole_isr_epoch(),
@@ -35,8 +36,9 @@ impl Log {
         self.alone = Alone { epoch, next: None };
     }
 
-    /// After a power cut: the last leader epoch in which this broker is known to have lived, by a record or by the checkpoint.
-    /// Others may lack what it committed then. -1 if there is none; a log that syncs each write has everything.
+    /// After a power cut: the last leader epoch in which this broker is known to have lived, by a record or by the
+    /// checkpoint. Other replicas may be missing what it committed then. Returns -1 if no epoch is known. A log that syncs
+    /// each write has everything.
     pub fn last_active_epoch(&self) -> i32 {
         match self.config.flush_messages {
             1 => i32::MAX,

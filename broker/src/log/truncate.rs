@@ -79,7 +79,7 @@ impl Log {
         let segment = match opened {
             Ok(segment) => segment,
             Err(e) => {
-                // Nothing is asked of it any more, and its size is still told.
+                // The log serves no further requests, but still reports its size.
                 self.poisoned = true;
                 let unopened = Segment::open(&self.dir, offset, now_ms);
                 self.segments.extend(unopened.ok());

@@ -15,7 +15,7 @@ use crate::quota::CONNECTION_RATE;
 use crate::service::Broker;
 use crate::zk::{access, json, paths, quotas};
 
-/// Notifications are kept for those who were away this long.
+/// Time for which notifications are kept for absent brokers.
 const KEEP_MS: i64 = 15 * 60 * 1000;
 
 /// The overrides of every topic that has some.
@@ -36,8 +36,8 @@ pub(crate) async fn load_topics(
     Ok(configs.collect())
 }
 
-/// Reads the configurations of all topics. A broker is told of changes alone, and of those only while it has a session;
-/// a controller decides by them who may lead.
+/// Reads the configurations of all topics. A broker is notified only of changes, and only while it has a session. A
+/// controller needs the configurations to decide which replicas may lead.
 pub(crate) async fn reload_topics(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
     let before = broker.all_topic_overrides();
     let now = load_topics(client).await?;

@@ -1,8 +1,8 @@
 //! From every other broker an eye on the controller's process: where that has died, another controller is elected at
 //! once, and not when the ZooKeeper session of the old one ends. A connection to it is kept for this alone.
 //!
-//! Who is wrong about it does no harm: taking /controller away is how operators move the controller too, and the later
-//! epoch fences the former one's writes and requests.
+//! A broker that is wrong about it does no harm. Operators also move the controller by deleting /controller, and the later
+//! epoch fences the former controller's writes and requests.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::service::Broker;
 use crate::zk::json::{self, BrokerInfo};
 use crate::zk::{access, paths};
 
-/// The controller that is no more.
+/// The controller that has died.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeadController {
     /// its session, which owns /controller still
@@ -80,7 +80,7 @@ fn others(broker: &Broker) -> Neighbours {
     neighbours
 }
 
-/// The controller, and where it listens. `None`: there is none, or it is just leaving.
+/// The controller, and where it listens. Returns `None` if no broker is controller, or if the controller is leaving.
 pub async fn look_up(client: &ZkClient) -> Result<Option<(DeadController, BrokerInfo)>, Error> {
     let Some((data, controller)) = access::get(client, paths::CONTROLLER, false).await? else {
         return Ok(None);

@@ -1,11 +1,10 @@
-//! A broker that gets another id and keeps its data: `broker.id.former` names the one that it had, and the new one
-//! takes its place in everything that ZooKeeper has about replicas. Who follows the tutorial begins with broker 0 and
-//! then numbers three machines from 1 on. (Java refuses the start, and advises to remove all data.)
-//! Each step may be the last before a crash: the next start does what is left. The log directories get their new id after
-//! all this, when the broker has registered.
+//! A broker that gets another id and keeps its data: `broker.id.former` names the one that it had, and the new one takes its
+//! place in everything that ZooKeeper has about replicas. A user of the tutorial begins with broker 0 and then numbers three
+//! machines from 1 on. (Java refuses the start, and advises to remove all data.) Each step may be the last before a crash:
+//! the next start does what is left. The log directories get their new id after all this, when the broker has registered.
 //!
-//! **Only partitions whose logs are here are taken over from an ISR of one**, and nothing of a broker that runs: the folders
-//! are a copy of its own then, which lacks what it has written since. They are marked, so that a later start in which that
+//! **Only partitions whose logs are here are taken over from an ISR of one.** Nothing is taken over from a running broker:
+//! the folders are then a copy of its own, without its later writes. They are marked, so that a later start in which that
 //! broker is away for a moment doesn't take its place either.
 
 use std::collections::HashSet;
@@ -24,7 +23,7 @@ use crate::zk::access;
 use crate::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment};
 use crate::zk::paths;
 
-/// So long a registration may last whose owner has just been killed: a session of Kafka's usual length.
+/// Time for which the registration of a killed broker may remain: Kafka's usual session timeout.
 const USUAL_SESSION_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Gives the places of broker `former` to broker `new`, whose log directories have its data; refuses while either is
@@ -299,7 +298,7 @@ fn replace_assigned(assignment: &mut Assignment, former: i32, new: i32) -> bool 
     had
 }
 
-/// Nobody leads until the controller elects: the new one is in sync where the former was, if it has the log.
+/// Puts the new id in the former id's place in the ISR, if it has the log. It leads only once the controller elects it.
 fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bool) -> bool {
     if !has_log && state.isr == [former] {
         return false;

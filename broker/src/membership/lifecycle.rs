@@ -11,11 +11,11 @@ pub enum Seen {
     /// the session has expired, or could not be had
     Ended,
     Registered,
-    /// the broker id is registered by somebody else
+    /// another session has registered the broker id
     Taken {
         /// address and session of the owner, for messages
         by: String,
-        /// another broker answers at its own address, so waiting is in vain
+        /// another broker answers at its own address, so waiting does not help
         lives: bool,
     },
     /// ZooKeeper does not take the registration, though the session lives
@@ -113,7 +113,7 @@ impl Lifecycle {
                     because: Obstacle::Taken(by),
                 }
             }
-            // Whoever is to mend it has to be there first; a new session would be refused as well.
+            // An operator needs time to fix the cause, and a new session would be refused as well.
             (Phase::Registering { .. }, Seen::Refused(why)) => Next::RegisterAfter {
                 ms: 1000,
                 because: Obstacle::Refused(why),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_has_served_never_gives_up() {
+    fn broker_that_has_served_keeps_retrying_its_registration() {
         let (mut life, _) = Lifecycle::new(false, 1000);
         life.on(Seen::Connected, 0);
         life.on(Seen::Registered, 0);

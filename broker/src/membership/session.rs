@@ -154,8 +154,8 @@ fn file_in(log_dir: &Path) -> PathBuf {
     log_dir.join(FILE)
 }
 
-/// The session that a former run has left, if it left one. A copy of the file is none: its session may be that of
-/// a broker that lives.
+/// The session that a former run has left, if it left one. A copy of the file is ignored: its session may belong to a live
+/// broker.
 pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
     let path = file_in(log_dir);
     let text = fs::read_to_string(&path).ok()?;

@@ -14,7 +14,7 @@ use super::image::ClusterImage;
 #[derive(Debug)]
 pub struct MetadataCache {
     image: ArcSwap<ClusterImage>,
-    /// held by who makes the next image
+    /// held while the next image is built
     updating: Mutex<()>,
     changed: watch::Sender<u64>,
 }

@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_made_anew_has_another_id() {
+    fn recreated_topic_has_another_id() {
         let (image, _) = ClusterImage::default().updated(&request("t", 1, 0, 1));
         let (image, _) = image.updated(&request("t", 2, 0, 1));
         assert!(image.topic_name(&Uuid([1; 16])).is_none());

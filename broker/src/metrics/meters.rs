@@ -1,6 +1,6 @@
-//! Small counters with one writer each: what waits in this broker, its ISRs, its time as controller, its
-//! session, and the state that it is in. Mirrors DelayedOperationPurgatory, ReplicaManager, ControllerStats
-//! and SessionExpireListener of Kafka as far as their figures go.
+//! Small counters with one writer each: what waits in this broker, its ISRs, its time as controller, its session, and the
+//! state that it is in. Mirrors the metrics of Kafka's DelayedOperationPurgatory, ReplicaManager, ControllerStats and
+//! SessionExpireListener.
 
 use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
 use std::time::Duration;

@@ -79,7 +79,7 @@ pub struct Account {
     pub waited: Option<Duration>,
     /// a Fetch of another broker
     pub follower: bool,
-    /// how long its client was told to wait
+    /// the throttle time sent to the client
     pub throttled: Duration,
     conversions: Duration,
     /// bytes that were held only to convert records
@@ -87,7 +87,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// Records were written anew, in another format or codec.
+    /// Counts records that were rewritten in another format or codec.
     pub fn converted(&mut self, time: Duration, bytes: usize) {
         self.conversions += time;
         self.temporary = self.temporary.saturating_add(bytes);

@@ -34,16 +34,16 @@ pub struct TopicMeters {
 /// Outcome of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Produced {
-    /// records of so many bytes, converted from an old format or not
+    /// appended records and their size, converted from an old format or not
     Appended {
         messages: u64,
         bytes: u64,
         converted: bool,
     },
-    /// so many bytes were too large
+    /// bytes refused as too large
     TooLarge(u64),
     Corrupt,
-    /// so many records with this fault
+    /// number of records with this fault
     Invalid(Fault, u64),
     /// refused for another reason; whether through our own fault
     Refused {

@@ -1,5 +1,4 @@
-//! Report of the broker's activities, printed at SIGQUIT. Reads counters and the images of the moment, and waits for
-//! nobody.
+//! Report of the broker's activities, printed at SIGQUIT. Reads counters and the current images, and never waits.
 
 use std::io::{self, Write};
 

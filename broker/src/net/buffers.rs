@@ -1,6 +1,5 @@
-//! Read buffers of connections. A buffer whose requests are done is used again, by any connection
-//! of its thread: memory that comes from the system anew costs a page fault every 4 KB. Few are
-//! kept, and small ones, so that what idles takes next to nothing.
+//! Read buffers of connections. A buffer whose requests are done is reused by any connection of its thread: fresh memory
+//! from the system costs a page fault every 4 KB. Few are kept, and small ones, so that what idles takes next to nothing.
 
 use std::cell::RefCell;
 

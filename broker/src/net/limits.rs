@@ -90,7 +90,7 @@ pub(super) struct Limits {
     rate: Rate,
     listener_rates: HashMap<Arc<str>, Rate>,
     address_rates: HashMap<IpAddr, rate::Rate>,
-    /// with so many, those that have been silent are forgotten
+    /// at this number of addresses, the idle ones are forgotten
     most_addresses: usize,
 }
 
@@ -140,8 +140,8 @@ impl Limits {
         self.rate.may_accept(per_second, now_us).map_err(Some)
     }
 
-    /// A connection of an address that may begin so many a second (/config/ips). If it is one too many: for how long it
-    /// gets no answer before it is closed, in milliseconds. Then it counts nowhere.
+    /// Counts a connection from an address that may open `per_second` connections a second (/config/ips). If it is one too
+    /// many: for how long it gets no answer before it is closed, in milliseconds. Then it counts nowhere.
     pub(super) fn delay(
         &mut self,
         listener: &str,

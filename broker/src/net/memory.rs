@@ -12,7 +12,7 @@ use tokio::time::timeout;
 /// Requests below this size are not counted: they are bounded by the number of connections.
 const UNCOUNTED_REQUEST_BYTES: usize = 16 * 1024;
 
-/// A request that has waited for so long reports it, and again after each further one.
+/// Interval at which a waiting request reports that it waits.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Called when a request waits for long.

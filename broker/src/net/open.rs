@@ -22,8 +22,7 @@ pub(super) struct Activity {
     last_us: AtomicU64,
     going: AtomicBool,
     evict: Notify,
-    /// microseconds after `opened` until which the rest of a request should be here that memory is kept for;
-    /// 0: there is none
+    /// deadline for the rest of a request that has memory reserved, in microseconds after `opened`; 0: no such request
     due_us: AtomicU64,
     is_slow: AtomicBool,
 }
@@ -58,7 +57,7 @@ impl Activity {
         u64::try_from(us).unwrap_or(u64::MAX)
     }
 
-    /// Memory is kept for a request of so many bytes, which are not here yet.
+    /// Notes that memory is reserved for a request of `bytes` bytes, which have not arrived yet.
     pub(super) fn expects(&self, bytes: usize, now: Instant) {
         let time = Duration::from_micros(bytes as u64 * 1_000_000 / MIN_BYTES_PER_SECOND);
         let due = self.us_at(now + REPORT_INTERVAL + time);
@@ -115,7 +114,7 @@ impl OpenConnections {
         self.open.remove(&activity.id);
     }
 
-    /// Closes connections that hold memory for requests which they do not send. Somebody waits for it.
+    /// Closes connections that hold memory for requests which they do not send. Other connections wait for that memory.
     pub(super) fn evict_slow(&self, now: Instant) {
         for activity in self.open.values().filter(|a| a.keeps_others_waiting(now)) {
             activity.is_slow.store(true, Ordering::Relaxed);
@@ -124,7 +123,7 @@ impl OpenConnections {
         }
     }
 
-    /// Closes connections until so many are closed, those included that have their signal already.
+    /// Closes `excess` connections, counting those that are already signalled to close.
     pub(super) fn evict(&self, excess: usize) {
         let going = |a: &&Arc<Activity>| a.going.load(Ordering::Relaxed);
         let all = self.open.values();

@@ -107,7 +107,7 @@ pub(super) mod tests {
 
     /// A file of which nothing is in memory; `None` where the file system keeps it there (tmpfs).
     pub(in super::super) fn cold_file(bytes: &[u8]) -> Option<Arc<File>> {
-        // beside the programs: folders for temporary files are often in memory
+        // next to the executable: folders for temporary files are often in memory
         let beside = std::env::current_exe().ok()?.parent()?.to_owned();
         let file = tempfile::tempfile_in(beside).ok()?;
         file.write_all_at(bytes, 0).ok()?;

@@ -1,6 +1,5 @@
-//! Which requests of a connection can continue. Whoever a request waits for rings its signal; the connection
-//! then asks those that were rung for and no others, however many are in progress. Knows nothing of what
-//! they do.
+//! Which requests of a connection can continue. The task that a request waits for raises the request's signal. The
+//! connection then polls only the signalled requests, however many are in progress. Knows nothing of what they do.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -137,7 +137,7 @@ pub struct EpochEnd {
 }
 
 impl EpochEnd {
-    /// As Kafka's messages have it, where -1 is none.
+    /// Converts from the fields of Kafka's messages, where -1 means absent.
     pub fn of(epoch: i32, end: i64) -> Self {
         Self {
             epoch: Some(epoch).filter(|epoch| *epoch >= 0),
@@ -170,7 +170,7 @@ pub fn cut_by_epoch(
         };
     };
     let (offset, compared) = match (leader.epoch, own_end) {
-        // An epoch that this log does not have: the logs part before it, and nobody knows yet where (KIP-279).
+        // This log does not have that epoch: the logs diverge before it, at an offset that is not known yet (KIP-279).
         (Some(epoch), Some((own, own_end)))
             if own != epoch && !mutants::is(Mutant::TrustOtherEpoch) =>
         {

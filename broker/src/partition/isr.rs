@@ -9,7 +9,7 @@ use crate::mutants::{self, Mutant};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lagging {
     pub replica: i32,
-    /// records that it lacks; `None`: it has not fetched since this leader leads
+    /// records that it is missing; `None`: it has not fetched from this leader yet
     pub records: Option<i64>,
     /// since it had all there was
     pub behind_ms: i64,
@@ -50,7 +50,7 @@ pub enum IsrChangeResult {
     Changed(ChangeKind),
     /// surely nothing was changed: the ISR is what it was
     Refused,
-    /// nobody knows what holds, until the next LeaderAndIsr comes
+    /// the ISR is unknown until the next LeaderAndIsr arrives
     Unknown,
     /// to be asked for again
     Again(IsrChange),
@@ -66,7 +66,7 @@ pub struct Isr {
     committed: Vec<i32>,
     partition_epoch: i32,
     pending: Option<IsrChange>,
-    /// nobody joins before
+    /// no replica joins before this time
     closed_until_ms: i64,
 }
 
@@ -89,8 +89,8 @@ impl Isr {
         self.partition_epoch
     }
 
-    /// Whether a replica may be in sync for the controller, who may have written a change already: those
-    /// that are to leave count until that is confirmed, and one that is to join from the beginning.
+    /// Whether the controller may regard a replica as in sync, since it may have written a pending change already. A leaving
+    /// replica counts until the change is confirmed, and a joining replica counts from the start.
     pub fn may_have(&self, replica: i32) -> bool {
         if let Some(pending) = self
             .pending
@@ -102,7 +102,7 @@ impl Isr {
         self.committed.contains(&replica) || self.joining() == Some(replica)
     }
 
-    /// So many may be in sync.
+    /// The largest number of replicas that may be in sync.
     pub fn most(&self) -> usize {
         self.committed.len() + usize::from(self.joining().is_some())
     }
@@ -123,7 +123,7 @@ impl Isr {
         self.is_settled() && !self.committed.contains(&replica) && now_ms >= self.closed_until_ms
     }
 
-    /// Begins a change; to be called when there is none.
+    /// Begins a change. No other change may be pending.
     pub fn propose(&mut self, change: ChangeKind, leader: i32, leader_epoch: i32) -> IsrChange {
         let mut isr = self.committed.clone();
         match &change {
@@ -141,8 +141,8 @@ impl Isr {
         proposal
     }
 
-    /// The controller has answered. Only where the answer means that it has not even tried, the larger ISR may be
-    /// forgotten: after any other error somebody may have written it.
+    /// The controller has answered. The larger ISR may be forgotten only if the answer shows that the controller did not try
+    /// to write it. After any other error it may have been written.
     pub fn answered(
         &mut self,
         proposal: &IsrChange,

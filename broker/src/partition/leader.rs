@@ -1,5 +1,5 @@
-//! Leader of a partition: positions of its followers, high watermark and ISR changes: the high watermark,
-//! and who leaves and joins the ISR. Mirrors kafka.cluster.Replica and the leader's half of Partition.
+//! Leader of a partition: the positions of its followers, the high watermark, and the replicas that leave and join the ISR.
+//! Mirrors kafka.cluster.Replica and the leader's half of Partition.
 
 use proto::kafka::ErrorCode;
 
@@ -45,7 +45,7 @@ pub struct Position {
 pub enum RejectedFetch {
     /// the partition has no such replica, as far as this leader knows
     NoReplica,
-    /// its broker has registered anew since
+    /// its broker has registered again since
     FormerRun,
 }
 
@@ -117,10 +117,10 @@ impl Leader {
         leader
     }
 
-    /// An assignment has come to the broker that leads already. One that is no newer than what is known changes
-    /// nothing: a later change of the ISR may be written. Where an epoch is missing, another broker may have led, and
-    /// followers may have cut what they had fetched here (Java believes that they have it still). Gives the replicas
-    /// that are in sync no more.
+    /// An assignment has come to the broker that leads already. One that is no newer than what is known changes nothing: a
+    /// later change of the ISR may be written. Where an epoch is missing, another broker may have led, and followers may
+    /// have cut what they had fetched here (Java believes that they have it still). Returns the replicas that are no longer
+    /// in sync.
     pub fn update_assignment(
         &mut self,
         assigned: &Assignment,
@@ -150,7 +150,7 @@ impl Leader {
             self.epoch = assigned.leader_epoch;
             self.epoch_start = log_end;
             for follower in &mut self.followers {
-                // nobody is brought back into the ISR by what it fetched before
+                // earlier fetches do not bring a follower back into the ISR
                 let since = if assigned.isr.contains(&follower.id) {
                     now_ms
                 } else {
@@ -182,7 +182,7 @@ impl Leader {
         self.epoch
     }
 
-    /// The epoch since which the log keeps all appended records: this broker has followed nobody since.
+    /// The epoch since which the log keeps all appended records: this broker has not been a follower since.
     pub fn since(&self) -> i32 {
         self.since
     }
@@ -309,8 +309,8 @@ impl Leader {
         })
     }
 
-    /// Discounts a time in which this broker itself stood still (a stopped process, a disk that did not answer), and
-    /// saw no fetch: that time is nobody's delay.
+    /// Discounts a pause of this broker (a stopped process, a stalled disk) in which it saw no fetch. That time does not
+    /// count as a follower's lag.
     pub fn discount_pause(&mut self, pause_ms: i64, now_ms: i64) {
         for follower in &mut self.followers {
             follower.fetched_ms = now_ms.min(follower.fetched_ms + pause_ms);
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn the_isr_and_who_is_about_to_join_it_hold_the_high_watermark() {
+    fn isr_and_joining_replica_hold_the_high_watermark() {
         let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
         assert_eq!(
             leader.high_watermark(10, &at(0)),

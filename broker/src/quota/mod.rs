@@ -1,8 +1,8 @@
 //! Quotas: what clients may take, and what they have taken.
 //!
-//! `table` says whose limit counts, `rate` measures by Java's formulas, `usage` is the machine of both: it decides who has
-//! to wait. `addresses` has the limits of new connections. All of them are
-//! pure; [`Quotas`] is how all connections share them. Mirrors kafka.server.QuotaFactory.QuotaManagers.
+//! `table` selects the limit that applies, `rate` measures by Java's formulas, and `usage` combines both to decide which
+//! client has to wait. `addresses` has the limits of new connections. All of them are pure; [`Quotas`] is how all
+//! connections share them. Mirrors kafka.server.QuotaFactory.QuotaManagers.
 
 mod addresses;
 pub mod rate;
@@ -24,7 +24,7 @@ pub use usage::{Figures, Usage, Windows};
 /// A broker's quotas.
 #[derive(Debug)]
 pub struct Quotas {
-    /// There was a limit since the start. Without one nobody looks at anything else here.
+    /// There was a limit since the start. Until then the other fields are not read.
     are_set: AtomicBool,
     usage: Mutex<Usage>,
     addresses: ArcSwap<Addresses>,

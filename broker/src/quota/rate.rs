@@ -2,7 +2,7 @@
 //! time. The formulas are Java's, since operators know what a limit does there. Mirrors SampledStat, Rate, Avg and
 //! TokenBucket of org.apache.kafka.common.metrics.stats, and kafka.utils.QuotaUtils.
 
-/// The time that counts: so many samples, each of this length.
+/// The measured period: `samples` samples of `length_ms` each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Window {
     pub samples: u64,
@@ -105,7 +105,7 @@ impl Rate {
         let time_ms = self.time_ms(window, now_ms) as f64;
         match limit > 0.0 {
             true => rounded((rate - limit) / limit * time_ms),
-            // It never is: one look each window. (Java's number overflows here, and nobody waits.)
+            // It never is: one look each window. (Java's number overflows here, and the client does not wait.)
             false => window.all_ms(),
         }
     }

@@ -135,7 +135,7 @@ impl Table {
         }
     }
 
-    /// The limit of those who are counted so.
+    /// The limit of the clients that are counted under `counted`.
     pub fn limit(&self, kind: Kind, counted: Client<'_>) -> Option<f64> {
         let Client { user, id } = counted;
         let default = || Some(Name::Default);

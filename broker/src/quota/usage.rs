@@ -105,9 +105,9 @@ impl Usage {
         }
     }
 
-    /// Counts what a consumer is about to get: whether it gets it, and how long it has to wait. Who gets nothing asks for
-    /// the same again. So what is larger than the limit of a whole window goes to one that had nothing for so long: it
-    /// would wait for ever otherwise, as with Java's broker.
+    /// Counts what a consumer is about to get: whether it gets it, and how long it has to wait. A consumer that gets nothing
+    /// repeats its fetch. So a response above the limit of a whole window is sent if the consumer got nothing during that
+    /// window. It would otherwise wait for ever, as with Java's broker.
     pub fn fetch(&mut self, client: Client, bytes: f64, now_ms: u64) -> (bool, u64) {
         let window = self.windows.clients;
         let (account, _) = self.account(Kind::Fetch, client, now_ms);
@@ -129,8 +129,8 @@ impl Usage {
         Some(limit * (samples - 1) as f64 * (length_ms / 1000) as f64)
     }
 
-    /// Partitions that a client makes or deletes. Who has to wait is refused (`Err`) where it can understand that, and
-    /// gets what it wants all the same where it cannot.
+    /// Partitions that a client makes or deletes. A client over its quota is refused (`Err`) if it understands the refusal,
+    /// and is served otherwise.
     pub fn mutate(
         &mut self,
         client: Client,
@@ -157,7 +157,7 @@ impl Usage {
         }
     }
 
-    /// A client was told to wait.
+    /// Records the throttle time that was sent to a client.
     pub fn waits(&mut self, kind: Kind, client: Client, ms: u64, now_ms: u64) {
         let (account, _) = self.account(kind, client, now_ms);
         account.waits.record(ms as f64, now_ms);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_that_waits_as_told_keeps_to_its_rate() {
+    fn producer_that_obeys_throttle_times_keeps_to_its_rate() {
         let mut usage = usage(&[("users/u", "producer_byte_rate", "1000")]);
         let (mut now, mut sent) = (0, 0.0);
         while now < 600_000 {

@@ -63,7 +63,7 @@ pub(super) fn apply(
     let mut compared = true;
     let log = &mut partition.log;
     match work {
-        // the log was cut or made anew meanwhile: where it ends is where the next fetch begins
+        // the log was truncated or recreated meanwhile: the next fetch begins at its end
         Work::Append { from, .. } if log.log_end() != from => {}
         Work::Look => {}
         Work::Append {

@@ -348,7 +348,7 @@ mod tests {
         assert!(fence.take_due(|_| true).is_empty());
         let late = fence.check(&assigned(4));
         assert_eq!(late, Err(ErrorCode::STALE_CONTROLLER_EPOCH));
-        // the topic goes, and may be made anew
+        // the topic is deleted, and may be created again
         fence.has_stopped(&Stopped {
             delete: true,
             ..stopped(5)

@@ -75,7 +75,7 @@ impl FetchSession {
         }
     }
 
-    /// The leader has answered. After an error everything begins anew.
+    /// The leader has answered. After an error the session starts over.
     pub(super) fn answered(&mut self, error: ErrorCode, id: i32) -> Result<(), ErrorCode> {
         match error {
             ErrorCode::NONE => {
@@ -98,7 +98,7 @@ impl FetchSession {
         }
     }
 
-    /// Nobody knows what has reached the leader: the next request ends this session.
+    /// Makes the next request end this session, because it is unknown what has reached the leader.
     pub(super) fn begin_anew(&mut self) {
         self.epoch = FULL;
     }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_begins_continues_and_begins_anew() {
+    fn session_begins_continues_and_starts_over() {
         let mut session = FetchSession::default();
         assert_eq!(next(&session, 12), (0, 0, 1, 0));
         session.answered(ErrorCode::NONE, 7).unwrap();

@@ -34,7 +34,7 @@ use crate::names::TopicPartition;
 use crate::partition::follower::LeaderFeatures;
 use crate::shard::{ShardGone, Shards};
 
-/// An answer that is on its way gets so much time when there are new partitions to fetch.
+/// Time that a pending answer gets to arrive when there are new partitions to fetch.
 const PENDING_ANSWER_GRACE: Duration = Duration::from_millis(10);
 /// From this version of Fetch on topics are named by their ids.
 const BY_ID: i16 = 13;
@@ -50,7 +50,7 @@ pub(crate) trait Peers: Send + Sync {
     /// Of this broker's registration.
     fn broker_epoch(&self) -> i64;
     fn config(&self) -> Arc<KafkaConfig>;
-    /// So many bytes have come for a replica here.
+    /// Counts the bytes that have arrived for a local replica.
     fn replicated(&self, partition: &TopicPartition, bytes: usize);
 }
 
@@ -66,12 +66,12 @@ pub(super) enum Order {
     Report(oneshot::Sender<Report>),
 }
 
-/// A fetcher's figures, for the metrics.
+/// A fetcher's metrics.
 #[derive(Debug)]
 pub(crate) struct Report {
     /// requests a second, over the last minute or so
     pub(crate) rate: f64,
-    /// records that each partition lacks, by the leader's last answer
+    /// records that each partition is missing, by the leader's last answer
     pub(crate) lags: Vec<(TopicPartition, i64)>,
     /// partitions that fail again and again
     pub(crate) failing: usize,
@@ -193,7 +193,7 @@ impl Fetcher {
         }
     }
 
-    /// Works until nobody can give orders any more.
+    /// Runs until the channel of orders is closed.
     pub(super) async fn run(mut self) {
         let mut wait = Wait::ForOrders;
         while self.next_orders(wait).await {
@@ -275,7 +275,7 @@ impl Fetcher {
                     gone = true;
                 }
                 Order::Report(to) => {
-                    // whoever asked may have gone
+                    // the caller may have gone
                     let _ = to.send(Report {
                         rate: self.rate.at(Instant::now()),
                         lags: self.followers.lags().collect(),

@@ -107,7 +107,7 @@ impl Fetchers {
         self.send(&mut state, orders);
     }
 
-    /// Shares the partitions out anew if num.replica.fetchers has changed.
+    /// Redistributes the partitions if num.replica.fetchers has changed.
     pub(crate) fn resize(&self) {
         let count = count_of(&*self.peers);
         let mut state = self.lock();
@@ -124,8 +124,8 @@ impl Fetchers {
         self.send(&mut state, orders);
     }
 
-    /// The figures of each fetcher, with the name that Java gives its thread. One that waits for a machine that does
-    /// not answer is left out.
+    /// The metrics of each fetcher, with the name that Java gives its thread. One that waits for a machine that does not
+    /// answer is left out.
     pub(crate) async fn reports(&self) -> Vec<(String, Report)> {
         let asked: Vec<_> = {
             let state = self.lock();
@@ -147,7 +147,7 @@ impl Fetchers {
         reports
     }
 
-    /// The end: nobody is followed any more.
+    /// Stops all fetchers for good.
     pub(crate) fn close(&self) {
         let mut state = self.lock();
         state.is_over = true;
@@ -187,7 +187,7 @@ impl Fetchers {
             fetcher,
         };
         let fetcher = Fetcher::new(identity, self.peers.clone(), self.shards.clone(), orders);
-        // there is none only when the broker has ended
+        // a thread is missing only when the broker has ended
         if let Some(seat) = self.threads.next() {
             seat.spawn(fetcher.run());
         }

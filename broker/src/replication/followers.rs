@@ -24,16 +24,16 @@ use crate::shard::Throttle;
 /// After the first failure; each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
-/// One that has to wait, as replication takes more than it may, is looked at so much later.
+/// Delay until a partition that the replication quota holds back is checked again.
 const HELD_BACK: Duration = Duration::from_millis(200);
 
 /// Backoff of a partition whose disk is full.
 const NO_ROOM: Duration = Duration::from_secs(1);
 
-/// So many failures in a row are more than the moment in which a cluster learns of an election.
+/// Number of consecutive failures that the spread of an election's result no longer explains.
 const PERSISTENT_FAILURES: u32 = 5;
 
-/// The pause after so many failures, `most` at most (replica.fetch.backoff.ms).
+/// The pause after `failures` failures, up to `most` (replica.fetch.backoff.ms).
 pub(super) fn pause_after(failures: u32, most: Duration) -> Duration {
     let grown = FIRST_PAUSE.saturating_mul(1 << failures.saturating_sub(1).min(16));
     grown.min(most)
@@ -245,7 +245,7 @@ impl Followers {
         }
     }
 
-    /// Returns the next work of partitions that cannot fetch yet; `None` if there is none.
+    /// Returns the next work of partitions that cannot fetch yet, if any.
     pub(super) fn next(&mut self, leader: LeaderFeatures) -> Option<Todo> {
         if self.due.is_empty() {
             return None;
@@ -454,7 +454,7 @@ impl Followers {
         self.due.push(partition);
     }
 
-    /// Records that each partition lacks, by its leader's last answer.
+    /// Records that each partition is missing, by its leader's last answer.
     pub(super) fn lags(&self) -> impl Iterator<Item = (TopicPartition, i64)> {
         self.partitions.iter().filter_map(|(partition, followed)| {
             followed.follower.as_ref()?;
@@ -519,7 +519,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_lacks_records_waits_while_replication_takes_too_much() {
+    fn lagging_replica_waits_while_replication_is_throttled() {
         let throttle = Throttle::new(Window::default());
         throttle.set_replicas("t", Some("*"), 1);
         throttle.set_limit(Some(0));

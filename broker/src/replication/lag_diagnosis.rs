@@ -14,7 +14,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Lacking {
     pub(super) partitions: usize,
-    /// the one that lacks most, and how many records
+    /// the partition with the largest lag, and that lag in records
     pub(super) worst: (TopicPartition, i64),
     /// they wait since replication takes more than this broker's limit
     pub(super) is_held_back: bool,
@@ -37,7 +37,7 @@ pub(super) struct Behind {
 }
 
 impl Behind {
-    /// One fetch took so long: until the answer was here, and until it was written.
+    /// Adds the times of one fetch: the wait for the answer, and the write.
     pub(super) fn fetched(&mut self, waiting: Duration, writing: Duration) {
         self.waiting += waiting;
         self.writing += writing;

@@ -26,7 +26,7 @@ impl ReplicaManager {
     /// Bytes of the volume of each log directory that has not failed: all of them, and those that are free.
     pub(crate) async fn log_dir_space(&self) -> Vec<(PathBuf, (u64, u64))> {
         let dirs = self.log_dirs().await;
-        // a disk that does not answer holds up nobody else
+        // a stalled disk must not block other tasks
         let looked = tokio::task::spawn_blocking(move || {
             let sound = dirs.into_iter().filter(|(_, has_failed)| !has_failed);
             let spaces = sound.filter_map(|(dir, _)| {

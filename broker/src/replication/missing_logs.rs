@@ -20,8 +20,8 @@ pub(crate) struct MissingLog {
 }
 
 impl ReplicaManager {
-    /// Partitions that are to be here and have no log yet. One that is in use has one, though somebody may have taken its
-    /// folder away.
+    /// Partitions that are to be here and have no log yet. A partition in use has a log, even if its folder has been
+    /// removed.
     pub(crate) async fn missing_logs(&self, request: &LeaderAndIsrRequest) -> Vec<MissingLog> {
         let logs = self.logs().await;
         let grouped = request.topic_states.iter().flat_map(|topic| {

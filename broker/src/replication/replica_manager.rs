@@ -2,7 +2,7 @@
 //! to their leaders, data removed. All partitions of a request go through each step together. Mirrors the control
 //! side of kafka.server.ReplicaManager.
 //!
-//! Who leads is known to the shards. Which requests count is known to the [`Fence`].
+//! The shards know the leaders. The [`Fence`] knows which requests count.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -71,7 +71,7 @@ impl ReplicaManager {
         self.fetchers.get()
     }
 
-    /// Sets who is notified of leaderships; once, before requests are served.
+    /// Sets the listeners for changes of leadership. Called once, before requests are served.
     pub fn listen(&self, listeners: Vec<Box<dyn LeadershipListener>>) {
         let _ = self.listeners.set(listeners);
     }
@@ -268,7 +268,7 @@ impl ReplicaManager {
                 Err(e) => {
                     error!("{} cannot take its role: {e}", assigned.partition);
                     codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
-                    // others are told who leads now; nothing is fetched for a disk that has failed
+                    // the listeners learn the new leader; nothing is fetched for a failed disk
                     if assigned.state.leader != self.id {
                         let led = self
                             .lock()
@@ -457,7 +457,7 @@ impl ReplicaManager {
 /// On the shard's thread. Whether the partition was led here before, without a break if it is led on.
 pub fn take_role(partition: &mut Partition, id: i32, state: &Assignment) -> Result<bool, LogError> {
     let led = matches!(partition.role(), Role::Leader(_));
-    // the controller replaces one on a disk that has failed: whoever waits there asks the new leader
+    // the controller replaces a leader on a failed disk: requests that wait there go to the new leader
     if let Err(error) = partition.log.check_usable() {
         if state.leader != id {
             partition.become_follower(state);
@@ -466,7 +466,7 @@ pub fn take_role(partition: &mut Partition, id: i32, state: &Assignment) -> Resu
     }
     if state.leader == id {
         partition.become_leader(state)?;
-        // where an epoch is missing, coordinators read anew what is there
+        // if an epoch was skipped, the coordinators reload the partition
         let Role::Leader(leader) = partition.role() else {
             return Ok(led);
         };
@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_partition_whose_folder_is_taken_away_does_not_begin_anew() {
+    async fn partition_whose_folder_is_removed_is_not_recreated() {
         let dir = tempfile::tempdir().unwrap();
         let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
         let settings = LogManagerSettings::default();

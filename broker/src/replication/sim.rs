@@ -31,7 +31,7 @@ pub enum Request {
 /// The answer to a question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaderAnswer {
-    /// -1 where there is none
+    /// -1 if absent
     EndOfEpoch {
         epoch: i32,
         end: i64,

@@ -261,7 +261,7 @@ async fn fetches_are_as_configured_and_one_partition_holds_up_no_other() {
     let offsets = offsets.await.unwrap().unwrap();
     assert_eq!((offsets.log_end, offsets.high_watermark), (3, 2));
 
-    // a session that the leader has given up begins anew
+    // a session that the leader has dropped starts over
     let lost = ErrorCode::INVALID_FETCH_SESSION_EPOCH;
     leader.send(lost, Vec::new()).await;
     let anew = leader.fetch().await;

@@ -1,8 +1,8 @@
 //! In which version this broker asks others: the lower of what the other one lists and what
 //! inter.broker.protocol.version allows. Mirrors org.apache.kafka.server.common.MetadataVersion.
 //!
-//! Different from Java on purpose: Java's brokers send in the versions of their configuration, whoever listens, so
-//! that one of 3.9 beside one of 2.7 has to be set to 2.7. That setting works here too, and is not needed.
+//! Different from Java on purpose: Java's brokers send the versions of their configuration, whatever the peer supports. A
+//! 3.9 broker in a cluster with a 2.7 broker thus has to be set to 2.7. That setting works here too, and is not needed.
 
 use proto::kafka::Request;
 use proto::kafka::messages::fetch::FetchRequest;

@@ -157,8 +157,8 @@ pub(crate) fn rules(broker: &Arc<Broker>, epoch: i32) -> Rules {
             ),
         ],
         unclean: Box::new(move |topic| topics.topic_config(topic).unclean_leader_election_enable),
-        // a controller of 2.7 writes znodes anew without their ids (Java gives them other ones then,
-        // and refuses the logs that have the first)
+        // a 2.7 controller rewrites znodes without their ids (Java then assigns new ids, and refuses the logs that have the
+        // old ones)
         topic_id: Box::new(move |topic, znode| {
             let stored = logs
                 .replicas

@@ -1,5 +1,5 @@
-//! Before a transaction's first record in a partition, its coordinator is asked whether the partition is in it (KIP-890):
-//! a record that comes late would begin a transaction that nobody ends. Mirrors kafka.server.AddPartitionsToTxnManager.
+//! Asks the coordinator whether a partition belongs to a transaction, before the transaction's first record in it (KIP-890).
+//! A late record would otherwise open a transaction that never ends. Mirrors kafka.server.AddPartitionsToTxnManager.
 #![allow(
     clippy::disallowed_methods,
     reason = "measures how long coordinators take"
@@ -25,8 +25,8 @@ const LOGGER: &str = "broker::txn";
 /// Brokers ask each other from this version on; older ones are not asked.
 const OF_BROKERS: i16 = 4;
 
-/// A code for each partition, as producers know it. `knows_abortable`: the request's version has TRANSACTION_ABORTABLE, after
-/// which a producer goes on once it has aborted (`TransactionSupportedOperation`).
+/// A code for each partition, as producers know it. `knows_abortable`: the request's version has TRANSACTION_ABORTABLE,
+/// after which a producer aborts and continues (`TransactionSupportedOperation`).
 pub(crate) async fn verify(
     broker: &Broker,
     transactional_id: &str,

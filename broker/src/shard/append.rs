@@ -1,6 +1,6 @@
-//! Appends that came together are written together, one call for a partition: the system keeps what it is given at
-//! once in few large pieces, which cost it far less than many small ones. Nobody gets the result of an append and no
-//! reader sees it before it is written.
+//! Appends that came together are written together, one call for a partition: the system keeps what it is given at once in
+//! few large pieces, which cost it far less than many small ones. An append is neither answered nor visible to readers
+//! before it is written.
 
 use std::time::Duration;
 
@@ -13,8 +13,7 @@ use super::worker::{Worker, after, not_here};
 use crate::clock::now_ms;
 use crate::log::{AppendInfo, LogError, Offsets};
 
-/// When so many bytes or appends have come together, they are written before more are taken: the first of
-/// them have waited long enough.
+/// Bytes, and appends, at which the staged ones are written before more are accepted. Bounds the wait of the first.
 const ENOUGH_BYTES: usize = 512 * 1024;
 const ENOUGH_APPENDS: usize = 64;
 
@@ -131,7 +130,7 @@ impl Worker {
     }
 }
 
-/// Whether to look at the clock: records of old formats, and compressed ones, may be written anew.
+/// Whether the append is worth timing: records in old formats and compressed records may be rewritten.
 fn may_be_converted(records: &[u8]) -> bool {
     const MAGIC: usize = 16;
     const CODEC: usize = 22;

@@ -37,8 +37,8 @@ pub(super) fn runs_since(dir: &Path) -> io::Result<bool> {
     Ok(!boot.is_empty() && checkpoint::read_boot(dir)?.is_some_and(|noted| noted == boot))
 }
 
-/// Takes the note of a directory that has failed away. A disk that takes nothing at all keeps it, and holds up whoever
-/// touches it: nobody waits for that.
+/// Takes the note of a directory that has failed away. A disk that accepts no writes keeps the note and blocks the thread
+/// that touches it, so the caller does not wait.
 pub(super) fn forget(dir: PathBuf) {
     let thread = std::thread::Builder::new().name("log-boot-note".into());
     let begun = thread.spawn(move || {
@@ -73,7 +73,7 @@ impl BootNotes {
         self.failed = failed;
     }
 
-    /// The directories were another broker's, or nobody's: the notes tell nothing of what this one had.
+    /// Ignores the notes, because the directories belonged to another broker or to none.
     pub fn distrust(&mut self) {
         self.may_lack_records = true;
     }

@@ -141,12 +141,12 @@ impl Cleaner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether this thread goes on.
+    /// Whether this thread should continue.
     fn wants(state: &State, thread: usize) -> bool {
         !state.is_over && thread < state.settings.threads
     }
 
-    /// Waits for so long, or until something has changed.
+    /// Waits for `time`, or until something changes.
     fn pause(&self, state: MutexGuard<'_, State>, time: Duration) {
         let waited = self.changed.wait_timeout(state, time);
         drop(waited.unwrap_or_else(PoisonError::into_inner));
@@ -203,7 +203,7 @@ impl Shards {
             if state.running.contains(&number) {
                 continue;
             }
-            // whoever drops all logs need not wait for a thread that sleeps
+            // dropping all logs must not wait for a sleeping thread
             let shards = self.downgrade();
             let thread = std::thread::Builder::new().name(format!("log-cleaner-{number}"));
             let handle = thread.spawn(move || {
@@ -317,7 +317,7 @@ impl Thread {
         let now = now_ms();
         let mut found = Vec::new();
         for (partition, survey) in &logs {
-            // what cannot be read now is told when it is compacted, or it has just gone
+            // an unreadable log is reported when it is compacted, or has just been deleted
             if let Ok(dirt) = DirtyRange::of(survey, now, &mut FromFiles(survey)) {
                 found.push((partition, survey, dirt));
             }
@@ -394,7 +394,7 @@ impl Thread {
         }
     }
 
-    /// The new segments' names are on stable storage before anybody relies on them.
+    /// Syncs the new segments' names to stable storage before anything relies on them.
     fn finish(
         &self,
         partition: &TopicPartition,
@@ -512,7 +512,7 @@ impl CleanerHost for Around<'_> {
                 *self.done_to = end;
                 Ok(())
             }
-            // after an error the shard has told why
+            // after an error the shard has logged the cause
             Ok(false) | Err(_) => Err(CleanError::GivenUp),
         }
     }

@@ -25,7 +25,7 @@ pub struct AppendItem {
     pub partition: TopicPartition,
     /// as the producer sent them
     pub records: Bytes,
-    /// what was found in them, if somebody has looked
+    /// the result of their validation, if that is done already
     pub checked: Option<Checked>,
     pub provided: AppendCondition,
 }
@@ -43,7 +43,7 @@ pub enum AppendCondition {
     InTransaction(i64, ProducerTxnStatus),
 }
 
-/// Records that were checked, and written anew where that is needed, away from the shard's thread.
+/// Records that were validated, and rewritten if necessary, outside the shard's thread.
 #[derive(Debug, Clone)]
 pub struct Checked {
     pub result: Result<Option<Validated>, RecordsError>,
@@ -94,7 +94,7 @@ impl AppendReply {
 }
 
 impl Appended {
-    /// The time of an append that wrote records anew, nearly all of it for that, and their bytes.
+    /// The duration and bytes of an append that rewrote its records. The rewrite takes nearly all of that time.
     pub fn conversion(&self) -> Option<(Duration, usize)> {
         let bytes = self.result.as_ref().ok()?.converted?;
         Some((self.took, bytes))
@@ -112,7 +112,7 @@ pub struct ReadItem {
     pub leader_epoch: Option<i32>,
     /// of the record before `offset`, where the reader gives it: its log may be another one
     pub last_fetched_epoch: Option<i32>,
-    /// who fetches to have a replica
+    /// the follower, if the fetch is for replication
     pub follower: Option<FollowerFetch>,
     /// a follower may answer too, with what it knows to be committed (KIP-392)
     pub any_replica: bool,
@@ -232,7 +232,7 @@ pub(super) enum Command {
     Append {
         items: Vec<AppendItem>,
         origin: Origin,
-        /// answer once all that are in sync have them (acks=all), or after so long
+        /// answer once the whole ISR has them (acks=all), or after this timeout
         commit_within: Option<Duration>,
         reply: AppendReply,
     },

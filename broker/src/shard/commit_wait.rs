@@ -69,7 +69,7 @@ impl WaitingRequest {
         }
     }
 
-    /// One of them waits no more. Whether that was the last.
+    /// Ends the wait of one append. Returns whether it was the last.
     fn decided(&mut self, item: usize, uncommitted: Option<ErrorCode>) -> bool {
         self.done[item].uncommitted = uncommitted;
         self.open -= 1;
@@ -135,8 +135,8 @@ impl Partition {
         is_short.then_some(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND)
     }
 
-    /// The next append that need not wait any more, and its producer's answer. One of a leadership that is over may
-    /// have been cut off, whoever leads now.
+    /// The next append that need not wait any more, and its producer's answer. An append of an earlier leadership may have
+    /// been truncated, whichever broker leads now.
     fn next_committed(&mut self) -> Option<(Uncommitted, Option<ErrorCode>)> {
         let first = self.uncommitted.front()?;
         let error = match self.role() {

@@ -113,7 +113,7 @@ impl ShardContext {
         );
     }
 
-    /// Of a clock that never goes back: one that is set anew would take followers for dead.
+    /// Reads a monotonic clock: a jump of the wall clock would make followers seem dead.
     pub(super) fn now_ms(&self) -> i64 {
         self.clock.uptime_ms() as i64
     }
@@ -135,7 +135,7 @@ impl ShardContext {
         }
     }
 
-    /// For the one who asks the controller; `None` for anybody else.
+    /// Returns the ISR events for the task that asks the controller. Later calls return `None`.
     pub(super) fn take_events(&self) -> Option<UnboundedReceiver<IsrEvent>> {
         let mut listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner);
         listener.take()

@@ -29,7 +29,7 @@ pub(super) enum Event {
     Deleted(oneshot::Sender<()>),
     /// a renamed directory is to be removed
     RemoveDir(PathBuf),
-    /// the same with one that nobody has read from
+    /// the same for a copy that has had no readers
     RemoveCopy(PathBuf),
     /// renamed files are to be removed
     RemoveFiles(Vec<FileToDelete>),
@@ -54,7 +54,7 @@ pub(super) fn ask(
     answers.into_iter().flatten().collect()
 }
 
-/// All logs, with those that are not ready yet. Whoever gets ready meanwhile is in the shards' answers.
+/// All logs, with those that are not ready yet. A log that becomes ready meanwhile is in the shards' answers.
 pub(super) fn collect(shards: &Shards) -> Vec<Checkpointed> {
     let unready = shards.recovery().known();
     let mut logs = ask(shards, |reply| Command::Collect { reply });
@@ -98,7 +98,7 @@ pub(super) fn write_checkpoints(
             .filter_map(|l| Some((l.partition.clone(), of(l)?)))
             .collect();
         let key = (dir.to_owned(), name);
-        // of those who were never alone there is no such file
+        // the file is not created while no log has been the sole member of its ISR
         let has_none = name == checkpoint::ALONE && offsets.is_empty();
         let is_needless = has_none && !written.contains_key(&key);
         if !is_needless && written.get(&key) != Some(&offsets) {
@@ -336,7 +336,7 @@ pub(super) fn control(
     }
 }
 
-/// A partition's folder that somebody has removed takes what is written with it when this process ends. Java meets
+/// Fails the directory of a partition whose folder was removed: its writes would be lost when this process ends. Java meets
 /// that at the next new segment, and gives the log directory up too.
 fn fail_removed(logs: &[Checkpointed], dirs: &Dirs, shards: &Shards) {
     let is_gone = |dir: &Path| matches!(dir.try_exists(), Ok(false));

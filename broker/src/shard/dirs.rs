@@ -282,7 +282,7 @@ impl LogDirs {
         dirs.any(|(_, meta)| meta.other.iter().any(is_mark))
     }
 
-    /// The broker whose data this is runs elsewhere: these directories are a copy, which lacks what is written now.
+    /// Marks the directories as an outdated copy: their broker runs elsewhere, and its new writes are missing here.
     pub fn mark_outdated(&mut self, broker_id: i32) -> io::Result<()> {
         let dirs = self.dirs.iter_mut();
         for (path, meta) in dirs.filter(|(_, meta)| meta.broker_id == Some(broker_id)) {
@@ -450,7 +450,7 @@ pub(super) enum DirKind {
     Other,
 }
 
-/// Reads the name of a partition's directory; `None` if it is none.
+/// Parses the name of a partition's directory. Returns `None` for any other name.
 pub(super) fn parse_dir(name: &str) -> Option<DirKind> {
     if name.ends_with("-delete") {
         return Some(DirKind::Deleted);

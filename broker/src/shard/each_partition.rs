@@ -1,4 +1,4 @@
-//! Runs one operation on many partitions: all shards work on it, and nobody waits between two partitions.
+//! Runs one operation on many partitions. All shards work on it, with no wait between two partitions.
 
 use tokio::sync::oneshot;
 

@@ -66,7 +66,7 @@ impl Job {
     }
 }
 
-/// The start waits for so many bytes of each log directory to be checked: a few seconds on a memory card.
+/// Bytes of each log directory whose check the start waits for: a few seconds on a memory card.
 pub(super) const CHECKED_BEFORE: u64 = 64 << 20;
 
 /// For how many logs the start waits, of those in one directory. They are in the order of what is to be checked.
@@ -112,7 +112,7 @@ fn find_jobs(
     Ok((jobs, interrupted))
 }
 
-/// A broker that ended between the two steps that end a move has left the old log beside the new one. A note of a move
+/// A broker that stopped between the last two steps of a move has left both the old log and the new one. A note of a move
 /// that did not get so far must not stay: another folder may have its name one day.
 fn remove_replaced(
     jobs: &mut Vec<Job>,
@@ -153,8 +153,8 @@ fn remove_replaced(
     Ok(())
 }
 
-/// Java recommends to delete what lies on the disk that has failed. Without replication that may be all
-/// records: the partition began anew while its disk was away.
+/// Java recommends to delete what lies on the disk that has failed. Without replication that may be all records: the
+/// partition restarted empty while its disk was away.
 fn refuse_duplicates<'a>(jobs: &'a [Job]) -> Result<(), StartError> {
     let mut seen: HashMap<&TopicPartition, &Job> = HashMap::new();
     let other = |job: &'a Job| Some((seen.insert(&job.partition, job)?, job));
@@ -418,11 +418,11 @@ pub(super) fn load_one(
         log.log_start(),
         log.log_end()
     );
-    // what is wrong with the file is told when the log gets its role
+    // a fault in the file is reported when the log gets its role
     if let Ok(topic_id) = checkpoint::read_partition_metadata(&job.dir)? {
         dirs.loaded().insert(job.partition.clone(), topic_id);
     }
-    // whoever sends the shard a command after this finds the log there
+    // any later command to the shard finds the log there
     let command = Command::Host {
         partition: job.partition.clone(),
         log: Box::new(log),

@@ -33,8 +33,7 @@ use crate::threads::{Purpose, Threads};
 /// Commands that may wait in a shard's queue.
 const MAX_QUEUED_COMMANDS: usize = 1024;
 
-/// The threads that shards run on. Those beside them read what is not in memory: enough for a disk
-/// to have a queue.
+/// The threads that shards run on. Their blocking threads read what is not in memory, and are enough to fill a disk's queue.
 const THREADS: Purpose = Purpose {
     name: "log-shard",
     sockets: false,
@@ -55,7 +54,7 @@ pub struct LogDir {
 pub struct LogInDir {
     pub partition: TopicPartition,
     pub size: u64,
-    /// records that are committed and not here; of a copy on its way here, those that it lacks. -1: not known
+    /// committed records that are missing here, or in the copy of a log that is being moved here. -1: unknown
     pub lag: i64,
     /// it will take the place of the partition's log in another directory
     pub is_future: bool,
@@ -89,7 +88,7 @@ pub(super) struct Dirs {
     counts: Mutex<BTreeMap<PathBuf, usize>>,
     /// where operators want logs that are not there yet
     preferred: Mutex<HashMap<String, PathBuf>>,
-    /// logs that the start has opened and nobody has asked for yet, with the ids of their topics
+    /// logs that the start has opened and no request has claimed yet, with the ids of their topics
     loaded: Mutex<HashMap<TopicPartition, Option<String>>>,
     /// those that could not be written
     failed: watch::Sender<BTreeSet<PathBuf>>,
@@ -369,7 +368,7 @@ impl LogManager {
             )
             .await?;
         let log = answer.await.map_err(|_| ShardGone)?;
-        // whoever asked before may have gone when it was out of use, and before it was away
+        // an earlier caller may have been cancelled after the log was closed, and before its folder was removed
         let left = || {
             let parent_is_fine =
                 |dir: &PathBuf| dir.parent().is_some_and(|p| !self.dirs.has_failed(p));
@@ -388,7 +387,7 @@ impl LogManager {
         let (dirs, events) = (self.dirs.clone(), self.events.clone());
         let away = move || {
             let to = dir.with_file_name(delete_name(&partition));
-            // somebody who went before it was done has asked for it too
+            // an earlier, cancelled caller has requested the same rename
             if !file::rename_if_exists(&dir, &to)? {
                 return Ok(false);
             }

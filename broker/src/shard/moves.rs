@@ -1,5 +1,5 @@
-//! Moves of logs between the log directories, while they serve. A copy grows in a folder that ends in `-future`, beside
-//! the logs of its new directory; when it has all, the shard gives it the partition. Mirrors
+//! Moves of logs between the log directories, while they serve. A copy grows in the new directory, in a folder that ends in
+//! `-future`. When the copy is complete, the shard switches the partition to it. Mirrors
 //! kafka.server.ReplicaAlterLogDirsThread and the future logs of kafka.log.LogManager.
 //!
 //! The folder is there before the move is acknowledged, however many wait. What ends a broker before a move is over leaves
@@ -172,7 +172,7 @@ impl Moves {
         all.map(|entry| entry.moving.clone()).collect()
     }
 
-    /// Ends all threads; what is not done begins anew at the next start.
+    /// Ends all threads. An unfinished move starts over at the next start.
     pub(super) fn close(&self) {
         let threads = {
             let mut state = self.0.lock();
@@ -288,7 +288,7 @@ impl Shared {
             Err(why) => why,
         };
         if matches!(why, MoveError::Over) {
-            // the next start finds the folder, and begins anew
+            // the next start finds the folder, and starts the move over
             return Err(why);
         }
         if let Some(source) = self.dirs.dir_of(&partition.to_string()) {

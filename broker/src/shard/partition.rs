@@ -1,4 +1,4 @@
-//! One partition in its shard: its log, this broker's role in it, and who waits for it. Mirrors
+//! One partition in its shard: its log, this broker's role in it, and the requests that wait for it. Mirrors
 //! kafka.cluster.Partition; what a leader concludes from its followers' fetches is decided in `partition/leader.rs`.
 
 use std::collections::VecDeque;
@@ -22,7 +22,7 @@ use crate::partition::Assignment;
 use crate::partition::isr::{Confirmed, IsrChange, IsrChangeResult};
 use crate::partition::leader::{LagInputs, Leader, RejectedFetch};
 
-/// Refused appends are logged so often at most, for each partition.
+/// Minimum interval between log lines about refused appends, for each partition.
 const SHORTAGE_LOGGED_MS: i64 = 60_000;
 
 /// Role of this broker for a partition.
@@ -37,7 +37,7 @@ pub enum Role {
     },
 }
 
-/// A partition that is led here, in figures.
+/// The replica counts of a partition that is led here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InSync {
     pub replicas: usize,
@@ -55,11 +55,11 @@ pub struct Partition {
     pub(super) reads: StandingReads,
     /// in the order of their ends
     pub(super) uncommitted: VecDeque<Uncommitted>,
-    /// more is committed since those who wait were last looked at
+    /// more was committed since the waiting requests were last checked
     newly_committed: bool,
     /// records were appended since
     grown: bool,
-    /// somebody syncs what it has, and more may have come since
+    /// a sync is in progress, and more may have been appended since it began
     pub(super) is_syncing: bool,
     /// the control thread knows that its directory has failed
     pub(super) failure_reported: bool,
@@ -118,8 +118,8 @@ impl Partition {
         Ok(())
     }
 
-    /// After a power cut: the last leader epoch in which this broker is known to have lived. Where records count once they are
-    /// on the disk, it lacks nothing of any.
+    /// After a power cut: the last leader epoch in which this broker is known to have lived. If records count only once they
+    /// are on the disk, it has the records of every epoch.
     pub fn last_active_epoch(&self) -> i32 {
         match self.context.syncs_first {
             true => i32::MAX,
@@ -130,7 +130,7 @@ impl Partition {
     pub fn become_follower(&mut self, assigned: &Assignment) {
         let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
         self.role = Role::Follower { leader, epoch };
-        self.changed(); // whoever waits here must go elsewhere
+        self.changed(); // waiting requests must go elsewhere
     }
 
     /// The log moves out.
@@ -139,7 +139,7 @@ impl Partition {
         self.changed();
     }
 
-    /// Anything may have: everybody who waits has to look.
+    /// Marks everything as changed, so that all waiting requests are checked.
     pub(super) fn changed(&mut self) {
         (self.newly_committed, self.grown) = (true, true);
         self.context.note_commit();
@@ -272,7 +272,7 @@ impl Partition {
         })
     }
 
-    /// Whether somebody waits for what has happened.
+    /// Whether a request waits for what has changed.
     pub(super) fn concerns_waiters(&mut self) -> bool {
         let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
             || self.grown && self.reads.has_followers();
@@ -533,7 +533,7 @@ impl Partition {
             }
         };
         let bound = self.bound(isolation);
-        // whoever searches elsewhere cannot ask that afterwards
+        // a deferred search cannot check this afterwards
         if matches!(found, Err(LogError::DeferredSearch(_))) {
             self.check_settled(isolation)?;
         }

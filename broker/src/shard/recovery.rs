@@ -1,6 +1,6 @@
 //! Logs that a start does not wait for, since much of them is to be checked after a crash. Threads of their own recover
-//! them, the smallest first, and hand each to its shard. Until then nobody here knows the partition: clients are told
-//! NOT_LEADER_OR_FOLLOWER, and ask again. In Java's `LogManager.loadLogs` everybody waits for the last log.
+//! them, the smallest first, and hand each to its shard. Until then this broker does not know the partition: clients get
+//! NOT_LEADER_OR_FOLLOWER, and retry. In Java's `LogManager.loadLogs` all partitions wait for the last log.
 //!
 //! What the checkpoints have of such a log stays in them, and its directory is not marked as closed cleanly.
 
@@ -45,7 +45,7 @@ struct Unready {
     /// what the checkpoints have of it
     known: Checkpointed,
     to_check: u64,
-    /// somebody reads it and writes to its folder
+    /// a recovery thread reads the log and writes to its folder
     is_begun: bool,
     /// its partition is being deleted
     is_unwanted: bool,
@@ -123,7 +123,7 @@ impl Recovery {
         self.left.send_modify(|left| *left += 1);
     }
 
-    /// Whether this log is to be recovered. If so, nobody else may touch its folder until it is [`Self::remove`]d.
+    /// Whether this log is to be recovered. If so, only the caller may touch its folder until it is [`Self::remove`]d.
     fn begin(&self, partition: &TopicPartition) -> bool {
         let mut state = self.lock();
         if state.is_over {
@@ -136,7 +136,7 @@ impl Recovery {
         })
     }
 
-    /// So many bytes more of a log are checked. Whether its recovery is to go on.
+    /// Counts `bytes` more of a log as checked. Returns whether its recovery should continue.
     fn advance(&self, partition: &TopicPartition, bytes: u64) -> bool {
         let mut state = self.lock();
         let Some(log) = state.logs.get_mut(partition) else {
@@ -158,7 +158,7 @@ impl Recovery {
     /// The shard has the log, or it is of no use.
     fn remove(&self, partition: &TopicPartition) {
         if self.lock().logs.remove(partition).is_some() {
-            // without the lock, which those who are told of it may take
+            // without the lock, which the notified tasks may take
             self.left.send_modify(|left| *left -= 1);
         }
     }
@@ -167,7 +167,7 @@ impl Recovery {
         self.lock().is_over
     }
 
-    /// A partition is to be deleted: returns when nobody touches its folder any more.
+    /// Cancels the recovery of a partition that is to be deleted. Returns when no thread touches its folder any longer.
     pub(super) async fn call_off(&self, partition: &TopicPartition) {
         let unwanted = self.lock().logs.get_mut(partition).map(|log| {
             log.is_unwanted = true;
@@ -197,10 +197,10 @@ fn megabytes<'a>(logs: impl Iterator<Item = &'a Unready>) -> u64 {
     logs.map(|log| log.to_check).sum::<u64>() >> 20
 }
 
-/// The logs of one directory that nobody recovers yet.
+/// The logs of one directory whose recovery has not begun.
 type Queue = Arc<Mutex<VecDeque<(Job, LogConfig)>>>;
 
-/// Recovers these logs, with so many threads for each directory.
+/// Recovers these logs, with `threads` threads for each directory.
 pub(super) fn recover(
     jobs: Vec<(Job, LogConfig)>,
     dirs: &Arc<Dirs>,
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_deletion_waits_for_who_writes_to_the_folder() {
+    async fn deletion_waits_for_a_running_recovery() {
         let recovery = Recovery::default();
         let [begun, queued] = [0, 1].map(|partition| add(&recovery, partition));
         assert!(recovery.begin(&begun) && recovery.advance(&begun, 1000));

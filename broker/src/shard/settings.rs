@@ -14,7 +14,7 @@ pub struct LogManagerSettings {
     pub io_threads: usize,
     /// `num.recovery.threads.per.data.dir`
     pub recovery_threads: usize,
-    /// bytes of each log directory that are checked before the start goes on
+    /// bytes of each log directory that are checked before the start continues
     pub checked_before: u64,
     /// `num.replica.alter.log.dirs.threads`; one a directory without it
     pub move_threads: Option<usize>,

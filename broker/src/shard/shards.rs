@@ -225,8 +225,8 @@ impl Shards {
         &self.threads
     }
 
-    /// Spreads the shards over so many threads from now on, but no more than there are shards
-    /// (`num.io.threads`). Each moves when it comes to it, with its queue. Returns how many there are.
+    /// Spreads the shards over `threads` threads from now on, at most one thread per shard (`num.io.threads`). Each moves
+    /// when it comes to it, with its queue. Returns how many there are.
     pub(crate) async fn resize(&self, threads: usize) -> std::io::Result<usize> {
         let count = threads.clamp(1, self.senders.len());
         self.threads.resize(count)?;
@@ -253,7 +253,7 @@ impl Shards {
         &self.context.cleaner
     }
 
-    /// For who must not keep the logs open.
+    /// Returns a handle that does not keep the logs open.
     pub(super) fn downgrade(&self) -> WeakShards {
         WeakShards {
             senders: Arc::downgrade(&self.senders),

@@ -23,7 +23,7 @@ use crate::clock::Clock;
 use crate::log::{Disk, FlushJob, FlushTicket, Log, LogError, Offsets};
 use crate::names::TopicPartition;
 
-/// No append gives up by itself: whoever waits for it does.
+/// An append never times out by itself: the caller gives up instead.
 const FOR_EVER: Duration = Duration::from_secs(1 << 30);
 
 pub struct SimShard {
@@ -197,7 +197,7 @@ impl SimShard {
         self.remove_files();
     }
 
-    /// Nobody reads from a file later than he has asked.
+    /// Removes files at once: no simulated reader uses a file after its request.
     fn remove_files(&mut self) {
         for event in self.events.try_iter() {
             match event {

@@ -62,7 +62,7 @@ struct State {
 
 #[derive(Debug, Clone, Copy, Default)]
 struct SlotState {
-    /// of the one standing read that counts; 0 if there is none
+    /// ticket of the one standing read that counts, or 0
     ticket: u64,
     /// index into the results of the last round that had one for this slot
     position: usize,

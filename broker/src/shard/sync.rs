@@ -31,7 +31,7 @@ impl Partition {
         job
     }
 
-    /// A sync has ended, whoever asked for it.
+    /// Handles the end of a sync, whatever requested it.
     pub(super) fn sync_ended(&mut self) {
         self.is_syncing = false;
         self.raise_high_watermark();

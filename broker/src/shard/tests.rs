@@ -378,7 +378,7 @@ fn dropped_requests_leave_the_waiters() {
 
 /// The controller's connection may end at any moment; it asks again on the next one.
 #[test]
-fn a_deletion_that_nobody_waits_for_is_done_when_it_is_asked_for_again() {
+fn cancelled_deletion_completes_when_it_is_repeated() {
     let dir = tempfile::tempdir().unwrap();
     let manager = start(dir.path());
     run(async {
@@ -413,7 +413,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 
 /// The checkpoints know logs by their names.
 #[test]
-fn a_partition_made_anew_knows_nothing_of_the_old_one() {
+fn recreated_partition_inherits_no_checkpoints() {
     let dir = tempfile::tempdir().unwrap();
     let manager = start(dir.path());
     run(async {
@@ -598,7 +598,7 @@ fn files_of_deleted_segments_go_in_the_background() {
     manager.close(-1);
 }
 
-/// A disk that is gone at the start takes its partitions with it, and nobody makes them anew elsewhere.
+/// The partitions of a disk that is missing at the start are unavailable, and are not recreated elsewhere.
 #[test]
 fn a_directory_that_cannot_be_used_is_left_out() {
     let dir = tempfile::tempdir().unwrap();

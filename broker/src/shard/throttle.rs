@@ -16,7 +16,7 @@ use crate::clock::Clock;
 /// No limit.
 const NONE: i64 = i64::MAX;
 
-/// The time over which a rate is measured: so many samples, each of this length.
+/// The period over which a rate is measured: `samples` samples of `length` each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Window {
     pub samples: usize,
@@ -107,7 +107,7 @@ impl Throttled {
     }
 }
 
-/// One of a broker's limits. Shared by all who copy.
+/// One of a broker's limits. Shared by all tasks that copy.
 #[derive(Debug)]
 pub struct Throttle {
     clock: Clock,

@@ -30,13 +30,13 @@ pub(super) type Loading = BTreeMap<Arc<str>, State>;
 pub(super) enum Timer {
     /// look for transactions that have been open for too long
     TimedOut,
-    /// look for transactional ids that nobody uses
+    /// look for unused transactional ids
     Expired,
     /// markers that have failed are due again
     Mark(Markers),
     /// the last record of a transaction could not be written
     Complete(Arc<str>),
-    /// whoever waits for the end of a transaction has waited for long enough
+    /// a request that waits for the end of a transaction has timed out
     Waited(Arc<str>, Token),
 }
 
@@ -44,7 +44,7 @@ pub(super) enum Timer {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Asker {
     End(Token),
-    /// a producer that begins anew, and has to ask again
+    /// a restarted producer, which has to ask again
     Init(Token),
     /// its time is over
     Clock,
@@ -128,7 +128,7 @@ impl TransactionCoordinator {
 
     // ---- InitProducerId ----
 
-    /// Whether the request needs a producer id that nobody has had.
+    /// Whether the request needs a new producer id.
     pub fn needs_producer_id(&self, request: &InitRequest) -> bool {
         match self.find(&request.transactional_id) {
             Err(_) => false,
@@ -367,7 +367,7 @@ impl TransactionCoordinator {
         self.answer(&step, result.map(|()| producer));
     }
 
-    /// Answers whoever waits for this step.
+    /// Answers the request that waits for this step.
     fn answer(&mut self, step: &Step, result: Result<Producer, ErrorCode>) {
         let code = result.err().unwrap_or(ErrorCode::NONE);
         match *step {

@@ -34,7 +34,7 @@ impl Default for Config {
 pub struct InitRequest {
     pub transactional_id: Arc<str>,
     pub timeout_ms: i32,
-    /// who asks, where it goes on after an error and does not begin anew (KIP-360)
+    /// the requesting producer, if it continues after an error instead of starting over (KIP-360)
     pub goes_on: Option<Producer>,
 }
 

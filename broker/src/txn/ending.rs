@@ -13,8 +13,8 @@ use crate::names::TopicPartition;
 /// After a first failure, and twice as long after each further one.
 const BACKOFF_MS: u64 = 10;
 const LONGEST_BACKOFF_MS: u64 = 1000;
-/// A partition that the metadata has not got for so long is deleted. (Java believes the first look. A coordinator that has
-/// just taken over may not have heard of a new topic yet.)
+/// A partition that is missing from the metadata for this long counts as deleted. (Java believes the first look. A
+/// coordinator that has just taken over may not have heard of a new topic yet.)
 const GONE_MS: u64 = 5000;
 
 /// Longest wait for the end of the transaction before.
@@ -72,7 +72,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Whether the transaction still lacks markers of this decision.
+    /// Whether the transaction still needs markers of this decision.
     fn are_wanted(&self, markers: &Markers) -> bool {
         let Some(transaction) = self.transactions.get(&markers.transactional_id) else {
             return false;
@@ -165,7 +165,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// The markers are there, and the log could not be told: it is tried until another broker leads.
+    /// Schedules a retry when the markers are written but the append to the log has failed. Retries end when another broker
+    /// leads.
     pub(super) fn complete_later(&mut self, id: &Arc<str>) {
         let due = self.now.mono_ms + LONGEST_BACKOFF_MS;
         self.timers.set(due, Timer::Complete(id.clone()));

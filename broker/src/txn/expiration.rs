@@ -1,5 +1,5 @@
-//! Timed work of the coordinator: it aborts transactions that have been open for too long, and forgets
-//! transactional ids that nobody uses. Part of its machine.
+//! Timed work of the coordinator: it aborts transactions that have been open for too long, and expires unused transactional
+//! ids. Part of its machine.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ impl TransactionCoordinator {
         self.timers.set(due, Timer::Expired);
     }
 
-    /// The transactional ids of those that this is true of and that nobody changes.
+    /// The transactional ids that match `which` and have no change in progress.
     fn idle(&self, which: impl Fn(&Transaction) -> bool) -> Vec<Arc<str>> {
         let all = self.transactions.iter();
         all.filter(|(_, transaction)| !transaction.is_busy() && which(transaction))

@@ -8,7 +8,7 @@
 //! | `state` | one transactional id, and which states follow each other |
 //! | `coordinator` | ownership of partitions, the door of each request, the log |
 //! | `ending` | markers, and the end of a transaction |
-//! | `expiration` | timeouts, and transactional ids that nobody uses |
+//! | `expiration` | timeouts, and unused transactional ids |
 //! | `admin` | what administrators see |
 //! | `records` | the bytes of `__transaction_state` |
 //! | `driver` | the machine with its clock and log, from a broker's configuration |

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 /// Ids in a block (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const BLOCK_SIZE: i64 = 1000;
 
-/// Ids that nobody else hands out.
+/// Ids that no other broker hands out.
 pub type Block = RangeInclusive<i64>;
 
 /// Where blocks come from.
@@ -42,7 +42,7 @@ impl ProducerIds {
         }
     }
 
-    /// Reserves a block if there is none, as Java does at start: producers begin while ZooKeeper is away, too.
+    /// Reserves a block if none is left, as Java does at start, so that producers can start while ZooKeeper is away.
     pub async fn prepare(&self) {
         let mut left = self.left.lock().await;
         if left.is_empty() {
@@ -52,7 +52,7 @@ impl ProducerIds {
         }
     }
 
-    /// An id that nobody has had. `None`: no block can be had at the moment.
+    /// Returns an unused id. `None`: no block can be had at the moment.
     pub async fn next(&self) -> Option<i64> {
         let failures = self.failures.load(Ordering::Relaxed);
         let mut left = self.left.lock().await;
@@ -84,7 +84,7 @@ mod tests {
     impl BlockSource for Counted {
         fn reserve(&self) -> Pin<Box<dyn Future<Output = Option<Block>> + Send + '_>> {
             let n = self.0.fetch_add(1, Ordering::Relaxed);
-            // every second time there is none
+            // every second call fails
             Box::pin(std::future::ready(
                 (n % 2 == 1).then_some(n * 10..=n * 10 + 1),
             ))

@@ -100,12 +100,11 @@ pub(super) struct Transaction {
     /// of `__transaction_state`
     pub(super) partition: i32,
     pub(super) state: State,
-    /// who the producer was before it asked for a later epoch itself (KIP-360): where it has not got the answer, it asks
-    /// again
+    /// the producer before it requested a later epoch itself (KIP-360); it asks again if the answer was lost
     pub(super) former: Producer,
     /// the next state is on its way into the log
     pub(super) is_writing: bool,
-    /// the present epoch should have fenced somebody, and could not be written: it has not been given to anybody
+    /// the current epoch was meant to fence a producer but could not be written, so no producer has received it
     pub(super) has_unused_epoch: bool,
     /// what the next transaction begins with, while this one ends
     pub(super) added: Option<Added>,
@@ -136,19 +135,19 @@ impl Transaction {
         is_exhausted(self.state.producer.epoch)
     }
 
-    /// Whether `InitProducerId` gives a producer id that nobody has had.
+    /// Whether `InitProducerId` returns a new producer id.
     pub(super) fn takes_new_id(&self, goes_on: Option<Producer>) -> bool {
         let epoch = self.state.producer.epoch;
         self.is_exhausted() && goes_on.is_none_or(|own| own.epoch == epoch)
     }
 
-    /// Whether a producer that goes on after an error still is the one of this transactional id.
+    /// Checks that a producer that continues after an error still owns this transactional id.
     pub(super) fn check_going_on(&self, own: Producer) -> Result<(), ErrorCode> {
         let Producer { id, epoch } = self.state.producer;
         let is_ours = match self.state.status {
             // Java lets one that was fenced abort what its successor has begun
             Status::Ongoing => own == self.state.producer,
-            // of the one before, the answer that told of the new id may be lost
+            // the former producer may have missed the answer with the new id
             _ => own.id == id || own.id == self.former.id && is_exhausted(own.epoch),
         };
         match epoch == NO_EPOCH || is_ours {
@@ -187,7 +186,7 @@ impl Transaction {
         }
     }
 
-    /// Takes the epoch that fences whoever has the present one.
+    /// Bumps the epoch to fence the producer that has the current one.
     pub(super) fn fence(&mut self) {
         if !self.has_unused_epoch {
             let epoch = &mut self.state.producer.epoch;
@@ -213,7 +212,7 @@ fn is_exhausted(epoch: i16) -> bool {
 }
 
 impl State {
-    /// Of a transactional id that nobody has used.
+    /// The state of a new transactional id.
     pub(super) fn new(producer_id: i64, timeout_ms: i32, now_ms: i64) -> Self {
         Self {
             producer: Producer {

@@ -286,7 +286,7 @@ fn a_new_producer_aborts_what_the_one_before_has_begun() {
 }
 
 #[test]
-fn a_producer_goes_on_with_an_epoch_of_its_own() {
+fn producer_can_bump_its_own_epoch() {
     let mut w = World::new();
     let first = w.init(None).unwrap();
     let second = w.init(Some(first)).unwrap();
@@ -466,7 +466,7 @@ fn transactions_that_take_too_long_are_aborted_and_their_producer_fenced() {
 }
 
 #[test]
-fn transactional_ids_that_nobody_uses_are_forgotten() {
+fn unused_transactional_ids_expire() {
     const WEEK_MS: u64 = 7 * 24 * 3_600_000;
     let mut w = World::new();
     let producer = w.init(None).unwrap();

@@ -241,7 +241,7 @@ async fn producers_are_remembered_as_long_as_configured() {
         };
         assert_eq!(send(0).await, ErrorCode::NONE);
         if are_forgotten {
-            // whoever is not known may begin anywhere
+            // an unknown producer may begin with any sequence number
             wait_until(async || send(7).await == ErrorCode::NONE).await;
         } else {
             assert_eq!(send(7).await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);

@@ -1,4 +1,4 @@
-//! Full queues: who waits in one keeps it from nobody else, and keeps its place.
+//! Full queues: a waiting request keeps its place, and does not block the queue for others.
 
 use std::sync::mpsc;
 
@@ -76,7 +76,7 @@ fn end_of_partition_1() -> ListOffsetsRequest {
     }
 }
 
-/// Waits until so many records are in a partition.
+/// Waits until a partition has `count` records.
 async fn appended(server: &Server, index: i32, count: i64) {
     let end = async || {
         let end = |hosted: &mut Partition| Ok(hosted.log.offsets().log_end);
@@ -86,10 +86,10 @@ async fn appended(server: &Server, index: i32, count: i64) {
     wait_until(async || end().await >= count).await;
 }
 
-/// Each place in a queue that comes free is given to who has waited for the longest: it must be taken, although
-/// that one's connection waits for something else and has many requests before it.
+/// A free place in a queue goes to the request that has waited longest. That request must take it, even if its connection
+/// waits for something else and has many earlier requests.
 #[tokio::test]
-async fn requests_behind_long_polls_keep_their_place_in_a_queue_from_nobody() {
+async fn requests_behind_long_polls_do_not_block_a_queue() {
     let server = start();
     server.topic("t", 2, LogConfig::default(), true).await;
     if server.logs.shard_count() < 2 {

@@ -360,7 +360,7 @@ async fn administrators_find_and_end_a_transaction() {
 }
 
 #[tokio::test]
-async fn no_write_begins_a_transaction_that_nobody_would_end() {
+async fn verification_refuses_a_write_outside_a_transaction() {
     let unverified = "transaction.partition.verification.enable=false";
     for (lines, code) in [
         ("", ErrorCode::INVALID_TXN_STATE),
@@ -440,7 +440,7 @@ async fn no_transaction_is_open_for_longer_than_configured() {
     tokio::time::timeout(TEST_TIMEOUT, rounds).await.unwrap();
 }
 
-/// Of the only transactional id; empty where there is none.
+/// The state of the only transactional id, or an empty string without one.
 async fn status(server: &Server) -> String {
     let all = ListTransactionsRequest::default();
     let listed = server.client().await.call(1, &all).await;

@@ -38,7 +38,7 @@ fn a_report_about_a_former_registration_is_ignored() {
 }
 
 #[test]
-fn one_that_answers_again_learns_everything_anew() {
+fn broker_that_answers_again_gets_the_full_state() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1]]);
     let epoch = broker(1).epoch;
@@ -74,7 +74,7 @@ fn leaders_sent(effects: &[Effect], id: i32) -> Vec<i32> {
 
 /// After a power cut it may lack what its followers have: they would cut their logs to its own.
 #[test]
-fn a_leader_that_returns_at_once_is_not_told_to_go_on() {
+fn leader_that_restarts_at_once_loses_leadership() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1, 0]]);
     world.take();
@@ -85,9 +85,9 @@ fn a_leader_that_returns_at_once_is_not_told_to_go_on() {
     assert_eq!(leaders_sent(&world.take(), 1), [0]);
 }
 
-/// All of them had what was committed, and which one comes back first nobody knows.
+/// Every ISR member had the committed records, and any of them may return first.
 #[test]
-fn whoever_was_in_sync_may_return_first() {
+fn any_former_isr_member_may_return_first() {
     let mut world = World::new(&[0, 1, 2]);
     world.create("t", &[&[1, 2]]);
     world.caught_up("t", 0);
@@ -102,7 +102,7 @@ fn whoever_was_in_sync_may_return_first() {
 
 /// The sole ISR member may just have died, and lost records with its machine.
 #[test]
-fn the_state_names_who_was_in_sync_before_one_is_alone() {
+fn state_records_the_previous_isr_of_a_sole_member() {
     let mut world = World::new(&[0, 1, 2]);
     world.create("t", &[&[1, 2, 0]]);
     let tp = TopicPartition::new("t", 0);

@@ -1,4 +1,4 @@
-//! Elections that somebody asks for.
+//! Elections on request.
 
 use super::super::Election;
 use super::*;
@@ -33,7 +33,7 @@ fn operators_get_the_preferred_leader_or_the_reason() {
 }
 
 #[test]
-fn operators_may_elect_a_leader_that_lacks_records() {
+fn operators_may_elect_an_unclean_leader() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1, 0]]);
     world.in_sync("t", 0, &[1]);

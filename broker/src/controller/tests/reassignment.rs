@@ -159,7 +159,7 @@ fn a_leader_that_is_cancelled_leads_until_another_one_is_in_sync() {
     let (leader, epoch, isr) = state(&world);
     assert_eq!((leader, isr), (2, vec![2]));
     world.take();
-    // somebody made 1 the only replica again, and it has nothing
+    // a reassignment made 1 the only replica again, and it has no data
     assert_eq!(reassign(&mut world, 0, Some(&[1])), Ok(()));
     assert_eq!(reassign(&mut world, 0, None), Ok(()));
     assert_eq!(state(&world).0, 2);
@@ -286,7 +286,7 @@ fn internal_topics_grow_with_the_cluster() {
 
 /// One of three machines was away when the first group came.
 #[test]
-fn internal_topics_get_the_replica_that_they_lack() {
+fn internal_topics_get_their_missing_replica() {
     let mut world = World::new(&[0, 1]);
     world.create("__consumer_offsets", &[&[0, 1], &[1, 0]]);
     world.on(Event::Brokers([0, 1, 2].map(broker).to_vec()));

@@ -11,7 +11,7 @@ use crate::log::partition_log::Lineage;
 /// Segments that become one at most: the log's owner renames them all, and appends wait meanwhile.
 const MAX_MERGED_SEGMENTS: usize = 64;
 
-/// A segment that takes no more appends.
+/// A segment that no longer accepts appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sealed {
     pub base_offset: i64,
@@ -22,7 +22,7 @@ pub struct Sealed {
     pub newest_timestamp: i64,
 }
 
-/// A log as its owner describes it to those who compact it.
+/// The description of a log that its owner gives to the cleaner.
 #[derive(Debug, Clone)]
 pub struct LogSummary {
     pub dir: PathBuf,
@@ -74,7 +74,7 @@ pub struct DirtyRange {
     pub end: i64,
     pub bytes: u64,
     pub clean_bytes: u64,
-    /// for so long it should have been compacted already (`max.compaction.lag.ms`)
+    /// time by which its compaction is overdue (`max.compaction.lag.ms`)
     pub overdue_ms: i64,
 }
 

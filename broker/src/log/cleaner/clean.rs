@@ -1,8 +1,8 @@
 //! One compaction of a log: the newest offset of each key in its dirty part, then new segments with what stays.
 //! Mirrors Java's `Cleaner`.
 //!
-//! Reads what the log's owner does not write any more, and writes `.cleaned` files beside. The owner takes them in
-//! (`owner.rs`), or does not where the log was cut meanwhile.
+//! Reads the segments that the log's owner no longer writes, and writes `.cleaned` files next to them. The owner swaps them
+//! in (`owner.rs`), unless the log was truncated meanwhile.
 
 use std::collections::HashMap;
 use std::io;
@@ -22,7 +22,7 @@ use crate::log::file::{self, Disk};
 use crate::log::scan::ScanError;
 use crate::log::segment::{CLEANED, Content, Segment};
 
-/// So much is written before the disk is asked to take it: one large fsync would hold up those of appends.
+/// Bytes written between two syncs. One large fsync would delay those of appends.
 const SYNC_EACH: u64 = 8 << 20;
 
 /// Positions in a segment are 31 bits in Java's indexes.
@@ -78,7 +78,7 @@ pub struct Stats {
 
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
-    /// the log is another one by now, or whoever compacts it stops
+    /// the log has changed meanwhile, or the cleaner is stopping
     #[error("it was given up")]
     GivenUp,
     #[error(transparent)]
@@ -106,7 +106,8 @@ pub struct Cleaned {
 
 /// The log's owner and the clock, as a compaction needs them.
 pub trait CleanerHost {
-    /// Comes for each batch, and for what was written: whoever limits that waits here. An error ends the compaction.
+    /// Called for each batch and for the bytes written. An implementation that throttles waits here. An error ends the
+    /// compaction.
     fn pace(&mut self, bytes: usize) -> Result<(), CleanError>;
     /// Gives the log's owner a segment.
     fn hand_over(&mut self, cleaned: Cleaned) -> Result<(), CleanError>;
@@ -359,7 +360,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 let Some(batch) = whole(sealed, position, found)? else {
                     break;
                 };
-                // Whoever writes a damaged batch anew gives it a checksum that is right.
+                // Rewriting a damaged batch would give it a valid checksum.
                 if !newest.has_mapped(&batch.header) {
                     let crc = batch.check_crc();
                     crc.map_err(|why| damaged(sealed, position, why))?;

@@ -113,7 +113,7 @@ impl OffsetMap {
     }
 }
 
-/// Offsets in their order, for who asks in that order.
+/// Sorted offsets, for lookups in ascending order.
 pub(super) struct Offsets {
     slots: Vec<Slot>,
     count: usize,
@@ -177,7 +177,7 @@ mod tests {
         let mut offsets = map.take_offsets();
         let newest = |offset: i64| offset % 3 == 0 && (2100..3000).contains(&offset);
         assert!((0..3100).all(|o| offsets.contains(o) == newest(o)));
-        // whoever goes back is answered too
+        // lookups in descending order work too
         assert!((0..3100).rev().all(|o| offsets.contains(o) == newest(o)));
     }
 }

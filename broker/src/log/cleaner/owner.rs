@@ -12,7 +12,7 @@ use crate::log::partition_log::Log;
 use crate::log::segment::{SWAP, Segment};
 
 impl Log {
-    /// The log for those who look for one to compact.
+    /// Describes the log for the cleaner's choice of what to compact.
     pub fn survey(&self) -> LogSummary {
         let sealed = self.segments.len() - 1;
         let segments = self.segments.iter().take(sealed);
@@ -28,9 +28,9 @@ impl Log {
         }
     }
 
-    /// End of the records that no truncation can remove. Where the log was opened with more than is committed, ends of
-    /// transactions may still be cut off, and nobody knows which: their records would not be read any more, and older
-    /// ones would be gone for them.
+    /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction
+    /// marker among them may still be truncated. The transaction's records would then be unreadable, and the older values
+    /// that they replaced would be gone.
     fn settled(&self) -> i64 {
         match self.high_watermark < self.producers.ends_known_from() {
             true => self.first_dirty(),
@@ -120,8 +120,7 @@ impl Log {
         survey.lineage == self.lineage && named.all(is_there)
     }
 
-    /// A crash between two of these steps leaves the log as it was or as it will be: `load.rs` goes on with what it
-    /// finds.
+    /// A crash between two of these steps leaves the old log or the new one: `load.rs` continues from what it finds.
     fn swap(&mut self, replaced: Range<usize>, cleaned: Cleaned) -> io::Result<()> {
         let mut segment = cleaned.segment;
         let base = segment.base_offset;

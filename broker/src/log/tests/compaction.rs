@@ -1,5 +1,5 @@
-//! Compaction against a naive model: whoever reads a compacted log comes to the same last value of each key as one
-//! who read every record. With transactions, all formats, cuts, and a crash at any rename.
+//! Compaction against a naive model: a reader of a compacted log ends with the same last value of each key as a reader of
+//! every record. With transactions, all formats, cuts, and a crash at any rename.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,7 +20,7 @@ fn compacted() -> LogConfig {
     }
 }
 
-/// Room for so many keys.
+/// Buffers with room for `keys` keys.
 fn means(keys: usize) -> CleanerBuffers {
     CleanerBuffers {
         map: 24 * (keys + 2) * 2,
@@ -138,7 +138,7 @@ enum Op {
     Reopen,
     /// the time of tombstones passes
     Wait,
-    /// with room for so many keys; the process dies at this rename
+    /// the number of keys that fit, and the rename at which the process dies
     Compact(usize, Option<u32>),
 }
 
@@ -423,8 +423,8 @@ proptest! {
     }
 }
 
-/// After a restart nobody knows whether all replicas have a transaction's end. Where it is cut off, readers end before
-/// that transaction again, and need the values from there.
+/// After a restart the broker does not know whether all replicas have a transaction's marker. Where it is cut off, readers
+/// end before that transaction again, and need the values from there.
 #[test]
 fn an_end_that_may_be_cut_off_keeps_older_values() {
     let mut world = World::new();
@@ -454,7 +454,7 @@ fn put(log: &mut Log, key: u8, value: Option<&[u8]>, now: i64) {
     log.set_high_watermark(log.log_end());
 }
 
-/// So many records of ten keys.
+/// A log with `records` records of ten keys.
 fn filled(records: usize) -> (tempfile::TempDir, Log) {
     let (dir, mut log) = fresh(compacted());
     for n in 0..records {
@@ -575,7 +575,7 @@ fn a_log_with_more_keys_than_there_is_room_for_is_compacted_in_rounds() {
 }
 
 #[test]
-fn a_damaged_batch_is_told_and_stays() {
+fn damaged_batch_is_reported_and_kept() {
     let (dir, mut log) = filled(100);
     log.close(NOW).unwrap();
     let path = dir.path().join(segment::file_name(0, ".log"));
@@ -591,7 +591,7 @@ fn a_damaged_batch_is_told_and_stays() {
 
 /// An idempotent producer whose records were deleted continues its sequence.
 #[test]
-fn an_idempotent_producer_goes_on_after_a_start_without_snapshots() {
+fn idempotent_producer_continues_after_a_start_without_snapshots() {
     let (dir, mut log) = fresh(compacted());
     let send = |log: &mut Log, sequence| {
         let mut batch = BatchBuilder::new(BatchOptions {

@@ -1,5 +1,4 @@
-//! Damaged batches, indexes and checkpoints: what had been flushed stays, and what must go is kept
-//! beside.
+//! Damaged batches, indexes and checkpoints: flushed data stays, and removed data is saved in a separate file.
 
 use std::path::PathBuf;
 
@@ -137,7 +136,7 @@ fn a_log_whose_first_batch_is_damaged_is_written_and_truncated() {
 }
 
 #[test]
-fn sound_batches_that_recovery_cuts_off_are_kept_beside() {
+fn valid_batches_that_recovery_truncates_are_saved() {
     let (dir, size) = twenty(config());
     let data = path(dir.path(), ".log");
     flip(&data, 2 * size - 1);

@@ -4,7 +4,7 @@ use super::*;
 use crate::log::LogError;
 
 #[test]
-fn a_batch_that_takes_long_is_searched_by_whoever_asks() {
+fn search_of_an_expensive_batch_is_deferred_to_the_caller() {
     let (_dir, mut log) = fresh(LogConfig::default());
     append(&mut log, &[vec![1]], NOW - 9);
     let many = BatchOptions {

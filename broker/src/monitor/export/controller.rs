@@ -67,7 +67,7 @@ async fn ask(broker: &Arc<Broker>) -> Option<Figures> {
     .ok()?
 }
 
-/// Figures that every broker knows from the metadata.
+/// Metrics that every broker derives from the metadata.
 fn cluster(broker: &Broker, out: &mut Out) {
     let image = broker.metadata.load();
     let active = broker.is_controller();

@@ -12,10 +12,10 @@ use crate::names::TopicPartition;
 use crate::service::Broker;
 use crate::shard::InSync;
 
-/// A coordinator has so long for ending a transaction whose time is over.
+/// Time that a coordinator has to end a transaction that has timed out.
 const LATE_MS: i64 = 5 * 60_000;
 
-/// The figures of one log.
+/// The metrics of one log.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogFigures {
     size: u64,
@@ -146,7 +146,7 @@ fn logs(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
     });
 }
 
-/// Whether a partition that is led here lacks replicas in sync.
+/// Whether a partition that is led here has replicas outside the ISR.
 fn is_behind(of: &InSync) -> bool {
     of.in_sync < of.replicas
 }

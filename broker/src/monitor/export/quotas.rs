@@ -1,5 +1,5 @@
-//! Use of client quotas (kafka.server:type=Produce, Fetch, Request and ControllerMutation). There is nothing before
-//! somebody has a limit, as with Java's broker.
+//! Use of client quotas (kafka.server:type=Produce, Fetch, Request and ControllerMutation). Nothing is exported until a
+//! quota is set, as with Java's broker.
 
 use proto::telemetry::Metric;
 

@@ -1,4 +1,4 @@
-//! The broker as a whole: its state and session, messages by topic, who waits, fetch sessions and groups
+//! The broker as a whole: its state and session, messages by topic, waiting requests, fetch sessions and groups
 //! (kafka.server:type=KafkaServer, BrokerTopicMetrics, DelayedOperationPurgatory, ...).
 
 use std::collections::BTreeMap;

@@ -454,7 +454,7 @@ impl World {
 }
 
 #[test]
-fn followers_get_there_whoever_has_led() {
+fn followers_converge_after_any_sequence_of_leaders() {
     for seed in 0..400 {
         println!("seed {seed}");
         let mut world = World::new(seed);

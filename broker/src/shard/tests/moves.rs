@@ -204,7 +204,7 @@ async fn with_ten_records(manager: &LogManager) {
 }
 
 #[test]
-fn a_move_that_a_stop_interrupts_begins_anew() {
+fn move_that_a_stop_interrupts_starts_over() {
     let pair = Pair::new();
     let manager = pair.start();
     let to = run(async {

@@ -69,7 +69,7 @@ fn a_stop_forgets_nothing_of_logs_that_are_not_ready() {
 }
 
 #[test]
-fn a_partition_can_be_deleted_and_made_anew_before_its_log_is_ready() {
+fn partition_can_be_deleted_and_recreated_before_its_log_is_ready() {
     let dir = tempfile::tempdir().unwrap();
     crashed(dir.path());
     let manager = start_at_once(dir.path());

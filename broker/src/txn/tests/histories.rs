@@ -53,7 +53,7 @@ struct History {
     next_token: u64,
     next_id: i64,
     partitions: BTreeMap<(TopicPartition, i64), Known>,
-    /// what each transaction came to in its partitions, and what its producer was told
+    /// the outcome of each transaction in its partitions, and the answer to its producer
     ends: Vec<(BTreeSet<bool>, Option<bool>)>,
     clients: Vec<Client>,
     is_healthy: bool,
@@ -313,7 +313,7 @@ impl History {
         self.hear();
     }
 
-    /// All goes well from now on, and nobody begins anything.
+    /// Stops injecting faults and starting new work.
     fn heal(&mut self) {
         self.is_healthy = true;
         for _ in 0..100 {
@@ -363,7 +363,7 @@ fn transactions_are_whole_whatever_fails() {
         };
         committed += told(true);
         aborted += told(false);
-        // whoever reads the log knows the same
+        // a coordinator that reloads the log has the same state
         let before = IDS.map(|id| history.coordinator.describe(id));
         history.lead();
         assert_eq!(IDS.map(|id| history.coordinator.describe(id)), before);

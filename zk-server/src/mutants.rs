@@ -1,7 +1,7 @@
 //! Known bugs of this field, put in on purpose: tests switch one on and show that the simulator finds
 //! it. They are there under debug assertions only, which no program that ships has.
 
-/// A bug, named after what it does; the issue of ZooKeeper's where somebody had it.
+/// A bug, named after its effect, with the ZooKeeper issue if there is one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutant {
     /// a learner acknowledges a proposal when it comes (3023, 4685)
@@ -40,7 +40,7 @@ pub enum Mutant {
     ForgetSessions,
     /// a leader ignores the sessions that learners report
     ForgetTouches,
-    /// a leader lets every session live, whoever is there
+    /// a leader never expires a session, even without a client
     ForgetExpiry,
     /// a write does not look at those that are on their way before it
     ForgetOutstanding,
@@ -50,13 +50,13 @@ pub enum Mutant {
     ForgetProposedConfig,
     /// a learner is brought up to date and never serves
     NeverUpToDate,
-    /// a snapshot that is read gives everybody all rights (3306)
+    /// a loaded snapshot gives every client all permissions (3306)
     LoseAcls,
-    /// a leader keeps a restored snapshot with an epoch far ahead before anybody else has it
+    /// a leader keeps a restored snapshot with an epoch far ahead before any other server has it
     RestoreAhead,
     /// a restored snapshot is acknowledged before a quorum has it
     RestoreUnheard,
-    /// a member whose files are damaged begins anew and votes
+    /// a member whose files are damaged starts empty and votes
     VoteWhenDamaged,
     /// a leader that could not be reached is elected again and again
     ElectUnreachable,

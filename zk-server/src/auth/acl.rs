@@ -69,9 +69,8 @@ fn is_sasl_user(providers: &Providers, users: &[&str], id: &str) -> bool {
         .any(|user| is_for_all || *user == id || *user == "super")
 }
 
-/// The list that a znode gets when a client asks for `acl`: without duplicates, with `auth`
-/// replaced by who the client is. One that takes more than `room` bytes is refused as soon as that is
-/// seen: a short request can stand for gigabytes.
+/// The ACL that a znode gets when a client asks for `acl`: without duplicates, and with `auth` replaced by the client's
+/// identities. A list of more than `room` bytes is refused early, because a short request can expand to gigabytes.
 pub fn fixup<'a>(
     providers: &Providers,
     acl: &[Acl<'a>],
@@ -111,7 +110,7 @@ pub fn fixup<'a>(
     Ok(fixed)
 }
 
-/// A list as one who may not administer the znode sees it: without the hashes of passwords.
+/// An ACL as a client without the admin permission sees it: without password hashes.
 pub fn redacted<'a>(acl: &Acl<'a>, buffer: &'a mut String) -> Acl<'a> {
     match (acl.id.scheme, acl.id.id.split_once(':')) {
         ("digest", Some((user, _))) => {

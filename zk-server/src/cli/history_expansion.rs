@@ -1,5 +1,5 @@
-//! Lines of before in a new one, as in a shell: `!!`, `!-2`, `!7`, `!get`, `!?text?`, `!$`, `^old^new`
-//! (Java: JLine's `DefaultExpander`).
+//! Expands references to earlier lines, as a shell does: `!!`, `!-2`, `!7`, `!get`, `!?text?`, `!$`, `^old^new` (Java:
+//! JLine's `DefaultExpander`).
 
 /// Entered lines, without repetitions in a row.
 #[derive(Debug, Default)]

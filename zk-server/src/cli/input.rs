@@ -126,7 +126,7 @@ impl Input {
             Self::Pipe { from, has_prompt } => {
                 if *has_prompt {
                     let mut out = std::io::stdout().lock();
-                    // Whoever reads it may be gone.
+                    // The reader of the output may be gone.
                     let _ = out.write_all(prompt.as_bytes()).and_then(|()| out.flush());
                 }
                 let mut line = Vec::new();

@@ -52,7 +52,7 @@ fn skip(chars: &[char], from: usize, skipped: impl Fn(char) -> bool) -> usize {
     from + more
 }
 
-/// A word begins at `start`, whatever stands there, and goes on to the next white space.
+/// Reads the word from `start`, whatever character is there, to the next white space.
 fn word(chars: &[char], start: usize, words: &mut Vec<String>) -> usize {
     let end = skip(chars, start + 1, |c| !is_space(c));
     words.push(chars[start..end].iter().collect());

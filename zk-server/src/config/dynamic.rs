@@ -7,7 +7,7 @@
 //! zoo.cfg.bak                 what the operator wrote, where zoo.cfg itself listed the servers
 //! zoo.cfg.dynamic.next        one that was proposed and is not in use yet, with its version
 //! ```
-//! Every file is written beside and renamed: it is whole whenever it is there.
+//! Every file is written under a temporary name and renamed, so it is complete if it exists.
 #![allow(
     clippy::disallowed_methods,
     reason = "writes configuration files, when the ensemble changes"

@@ -50,7 +50,7 @@ pub struct Ensemble {
     pub observer_port: Option<u16>,
     pub observer_reconnect_delay_ms: u64,
     pub observer_election_delay_ms: u64,
-    /// `oraclePath`: the file says whether this one of two servers goes on alone
+    /// `oraclePath`: the file says whether this server of two may continue alone
     pub oracle: Option<PathBuf>,
     /// observers write log and snapshots
     pub sync_enabled: bool,
@@ -338,7 +338,7 @@ fn warn_of_addresses_twice(set: &mut Settings, quorum: &QuorumConfig) {
     }
 }
 
-/// A wildcard tells a server where to listen, and nobody where that server is.
+/// Warns of wildcard addresses: a server can listen on one, but its peers cannot dial it.
 fn warn_of_wildcards(set: &mut Settings, quorum: &QuorumConfig, me: i64) {
     let has_wildcard = |server: &&QuorumServer| {
         let mut hosts = server.addresses.iter().map(|(host, ..)| host);
@@ -368,7 +368,7 @@ fn role_name(role: Role) -> &'static str {
     }
 }
 
-/// So many observers are brought up to date at a time. With less than one a server of Java's never leads.
+/// The number of observers that are synchronized at a time. A Java server never leads with less than one.
 fn syncs(set: &mut Settings, key: &str) -> usize {
     let limit = usize::try_from(set.int(key)).unwrap_or(0);
     if limit == 0 {

@@ -7,7 +7,7 @@ const SECOND_US: u64 = 1_000_000;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct PathStats {
     pub enabled: bool,
-    /// `slotCapacity`: slots that are kept beside the one in which requests are counted
+    /// `slotCapacity`: slots that are kept in addition to the current one
     pub slots: u64,
     /// `slotDuration`
     pub slot_us: u64,

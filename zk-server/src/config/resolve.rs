@@ -495,7 +495,7 @@ fn repeated(file: &Properties) -> Vec<String> {
     file.repeated().iter().map(warning).collect()
 }
 
-/// Names the character that makes a number or a switch unreadable, where nobody sees it.
+/// Names an invisible character that makes a number or a switch unreadable.
 fn stray(text: &str) -> String {
     let stray = Stray::find(text);
     stray.map_or_else(String::new, |stray| format!(" (it has {stray})"))

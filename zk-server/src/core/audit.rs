@@ -1,6 +1,6 @@
-//! The audit log: who changed which znode, with Java's names and order of fields (Java: `AuditHelper`, `AuditEvent`).
-//! Writes are noted by the server that their client is connected to, when they are done; the end of a session's
-//! ephemerals by every server.
+//! The audit log: which client changed which znode, with Java's names and order of fields (Java: `AuditHelper`,
+//! `AuditEvent`). Writes are noted by the server that their client is connected to, when they are done; the end of a
+//! session's ephemerals by every server.
 
 use std::fmt::Write as _;
 

@@ -1,5 +1,5 @@
-//! Queue lengths and work per turn of a member, a turn being an input and all that it leads to (Java: the
-//! figures of `CommitProcessor`, whose queues are the connections' here).
+//! Queue lengths and work per turn of a member. A turn is one input and all that it causes (Java: the metrics of
+//! `CommitProcessor`, whose queues belong to the connections here).
 
 use super::io::Mode;
 use super::server::Server;

@@ -20,7 +20,7 @@ impl Growth {
         self.0.is_some()
     }
 
-    /// A change by so many bytes. Those that a deletion frees can be used again.
+    /// Accounts for a change of `bytes` bytes. Bytes that a deletion frees can be used again.
     pub(crate) fn add(&mut self, bytes: i64) -> Result<(), ErrorCode> {
         if let Some(left) = &mut self.0 {
             if bytes > 0 && bytes > *left {

@@ -1,6 +1,6 @@
-//! Connections whose clients have fallen silent, on a learner. Its leader tells it neither that a session has ended nor
-//! that it goes on elsewhere: without a look at them such connections stay for ever, with their watches and their place
-//! among those of their address. Mirrors the `ConnectionExpirerThread` of Java's server.
+//! Connections whose clients have fallen silent, on a learner. The leader reports neither that a session has ended nor that
+//! it has moved. Without this check such connections would stay for ever, keep their watches, and count against their
+//! address's limit. Mirrors the `ConnectionExpirerThread` of Java's server.
 
 const EVERY_US: u64 = 1_000_000;
 

@@ -48,7 +48,7 @@ impl Server {
         &self.stats
     }
 
-    /// Goes on with what the server before this one has counted.
+    /// Continues from the counters of the previous server.
     pub fn set_stats(&mut self, stats: Stats) {
         self.stats = stats;
     }

@@ -5,7 +5,7 @@ use hashbrown::hash_map::EntryRef;
 
 use service_common::metrics::Summary;
 
-/// Namespaces that are counted; more get no figures of their own.
+/// Limit of the namespaces that get their own metrics.
 const MAX_NAMESPACES: usize = 500;
 /// Bytes of a stat, which Java adds to each read.
 const STAT_BYTES: usize = 6 * 8 + 5 * 4;

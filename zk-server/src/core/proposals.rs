@@ -1,5 +1,5 @@
-//! Writes that have their zxid and wait to be durable, in order (Java: `toBeApplied`,
-//! `outstandingProposals`), and who waits for each.
+//! Writes that have their zxid and wait to be durable, in order (Java: `toBeApplied`, `outstandingProposals`), and the
+//! client that waits for each.
 
 use std::collections::VecDeque;
 

@@ -22,7 +22,7 @@ pub enum Waiting {
 #[derive(Debug, Default)]
 pub struct Queue {
     waiting: VecDeque<Waiting>,
-    /// so many from the front are sorted: writes on their way, and reads
+    /// number of sorted entries at the front: writes in flight, and reads
     sorted: usize,
     /// reads among the sorted ones
     reads: usize,
@@ -106,7 +106,7 @@ impl Queue {
         first
     }
 
-    /// Gives memory back that one who writes seldom need not keep.
+    /// Frees memory that a client that seldom writes does not need.
     pub fn trim(&mut self) {
         if self.waiting.is_empty() {
             self.waiting = VecDeque::new();
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_go_on_behind_a_few_reads_only() {
+    fn writes_pass_only_a_few_queued_reads() {
         let mut queue = Queue::default();
         queue.push_write(1);
         for n in 0..200 {

@@ -85,8 +85,8 @@ pub struct Settings {
     pub path_stats: PathStats,
     /// for the spread of snapshots over servers
     pub seed: i64,
-    /// After so many transactions the next leader begins with a new epoch. Another number than
-    /// [`ZXIDS_PER_EPOCH`] is for tests, which can't wait for so many.
+    /// Number of transactions after which the next leader begins a new epoch. Only tests use a value other than
+    /// [`ZXIDS_PER_EPOCH`], which takes too long to reach.
     pub zxids_per_epoch: u32,
     /// A leader's first transaction comes after this one of its epoch; for tests too.
     pub initial_counter: u32,

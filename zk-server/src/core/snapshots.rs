@@ -4,14 +4,14 @@
 //! large as that one: so what is written for a change does not grow with the tree, and a start reads at most twice as much
 //! as the tree has. Java writes the whole tree with each file.
 //!
-//! The first one comes after a random part of the limits, between half and all: that keeps the servers of an
-//! ensemble from taking theirs together, then and later. Java draws anew for each, and takes a third more.
+//! The first one comes after a random part of the limits, between half and all: that keeps the servers of an ensemble from
+//! taking theirs together, then and later. Java draws a new random number for each, and takes a third more snapshots.
 
 use crate::session::id::JavaRandom;
 
 use super::settings::Settings;
 
-/// So many bytes are not worth a longer log.
+/// Size below which a snapshot is too cheap to justify a longer log.
 const MIN_LOG_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
@@ -31,8 +31,9 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    /// `logged`: transactions, and their bytes, that the last snapshot lacks. A server that starts or changes its
-    /// role often would take none otherwise, and its log would grow for ever. `last_size`: about the bytes of that one.
+    /// `logged`: the number and bytes of the transactions since the last snapshot. Without them a server that often restarts
+    /// or changes its role would take no snapshot, and its log would grow for ever. `last_size`: approximate bytes of the
+    /// last snapshot.
     pub(crate) fn new(settings: &Settings, logged: (u64, u64), last_size: u64) -> Self {
         let (count_limit, size_limit) = (settings.snap_count.max(2), settings.snap_size_bytes);
         let mut random = JavaRandom::new(settings.seed);
@@ -67,7 +68,7 @@ impl Snapshots {
         full
     }
 
-    /// A transaction was applied. True when the state, whose snapshot has about so many bytes, is the one to take.
+    /// A transaction was applied. Returns whether to take a snapshot of this state, which would have about `size` bytes.
     pub(crate) fn applied(&mut self, zxid: i64, size: u64) -> bool {
         let now = self.due.is_some_and(|due| due <= zxid);
         if now {

@@ -27,7 +27,7 @@ pub struct StageTimings {
 }
 
 impl StageTimings {
-    /// The throttle let a request go on after so long.
+    /// Records that the throttle released a request after `us` microseconds.
     pub fn held_back(&mut self, us: u64) {
         self.throttled.record(us);
         self.held += 1;

@@ -128,8 +128,8 @@ impl Stats {
         }
     }
 
-    /// For the next role of this process: what Java keeps by the process goes on (`ServerMetrics`), what
-    /// it keeps by the server begins anew (`ServerStats`).
+    /// The statistics for the next role of this process. Java's per-process counters continue (`ServerMetrics`), and its
+    /// per-server counters are reset (`ServerStats`).
     pub fn of_next_role(self) -> Self {
         let new = Self::new();
         Self {

@@ -15,8 +15,7 @@ use super::events::Event;
 
 /// Names of a path that Java's reports show, whatever `maxDepth` allows.
 const MAX_PATH_DEPTH: usize = 4;
-/// Maximum size of the paths of one slot. When it is full, the slot goes on counting those that it
-/// has.
+/// Maximum size of the paths of one slot. A full slot still counts the paths that it has.
 const MOST_BYTES: usize = 64 << 10;
 /// Size of an entry without its text.
 const ENTRY_BYTES: usize = 48;
@@ -121,8 +120,7 @@ impl TopPaths {
         &mut self.slots[last]
     }
 
-    /// Drops what is older than the slots that are kept beside the current one. Returns the current one's
-    /// number.
+    /// Drops the slots that are too old to keep. Returns the current one's number.
     fn forget(&mut self, now_us: u64) -> u64 {
         let number = now_us.saturating_sub(self.began_us) / self.settings.slot_us;
         let oldest = number.saturating_sub(self.settings.slots);
@@ -165,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_has_room_for_so_many_paths() {
+    fn paths_of_a_slot_are_limited() {
         let settings = PathStats {
             sample_rate: 1.0,
             top: usize::MAX,

@@ -65,8 +65,8 @@ impl Vote {
         if mutants::is(Mutant::VoteById) {
             return self.leader > other.leader;
         }
-        // A server of weight 0 votes for itself at first, but nobody else does: among equals it gives way,
-        // for a reconfiguration may count on its vote (in Java its high id never does).
+        // A server of weight 0 votes for itself at first, but no other server does. Among equals it yields, because a
+        // reconfiguration may need its vote (in Java its high id never yields).
         let id = |vote: &Self| match weight(vote.leader) {
             0 => i64::MIN,
             _ => vote.leader,

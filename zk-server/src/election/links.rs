@@ -1,9 +1,9 @@
-//! Which connections between the servers' election ports are kept, who dials, and what is sent again
-//! (Java: `QuorumCnxManager`). Pure: the driver in `net/election/` dials, reads and writes.
+//! Decides which connections between the election ports are kept, which server dials, and what is resent (Java:
+//! `QuorumCnxManager`). Pure: the driver in `net/election/` dials, reads and writes.
 //!
-//! Of two servers the one with the higher id dials; who is dialled by a lower one dials back. One connection a pair.
-//! The election is notified of a new connection and sends its vote of that moment: the old
-//! connection may have lost the last message.
+//! Of two servers the one with the higher id dials. A server that is dialled by a lower id dials back. One connection a
+//! pair. The election is notified of a new connection and sends its vote of that moment: the old connection may have lost
+//! the last message.
 //!
 //! Different from Java on purpose: the connection of the lower id stays open until the higher one has dialled back, and
 //! is used where that fails (a firewall on the machine of the lower one); Java's servers close it. No message is kept (Java sends its last one again over a new connection,
@@ -182,9 +182,9 @@ impl Links {
         )
     }
 
-    /// Where this server and the others listen, of the active and of a proposed configuration. Open
-    /// connections are kept. A server that the configuration does not name yet, or no longer, goes on sending
-    /// its former addresses: without one nobody takes its connection.
+    /// Where this server and the others listen, of the active and of a proposed configuration. Open connections are kept. A
+    /// server that the configuration does not name yet, or no longer names, keeps sending its former addresses: its peers
+    /// refuse a connection without one.
     pub fn configure(&mut self, mut servers: BTreeMap<i64, Vec<Address>>) {
         if let Some(own) = servers.remove(&self.me) {
             self.own = own;

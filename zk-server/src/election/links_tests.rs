@@ -131,7 +131,7 @@ fn a_server_that_does_not_dial_back_is_tried_again() {
     );
 }
 
-/// A firewall on the machine of server 1 lets nobody in.
+/// A firewall on the machine of server 1 blocks all incoming connections.
 #[test]
 fn connection_of_the_lower_id_is_used_when_dialling_back_fails() {
     let (mut one, mut two) = (links(1), links(2));
@@ -226,7 +226,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
 }
 
 #[test]
-fn a_lost_connection_is_made_anew_while_looking() {
+fn lost_connection_is_redialled_while_looking() {
     let mut three = links(3);
     for looking in [true, false] {
         orders(|out| three.send(1, message(), looking, at(0), out));
@@ -323,7 +323,7 @@ fn peer_link_report() {
 }
 
 #[test]
-fn its_own_id_from_elsewhere_is_logged_once_a_minute() {
+fn peer_with_our_own_id_is_logged_once_a_minute() {
     let mut links = links(2);
     let mut warns = |ms| {
         let out = orders(|out| links.accepted(Wire(ms), ip(9), from(2), at(ms), out));
@@ -361,7 +361,7 @@ fn connections_that_end_over_and_over_are_logged() {
 
 /// Of two servers with one number each takes the other's connection; one that wants SASL ends all of them.
 #[test]
-fn connections_that_end_at_once_are_not_made_anew_at_once() {
+fn connections_that_end_at_once_are_redialled_with_a_delay() {
     let mut links = links(2);
     let (mut now, mut dialled) = (0, 0);
     let mut out = orders(|out| links.send(1, message(), true, at(0), out));

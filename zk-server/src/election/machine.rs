@@ -1,6 +1,6 @@
-//! One server's part in the elections (Java: `FastLeaderElection.lookForLeader` and
-//! `WorkerReceiver`). Lives as long as the server: while that has a leader, it answers those who look
-//! for one. Sends nothing itself and reads no clock.
+//! One server's part in the elections (Java: `FastLeaderElection.lookForLeader` and `WorkerReceiver`). Lives as long as the
+//! server. While the server has a leader, the machine answers peers that are looking for one. Sends nothing itself and reads
+//! no clock.
 //!
 //! Where it differs from Java on purpose: a round is decided without waiting for better votes when none can
 //! come, all other voters having voted alike or having just gone down; the decision is sent to the voters, so
@@ -27,7 +27,7 @@ const MAX_NON_VOTERS: usize = 64;
 const NON_VOTER_PAUSE_US: u64 = 50_000;
 /// Time that a server votes for the highest id while others with the same history vote for a lower one.
 const INSIST_US: u64 = 400_000;
-/// After so many times no server is passed over any more in this round.
+/// Number of yields after which no server is passed over in this round.
 const MAX_YIELDS: u32 = 3;
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub struct Election {
     me: i64,
     settings: Settings,
     view: View,
-    /// the answer of the oracle of an ensemble of two (Java: `QuorumOracleMaj`); `None`: there is none
+    /// the answer of the oracle of an ensemble of two (Java: `QuorumOracleMaj`); `None`: no oracle
     oracle: Option<bool>,
     /// proposed and not active yet; its voters count too
     next: Option<View>,
@@ -48,9 +48,9 @@ pub struct Election {
     /// it could lead: its quorum port can be had
     can_lead: bool,
     out_of_reach: BTreeSet<i64>,
-    /// who has sent anything since this server started
+    /// servers that have sent anything since this server started
     senders: BTreeSet<i64>,
-    /// who has said that it leads, since this server started
+    /// servers that have claimed to lead since this server started
     leaders: BTreeSet<i64>,
     non_voters: BTreeMap<i64, (u64, Notification)>,
     passed_over: PassedOver,
@@ -124,8 +124,8 @@ impl Election {
         self.count(now, out);
     }
 
-    /// Whether this server could lead. One that can't helps others to a leader with at least its own
-    /// history (Java's is elected again and again, and nobody leads meanwhile).
+    /// Whether this server could lead. A server that cannot lead helps to elect one with at least its own history (Java's is
+    /// elected repeatedly, and the ensemble has no leader meanwhile).
     pub fn set_can_lead(&mut self, can_lead: bool, now: Now, out: &mut Vec<Effect>) {
         let changed = std::mem::replace(&mut self.can_lead, can_lead) != can_lead;
         if let Some(looking) = self.looking.as_ref().filter(|_| changed) {
@@ -136,7 +136,7 @@ impl Election {
 
     /// Begins a new round.
     pub fn look(&mut self, basis: Basis, now: Now, out: &mut Vec<Effect>) {
-        // Others can send any round, the last number too: after that rounds begin anew, as in Java.
+        // Peers can send any round, even the largest number: the round then wraps around, as in Java.
         self.round = self.round.wrapping_add(1);
         self.state = PeerState::Looking;
         self.backers = None;
@@ -159,7 +159,8 @@ impl Election {
         self.count(now, out);
     }
 
-    /// Looks no more until [`Self::look`]. Its vote counts for nobody: what it has shows then.
+    /// Stops looking until [`Self::look`]. Meanwhile its vote counts for no server, because its history may change before
+    /// then.
     pub fn pause(&mut self) {
         let mut others = self.view.voters().iter().filter(|id| **id != self.me);
         let anybody = others.next().copied().unwrap_or(self.me);
@@ -604,7 +605,7 @@ impl Election {
         self.view.is_voter(id) || self.next.as_ref().is_some_and(|next| next.is_voter(id))
     }
 
-    /// An oracle decides which of the two servers goes on when they can't both.
+    /// Whether an oracle decides which of the two servers continues when they are separated.
     fn has_oracle(&self) -> bool {
         self.oracle.is_some() && self.next.is_none() && self.view.voters().len() == 2
     }

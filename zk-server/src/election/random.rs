@@ -20,7 +20,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn it_ends_with_one_leader(
+    fn random_election_ends_with_one_leader(
         servers in 3i64..=7,
         seed in 1u64..u64::MAX,
         loss in 0u64..60,
@@ -41,8 +41,8 @@ proptest! {
             table.stop(id);
             table.start(id, epoch, zxid);
         }
-        // Faults are over. Who follows one that does not lead gives up after a while, as a server
-        // whose leader does not answer, or a leader whom no quorum follows.
+        // Faults are over. A follower of a server that does not lead gives up after a while, as it does when its leader does
+        // not answer. So does a leader without a quorum.
         let mut random = numbers(seed ^ 0xff);
         table.delay = Box::new(move |_, _| Some(random(5_000)));
         for _ in 0..12 {

@@ -67,8 +67,8 @@ impl PassedOver {
     }
 }
 
-/// Votes of this round for a server with the same history as that of `vote`, and a lower id. Whoever gives one has seen
-/// `vote`, and could not follow that server.
+/// Votes of this round for a server with the same history as that of `vote`, and a lower id. The sender of such a vote has
+/// seen `vote`, and could not follow that server.
 pub(super) fn insisted_on(received: &Ballots, vote: &Vote) -> impl Iterator<Item = Vote> {
     let vote = *vote;
     received.values().filter_map(move |ballot| {

@@ -68,10 +68,9 @@ fn one_of_three_decides_nothing() {
     assert!((390..420).contains(&table.sent), "{}", table.sent);
 }
 
-/// Votes of a server with damaged files do not count: it elects nobody and nobody counts it, and it
-/// follows whom the others elect.
+/// The vote of a server with damaged files does not count. The server follows the leader that the others elect.
 #[test]
-fn one_without_data_has_no_vote() {
+fn server_without_data_has_no_vote() {
     let mut table = Table::new(voters(1..=3));
     table.start(1, 1, -1);
     table.start(2, 1, 5);
@@ -123,7 +122,7 @@ fn a_late_server_joins_while_epochs_are_being_written() {
 /// A server whose quorum port is taken cannot lead: it is of the others' opinion, whatever its id
 /// and its round.
 #[test]
-fn one_that_cannot_lead_helps_another_to_a_quorum() {
+fn server_that_cannot_lead_helps_another_to_a_quorum() {
     let mut table = Table::new(voters(1..=3));
     for id in 1..=3 {
         table.start(id, 1, 1);
@@ -157,14 +156,14 @@ fn one_that_cannot_lead_helps_another_to_a_quorum() {
 }
 
 #[test]
-fn one_that_cannot_lead_wants_no_leader_with_less_than_itself() {
+fn server_that_cannot_lead_rejects_a_shorter_history() {
     let mut table = Table::new(voters(1..=3));
     table.start(3, 1, 9);
     table.with(3, |e, now, out| e.set_can_lead(false, now, out));
     table.start(1, 1, 5);
     table.run_for(5000);
     assert!(!table.decided(), "{:?}", table.states());
-    // Two others that agree need nobody.
+    // Two others that agree need no third vote.
     table.start(2, 1, 5);
     table.decide(1000);
     assert_eq!(table.leader(), 2);
@@ -201,7 +200,7 @@ fn a_server_that_does_not_know_that_it_votes_does_and_in_its_round() {
 }
 
 #[test]
-fn two_that_cannot_lead_elect_nobody_without_the_third() {
+fn two_servers_that_cannot_lead_wait_for_the_third() {
     let mut table = Table::new(voters(1..=3));
     for id in [2, 3] {
         table.start(id, 1, 1);
@@ -212,7 +211,7 @@ fn two_that_cannot_lead_elect_nobody_without_the_third() {
     table.start(1, 1, 1);
     table.decide(1000);
     assert_eq!(table.leader(), 1);
-    // Alone there is nobody to vote for.
+    // A single server has no other candidate.
     let mut table = Table::new(voters([1]));
     table.start(1, 1, 1);
     table.with(1, |e, now, out| e.set_can_lead(false, now, out));
@@ -245,7 +244,7 @@ fn the_loss_of_the_leader_starts_a_new_round() {
         },
     );
     table.look(1);
-    // The other one has not noticed yet: its vote for the dead leader elects nobody.
+    // The other server has not noticed yet: its vote for the dead leader elects no server.
     table.run_for(150);
     assert_eq!(table.servers[&1].state(), PeerState::Looking);
     table.look(2);
@@ -353,9 +352,9 @@ fn the_voters_of_a_proposed_configuration_count() {
     assert_eq!(table.servers[&3].state(), PeerState::Looking);
 }
 
-/// One server wants a second one beside it, and loses its power when only the second has that in its log.
+/// A single server adds a second one, and loses power when only the second has logged the change.
 #[test]
-fn a_server_that_has_logged_its_own_joining_helps_who_has_not() {
+fn server_that_logged_its_own_joining_helps_one_that_did_not() {
     let mut table = Table::new(voters([1]));
     let proposed = voters(1..=2).with_version(0x3_0000_0001);
     table.start(2, 3, 0x3_0000_0001);
@@ -473,7 +472,7 @@ fn a_designated_leader_needs_no_election() {
 }
 
 #[test]
-fn rounds_go_on_after_the_last_number() {
+fn rounds_wrap_around_after_the_last_number() {
     let mut table = Table::new(voters(1..=3));
     for id in 1..=3 {
         table.start(id, 1, 1);
@@ -557,7 +556,7 @@ fn an_oracle_decides_between_two() {
 
 /// Server 1 cannot reach server 3, and Apache's servers always vote for the highest id.
 #[test]
-fn one_that_passes_over_a_leader_gives_in_when_its_vote_is_needed() {
+fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
     let basis = Basis { zxid: 1, epoch: 1 };
     let mut now = Now {
         mono_us: 1_000_000,
@@ -588,7 +587,7 @@ fn one_that_passes_over_a_leader_gives_in_when_its_vote_is_needed() {
     assert_eq!(election.vote().leader, 3);
 }
 
-/// Nobody reaches server 3, and server 1 knows it: the two agree on another one with the same history.
+/// Server 3 is unreachable, and server 1 knows it: the other two elect a server with the same history.
 #[test]
 fn a_leader_that_could_not_be_reached_gives_way() {
     let mut table = Table::new(voters(1..=3));

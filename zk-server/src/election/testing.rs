@@ -152,7 +152,7 @@ impl Table {
         self.now_us = until;
     }
 
-    /// Runs until everybody has decided; how long it took.
+    /// Runs until all servers have decided. Returns the time taken in milliseconds.
     pub(super) fn decide(&mut self, at_most_ms: u64) -> u64 {
         let (start, until) = (self.now_us, self.now_us + at_most_ms * 1000);
         while !self.decided() && self.step(until) {}

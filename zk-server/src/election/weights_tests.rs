@@ -4,7 +4,7 @@ use super::testing::{Table, view};
 
 /// Both configurations need a quorum, and the one that is to get weight has the longer history.
 #[test]
-fn one_that_is_to_get_its_first_weight_can_lead() {
+fn server_that_is_to_get_its_first_weight_can_lead() {
     let text = |weight: i64, version: i64| {
         format!(
             "server.1=h1:2888:3888\nserver.2=h2:2888:3888\nserver.3=h3:2888:3888\ngroup.1=1:2:3\n\
@@ -24,7 +24,7 @@ fn one_that_is_to_get_its_first_weight_can_lead() {
     assert_eq!(table.leader(), 3);
 }
 
-/// Server 3 alone lacks the proposal in which the server with the highest id gets its first weight.
+/// Only server 3 is missing the proposal in which the server with the highest id gets its first weight.
 #[test]
 fn voter_without_the_proposal_accepts_the_leader_of_those_that_have_it() {
     let text = |weight: i64, version: i64| {

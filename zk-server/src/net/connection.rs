@@ -1,5 +1,5 @@
-//! The task of one connection: reads, cuts frames, hands them to the core, and writes on when the
-//! socket was full. What is written otherwise is written by whoever caused it.
+//! The task of one connection: reads, cuts frames, hands them to the core, and resumes writing after the socket was full.
+//! All other writes are made by the thread that queued the bytes.
 
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
@@ -26,8 +26,8 @@ use super::sniff::{First, first};
 const READ: usize = 64 << 10;
 /// First bytes of a connection, by which its kind is known.
 const SNIFFED_BYTES: usize = 8;
-/// A connection whose client takes none of its replies for so long is closed where its session is over (Java
-/// closes it at once) or memory is short.
+/// Time after which a connection whose client reads no replies is closed, if its session is over (Java closes it at once) or
+/// memory is short.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 thread_local! {
@@ -131,7 +131,7 @@ async fn read_first_frame(
     }
 }
 
-/// Answers one who is no client, as far as there is an answer, and closes the connection.
+/// Answers a peer that is not a client, if there is an answer, and closes the connection.
 async fn answer_non_client(
     visitor: First,
     conn: &Arc<Conn>,
@@ -177,7 +177,7 @@ async fn answer_non_client(
     conn.close_when_sent();
     conn.flush();
     write_rest(conn).await;
-    // Whoever asks next must not be shown a connection that is over.
+    // The next request must not list a connection that has ended.
     net.core.disconnect(conn.id);
     finish(conn, read).await;
 }

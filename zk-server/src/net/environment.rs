@@ -37,13 +37,13 @@ pub fn version_line() -> &'static str {
 /// Time that a start waits for the name service. Java's waits for as long as that takes.
 const NAME_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The full name of this machine; the one that it calls itself where nobody knows another.
+/// The canonical name of this machine, or its local host name if the lookup fails.
 fn host_name() -> &'static str {
     static NAME: OnceLock<String> = OnceLock::new();
     NAME.get_or_init(|| {
         let (sender, receiver) = mpsc::channel();
         let thread = std::thread::Builder::new().name("names".to_owned());
-        // Nobody listens any more when it took too long.
+        // The receiver is gone if the lookup took too long.
         let asked = thread.spawn(move || drop(sender.send(names::canonical_host_name())));
         let full = asked.and_then(|_| {
             let answer = receiver.recv_timeout(NAME_TIMEOUT);

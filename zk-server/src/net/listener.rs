@@ -1,5 +1,5 @@
-//! Binds the client ports and accepts (Java: `NIOServerCnxnFactory`). What a socket is set to, and
-//! who may come in.
+//! Binds the client ports and accepts (Java: `NIOServerCnxnFactory`). Sets the socket options, and decides which connections
+//! are admitted.
 
 use std::collections::HashSet;
 use std::io;
@@ -159,7 +159,7 @@ fn reply_to_refused(stream: TcpStream, peer: SocketAddr, net: &Arc<Net>, places:
 
 /// One line for each address; a client in a loop must not fill the log.
 fn refuse(refusal: Refusal, peer: SocketAddr, warned: &Mutex<HashSet<IpAddr>>) {
-    /// Addresses remembered; then it begins anew.
+    /// Limit of the remembered addresses. The set is cleared when it is full.
     const MAX_REMEMBERED_ADDRESSES: usize = 1000;
     let mut warned = warned.lock().unwrap_or_else(PoisonError::into_inner);
     if warned.len() >= MAX_REMEMBERED_ADDRESSES {

@@ -1,7 +1,6 @@
-//! One connection as all threads share it: its socket, and the bytes that wait to be written.
-//! Whoever queued bytes writes them, without waiting; what the socket does not take is left to the
-//! connection's own task. What waits for clients that do not read, or do not end what they send, has a limit for
-//! all of them together.
+//! One connection as all threads share it: its socket, and the bytes that wait to be written. The thread that queues bytes
+//! writes them without blocking, and leaves the rest to the connection's own task. One limit covers the unread replies and
+//! the unfinished requests of all clients.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -46,8 +45,7 @@ pub struct Conn {
 
 #[derive(Debug, Default)]
 struct Outbox {
-    /// what is written next, empty when nothing waits: mostly all that there is, so that one who
-    /// waits for nothing needs no queue
+    /// the bytes to write next, empty when nothing waits; usually all of them, so most connections need no queue
     first: Bytes,
     /// of the first
     written: usize,
@@ -57,7 +55,7 @@ struct Outbox {
     /// of a frame that has not come whole
     unfinished: usize,
     backlog: Backlog,
-    /// the socket took no more; the connection's task writes on
+    /// the socket was full; the connection's task writes the rest
     blocked: bool,
     /// close once all is written
     closing: bool,
@@ -120,7 +118,7 @@ impl Conn {
         }
     }
 
-    /// So many bytes of a frame have come and not its end. False when the client is given up.
+    /// Notes that `unfinished` bytes of an incomplete frame have arrived. Returns false if the client is dropped.
     pub fn receives(&self, unfinished: usize) -> bool {
         let mut out = self.out();
         let bytes = out.bytes;
@@ -146,8 +144,8 @@ impl Conn {
         }
     }
 
-    /// The connection's task reports that the socket took nothing for a while: others may need the memory,
-    /// long before there is none.
+    /// Reports that the socket has accepted nothing for a while. Other connections may need the memory long before it runs
+    /// out.
     pub fn stalled(&self) {
         self.keep_within(BACKLOG / 2, &mut self.out());
     }

@@ -61,7 +61,7 @@ impl PendingHandshakes {
         while any() {
             self.gone.notified().await;
         }
-        // for whoever else waits
+        // wakes the next waiting task
         self.gone.notify_one();
     }
 

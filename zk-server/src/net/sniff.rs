@@ -42,7 +42,7 @@ pub(super) fn first(bytes: &[u8]) -> Option<First> {
 fn is_kafka(bytes: &[u8]) -> Option<bool> {
     /// protocol version, zxid, timeout, session, and the password's length
     const BEFORE_PASSWORD: u32 = 4 + 8 + 4 + 8 + 4;
-    /// Passwords have 16 bytes. Nobody waits here for the rest of something long.
+    /// Passwords have 16 bytes. The check does not wait for the rest of a longer one.
     const MAX_PASSWORD_BYTES: u32 = 100;
     let number = |at: usize| Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
     let (Some(length), Some(version)) = (number(0), number(4)) else {
@@ -54,7 +54,7 @@ fn is_kafka(bytes: &[u8]) -> Option<bool> {
     if !(BEFORE_PASSWORD..MAX_PASSWORD_BYTES).contains(&length) {
         return Some(true);
     }
-    // null is none
+    // a null password counts as empty
     let password = Some(number(BEFORE_PASSWORD as usize)?).filter(|length| *length != u32::MAX);
     let password = password.unwrap_or(0);
     // Clients since 3.4 send one more byte: whether a read-only server will do.

@@ -185,9 +185,9 @@ impl Peer {
         }
     }
 
-    /// The followers that may serve this observer, in the order in which it tries them (Java:
-    /// `updateObserverMasterList`, which shuffles them): the one after its last comes first, and each
-    /// observer begins with another one. The leader is none of them, for leaders don't listen there.
+    /// The followers that may serve this observer, in the order in which it tries them (Java: `updateObserverMasterList`,
+    /// which shuffles them): the one after its last comes first, and each observer begins with another one. The leader is
+    /// not among them, because leaders do not listen on that port.
     fn masters(&self, leader: i64) -> Vec<i64> {
         if !self.settings.zab.observer_masters || !self.observes() {
             return Vec::new();

@@ -1,5 +1,4 @@
-//! The peer itself: which role it has, who holds the database meanwhile, and where each input goes
-//! (Java: `QuorumPeer.run`).
+//! The peer itself: its role, the current owner of the database, and the routing of each input (Java: `QuorumPeer.run`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -124,7 +123,7 @@ impl Peer {
         let mut election = Election::new(settings.id, settings.election, active.clone(), basis);
         election.set_views(active.clone(), seen.clone());
         if let Some(grants) = settings.oracle {
-            // It looks for nobody yet, so that nothing follows.
+            // The election is not looking yet, so this has no effects.
             election.oracle(grants, now, &mut Vec::new());
         }
         Self {
@@ -374,7 +373,7 @@ impl Peer {
         }
     }
 
-    /// The counters of the observers that this server feeds begin anew.
+    /// Resets the counters of the observers that this server feeds.
     pub fn reset_observers(&mut self) {
         match &mut self.role {
             Role::Leading(leader) => leader.reset_observers(),
@@ -383,7 +382,7 @@ impl Peer {
         }
     }
 
-    /// A leader's sizes of proposals begin anew.
+    /// Resets a leader's statistics of proposal sizes.
     pub fn reset_proposal_sizes(&mut self) {
         if let Role::Leading(leader) = &mut self.role {
             leader.reset_proposal_sizes();
@@ -402,7 +401,7 @@ impl Peer {
         self.active.is_observer(self.settings.id)
     }
 
-    /// The last answer of the oracle of an ensemble of two; `None`: there is none.
+    /// The last answer of the oracle of an ensemble of two, or `None` without an oracle.
     pub fn oracle_grants(&self) -> Option<bool> {
         self.settings.oracle
     }
@@ -473,7 +472,7 @@ impl Peer {
         out.push(PeerOutput::Disk(order));
     }
 
-    /// An observer may do without: after a restart it gets what came after its last snapshot anew.
+    /// An observer needs no log: after a restart it is sent everything after its last snapshot again.
     pub(super) fn keeps_log(&self) -> bool {
         self.settings.sync_enabled || !self.observes()
     }

@@ -1,10 +1,10 @@
 //! An operator's snapshot takes the place of an ensemble's state (Java:
 //! `ZooKeeperServer.restoreFromSnapshot`).
 //!
-//! Java swaps the tree below the running server: members differ until all of them were restored, and
-//! a restart brings the old state back. Here the leader gives up its role, is elected again and brings
-//! the snapshot as its history (`zab/leader/restore.rs`): one in step with a quorum, or nobody. Until
-//! a quorum has the snapshot this server's files know nothing of it, and it comes back with what it had.
+//! Java swaps the tree below the running server: members differ until all of them were restored, and a restart brings the
+//! old state back. Here the leader gives up its role, is elected again and sends the snapshot as its history
+//! (`zab/leader/restore.rs`). Either a quorum gets it or the restore fails. Until a quorum has the snapshot this server's
+//! files know nothing of it, and it comes back with what it had.
 
 use bytes::Bytes;
 use proto::jute::Jute;
@@ -85,9 +85,9 @@ impl Peer {
         let (ours, last) = (self.last_appended, self.last_in_epoch());
         let links = std::mem::take(&mut self.links);
         self.retire("a snapshot is restored".to_owned(), out);
-        // One transaction that nobody else has, and that changes nothing: among equals this server is
-        // elected. And no log but this one has the end of this history, so that a leader that has got the
-        // snapshot already, one of Java's too, never takes this server for one that lacks only what came later.
+        // Logs a transaction that changes nothing and that no other server has, so this server wins the election among
+        // equals. No other log then has the end of this history. So a leader that has the snapshot already, even a Java one,
+        // never assumes that this server needs only later transactions.
         if let (Some(zxid), Role::Retiring(retiring)) = (last, &mut self.role) {
             let record = nothing(zxid, self.now.wall_ms);
             retiring.logs_alone(zxid, record.clone(), links);

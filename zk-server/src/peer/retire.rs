@@ -99,7 +99,7 @@ impl Peer {
         for link in std::mem::take(&mut self.links) {
             out.push(PeerOutput::Close { link });
         }
-        // Nobody is there any more to want it.
+        // The role that these were meant for has ended.
         self.effects.clear();
         self.to_zab.clear();
         let mut unapplied = std::mem::take(&mut self.pending);

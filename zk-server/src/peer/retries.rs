@@ -1,5 +1,5 @@
-//! Delay before this server asks the next leader after a refusal, which may last until somebody
-//! corrects a file: votes don't wait, connections do.
+//! Delay before this server asks the next leader after a refusal, which may last until an operator corrects a file.
+//! Connections are delayed, and votes are not.
 
 use crate::ids::Now;
 
@@ -64,9 +64,9 @@ impl Retries {
         *self = Self::default();
     }
 
-    /// The first time may be chance: a leader that has just gone. `limit_us`: a leader waits for so long.
+    /// Notes a refusal. The first may be chance: a leader that has just gone. `limit_us`: the time that a leader waits.
     pub(super) fn ended(&mut self, now: Now, limit_us: u64) {
-        // Whoever has not asked yet was not turned away.
+        // A server that has not asked yet was not refused.
         if now.mono_us < self.asked_us {
             return;
         }

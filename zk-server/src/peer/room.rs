@@ -1,6 +1,6 @@
 //! Disks that are nearly full. A voter notifies its leader at once, and with each answer to a ping. The leader refuses
-//! writes that need more room when the voters that have some are no quorum: one full disk of three stops nobody, and three
-//! that fill together stop before any of them is full.
+//! writes that need more space when the voters with free space are not a quorum. One full disk of three stops no client, and
+//! three disks that fill together stop writes before any is full.
 
 use super::machine::{Peer, Role};
 

@@ -19,11 +19,11 @@ pub struct PeerSettings {
     pub commit_log_count: usize,
     /// `readonlymode.enabled`
     pub read_only: bool,
-    /// `oraclePath`: the oracle's answer; `None`: there is none
+    /// `oraclePath`: the oracle's answer; `None`: no oracle
     pub oracle: Option<bool>,
     /// `syncEnabled`: an observer writes what it gets to its log
     pub sync_enabled: bool,
-    /// `observer.election.DelayMs`: an observer looks for a leader after so long at most
+    /// `observer.election.DelayMs`: the longest delay before an observer looks for a leader
     pub observer_election_delay_ms: u64,
 }
 

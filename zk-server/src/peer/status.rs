@@ -20,7 +20,7 @@ pub struct PeerStatus {
     pub id: i64,
     pub state: PeerState,
     pub zab: ZabState,
-    /// who leads, as far as this server knows
+    /// the leader, as far as this server knows
     pub leader: Option<i64>,
     pub current_epoch: i64,
     pub accepted_epoch: i64,
@@ -29,7 +29,7 @@ pub struct PeerStatus {
     /// the last transaction that was given to the log
     pub last_appended: Zxid,
     pub active: View,
-    /// the last configuration that was proposed; the active one when there is none later
+    /// the last proposed configuration, or the active one if no later one exists
     pub seen: View,
     /// how long the last election took; none before the first
     pub election_us: Option<u64>,

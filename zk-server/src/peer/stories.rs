@@ -150,7 +150,7 @@ impl Alone {
 
 const OBSERVED: &str = "server.1=a:1:2\nserver.2=b:1:2:observer\n";
 
-/// `observer.election.DelayMs`: at most so long after its leader has gone.
+/// `observer.election.DelayMs` limits the delay after its leader has gone.
 #[test]
 fn an_observer_waits_before_it_looks_again() {
     for (delay_ms, waits) in [(0, false), (300, true)] {
@@ -277,9 +277,9 @@ fn three(port: u16, version: &str) -> String {
     lines + version
 }
 
-/// NEWLEADER brings a learner a configuration that it has missed, and before UPTODATE comes another one,
-/// which is not committed yet: that one is in its file when its transaction is logged. Whoever starts again
-/// must know that its quorum counts.
+/// NEWLEADER brings a learner a configuration that it has missed, and before UPTODATE comes another one, which is not
+/// committed yet: that one is in its file when its transaction is logged. After a restart the server must know that this
+/// configuration's quorum counts.
 #[test]
 fn a_configuration_proposed_before_uptodate_is_in_its_file_when_it_is_logged() {
     let mut alone = Alone::with(2, &three(2888, ""), |settings| {
@@ -356,8 +356,8 @@ fn inapplicable_transaction_is_not_logged() {
     assert!(events.iter().any(gave_up), "{events:?}");
 }
 
-/// With data from before a reconfig, or another server's port in its configuration, a member is turned away
-/// until somebody mends it.
+/// A member with data from before a reconfig, or with another server's port in its configuration, is refused until an
+/// operator fixes it.
 #[test]
 fn rejected_learner_backs_off_and_votes_at_once() {
     let mut alone = Alone::new(2, &three(2888, ""), 0);
@@ -381,7 +381,7 @@ fn rejected_learner_backs_off_and_votes_at_once() {
     let events = alone.peer.drain_events();
     assert_eq!(events.iter().filter(|e| is_logged(e)).count(), 1);
 
-    // Who was busy with something else for so long has waited enough.
+    // Time spent on other work counts towards the pause.
     let (last, next) = turned_away(&mut alone, ms + 3000);
     assert_eq!(last, ms + 3000);
 

@@ -8,7 +8,7 @@ use crate::ids::Zxid;
 
 /// Bytes at which a member that serves gives up its role, until its log has them.
 const MAX_UNSYNCED_BYTES: u64 = 512 << 20;
-/// Bytes between two marks: by so much the count may be wrong.
+/// Bytes between two marks, and so the largest error of the count.
 const BYTES_BETWEEN_MARKS: u64 = 64 << 10;
 
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(super) struct Unlogged {
     /// bytes, since the start of this server
     given: u64,
     durable: u64,
-    /// up to a zxid so many bytes were given
+    /// the total of bytes submitted up to each zxid
     marks: VecDeque<(Zxid, u64)>,
 }
 

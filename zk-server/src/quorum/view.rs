@@ -29,7 +29,7 @@ impl View {
         let voters: BTreeSet<i64> = config.servers.iter().filter(voter).map(|s| s.id).collect();
         let mut groups = BTreeMap::new();
         for (id, group) in &config.groups {
-            // Java adds the weights of all who stand in a group; only a voter's need not be given.
+            // Java adds the weights of all members of a group. Only a voter's weight may be omitted.
             let given = config.weights.get(id).copied();
             let weight = given.unwrap_or(i64::from(voters.contains(id)));
             let total: &mut i64 = groups.entry(*group).or_default();

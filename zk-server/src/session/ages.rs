@@ -1,7 +1,7 @@
 //! Ages of sessions across a change of leader: the time since each client's last message. Java's new leader gives every session its whole
 //! timeout again.
 //!
-//! The leader's pings list the sessions that have been silent for long. So whoever leads next knows when they would have
+//! The leader's pings list the sessions that have been silent for long. So the next leader knows when they would have
 //! expired. Of all others it knows when the former leader was heard last: no client was silent for long then.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ impl SessionAges {
     /// Remaining time of a session under a new leader, in milliseconds.
     ///
     /// A client whose server is gone notices that after two thirds of its timeout. So it has the last third to find another
-    /// server, as it has where only its server changes. When all were without a leader for a whole timeout, nobody's age
+    /// server, as it has where only its server changes. If the ensemble had no leader for a whole timeout, no session's age
     /// counts.
     pub fn left_ms(&self, session: i64, timeout_ms: i32, now_us: u64) -> u64 {
         let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0);

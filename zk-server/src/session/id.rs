@@ -23,7 +23,7 @@ pub fn first_id(server_id: i64, wall_ms: i64) -> i64 {
 pub fn next_id(first: i64, greatest: Option<i64>) -> i64 {
     const COUNTER: i64 = (1 << 56) - 1;
     const ROUND: i64 = 1 << 40;
-    // So many sessions may have come after the last one that is known, and be over already.
+    // Number of sessions that may have begun and ended after the last known one.
     const MARGIN: i64 = 1 << 24;
     match greatest {
         Some(last) if last >= first && last & COUNTER < COUNTER - MARGIN - ROUND => {

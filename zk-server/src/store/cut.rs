@@ -1,9 +1,8 @@
 //! Giving up the end of the log: a torn tail after a power cut, what an operator has given up, and
 //! transactions that the leader does not have (Java: `FileTxnLog.truncate`).
 //!
-//! Whatever is given up stays in the folder, in `damaged.*` and `dropped.*` files: an ensemble that was put
-//! together wrongly has its leader take away what somebody needs. At every moment the folder holds a prefix
-//! of the history.
+//! Removed data stays in the folder, in `damaged.*` and `dropped.*` files: the leader of a misconfigured ensemble may
+//! truncate data that is still needed. At every moment the folder holds a prefix of the history.
 
 use std::path::{Path, PathBuf};
 

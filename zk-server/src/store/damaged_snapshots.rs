@@ -1,5 +1,4 @@
-//! Snapshots that are damaged, and what the other files still know: how far they lead, and how an
-//! operator goes on from there.
+//! Damaged snapshots: how far the other files reach, and how an operator can continue from there.
 
 use std::path::{Path, PathBuf};
 

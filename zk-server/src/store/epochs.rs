@@ -1,5 +1,5 @@
-//! `currentEpoch` and `acceptedEpoch`: a decimal number in a text file beside the snapshots
-//! (Java: `QuorumPeer.readLongFromFile`, `writeLongToFile`).
+//! `currentEpoch` and `acceptedEpoch`: a decimal number in a text file next to the snapshots (Java:
+//! `QuorumPeer.readLongFromFile`, `writeLongToFile`).
 
 use std::io;
 use std::path::{Path, PathBuf};

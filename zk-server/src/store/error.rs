@@ -40,7 +40,7 @@ pub enum StoreError {
         advice: String,
     },
 
-    /// Java starts, with a tree that lacks what is missing.
+    /// Java starts anyway, with a tree without the missing transactions.
     #[error(
         "{path}: the transaction 0x{:x} at offset {offset} follows 0x{:x}, and those between are missing. \
          Restore the missing log or snapshot from a copy, or {}",
@@ -144,8 +144,8 @@ pub(super) fn is_disk_full(error: &io::Error) -> bool {
 }
 
 impl StoreError {
-    /// The disk has no room for what was to be written. Nothing of it is there, and it can be written again. What a
-    /// sync could not write is another matter: nobody knows what the file holds.
+    /// The disk has no room for what was to be written. Nothing of it is there, and it can be written again. A failed sync
+    /// is different: the content of the file is then unknown.
     pub fn is_disk_full(&self) -> bool {
         matches!(self, Self::Io { op, source, .. } if *op != "sync" && is_disk_full(source))
     }

@@ -72,7 +72,7 @@ impl StoreConfig {
     }
 }
 
-/// Figures for metrics and four-letter words.
+/// Statistics for metrics and four-letter words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StoreStats {
     pub syncs: u64,
@@ -188,7 +188,7 @@ impl Store {
         self.log.roll()
     }
 
-    /// The way to write snapshots beside the log thread.
+    /// The handle for writing snapshots outside the log thread.
     pub fn snapshots(&self) -> &Snapshots {
         &self.snapshots
     }
@@ -266,7 +266,7 @@ impl Store {
         Ok(())
     }
 
-    /// Removes every transaction after `zxid`; the caller recovers anew afterwards.
+    /// Removes every transaction after `zxid`. The caller recovers again afterwards.
     pub fn truncate(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         self.log.close()?;
         cut::truncate(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?;

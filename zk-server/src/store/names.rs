@@ -1,9 +1,8 @@
 //! File names of the `version-2` folder (Java: `persistence.Util`, `FileTxnLog.getLogFiles`).
 //!
-//! Java takes `log.5.bak` for a log of zxid 5: whatever we put beside its files must begin
-//! otherwise. Ours are `writing.*` (not finished; removed at the next start), `installing.*` and
-//! `refilling.*` (finished at the next start), `damaged.*` and `dropped.*` (kept for the operator, never
-//! read).
+//! Java takes `log.5.bak` for a log of zxid 5, so our own files in its folders need other prefixes. Ours are `writing.*`
+//! (not finished; removed at the next start), `installing.*` and `refilling.*` (finished at the next start), `damaged.*` and
+//! `dropped.*` (kept for the operator, never read).
 
 use std::path::{Path, PathBuf};
 

@@ -1,9 +1,8 @@
-//! Carries out [`DiskOrder`]s, strictly in order, for whoever owns the files: the log thread or the
-//! simulator (Java: `SyncRequestProcessor`, `FileTxnSnapLog.truncateLog`, and what `Learner` and
-//! `Leader` do with files by themselves).
+//! Carries out [`DiskOrder`]s, strictly in order, for the owner of the files: the log thread or the simulator (Java:
+//! `SyncRequestProcessor`, `FileTxnSnapLog.truncateLog`, and what `Learner` and `Leader` do with files by themselves).
 //!
-//! After an error the process must end, because nobody knows what the files hold. A full disk alone is waited for.
-//! What takes long and nothing waits for is handed out as a [`Job`].
+//! After an error the process must end, because the content of the files is unknown. Only a full disk is waited out. Long
+//! work that nothing waits for is handed out as a [`Job`].
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,7 +35,7 @@ pub enum DiskOrder {
     Append { zxid: Zxid, record: Bytes },
     /// The next `Append` starts a new log file.
     Roll,
-    /// Write a snapshot beside everything else; answered by `SnapshotDone`.
+    /// Write a snapshot in the background; answered by `SnapshotDone`.
     Snapshot(Image),
     /// The files hold this state from here on, synced, and nothing later than it: what log and
     /// snapshots had after it goes away (a SNAP that was received). Answered by `SnapshotSaved`.
@@ -161,8 +160,8 @@ impl Job {
     }
 }
 
-/// The synced part of the log. Clones read it beside the thread that owns the files, which may be waiting for
-/// the disk.
+/// The synced part of the log. Clones read it independently of the thread that owns the files, which may be waiting for the
+/// disk.
 #[derive(Debug, Clone)]
 pub struct SyncedLog {
     disk: Arc<dyn Disk>,

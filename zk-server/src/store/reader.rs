@@ -25,7 +25,7 @@ const CHUNK: usize = 1 << 20;
 /// The unit that a disk writes whole or not at all.
 const SECTOR: u64 = 512;
 
-/// Every record begins with so many zeros: its checksum has twice the bytes that it needs.
+/// Number of zeros at the start of every record: the checksum field is twice as wide as the checksum.
 const ZEROS: u64 = 4;
 
 /// One record of a file.
@@ -280,7 +280,7 @@ impl LogReader {
         Ok(false)
     }
 
-    /// Where the last byte that is not zero ends; `from` when there is none after it.
+    /// The end of the last non-zero byte after `from`, or `from` if all are zero.
     fn used_after(&mut self, from: u64) -> Result<u64, StoreError> {
         let mut used = from;
         let mut at = from;
@@ -310,7 +310,7 @@ impl LogReader {
                 .file
                 .read_at(&mut self.buf[..want], offset)
                 .map_err(StoreError::io("read", &self.path))?;
-            // Zeros that were reserved, and given back since by the one who writes the log.
+            // Reserved zeros that the log's writer has released since.
             self.buf[got..want].fill(0);
             self.buf_at = offset;
             self.buf_len = want;

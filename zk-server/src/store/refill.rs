@@ -1,8 +1,8 @@
 //! A member of an ensemble whose files are damaged: it begins without data and without a vote, and a snapshot
 //! of the leader takes the place of everything.
 //!
-//! Until that snapshot is whole on the disk nothing is touched, so that a start in between finds the damage
-//! again and nobody has to remember that this server may not vote.
+//! Nothing is changed until that snapshot is complete on the disk. A start in between thus finds the damage again, and needs
+//! no note that this server may not vote.
 //!
 //! The epochs that it promised stay, so that only the leader of its last epoch can give it anything, or one
 //! that a quorum without this server has elected since: both have all that was ever committed with its help.

@@ -133,9 +133,9 @@ impl<'d> LogScan<'d> {
         true
     }
 
-    /// A server that crashed leaves a torn end behind and goes on in a new file: where that one
-    /// continues without a gap, nothing is missing. Where it begins a new epoch, whole records behind
-    /// the damage are the ones that would be missing, and so is one that was whole before it was damaged.
+    /// A server that crashed leaves a torn end and continues in a new file. If that file follows without a gap, nothing is
+    /// missing. Where it begins a new epoch, whole records behind the damage are the ones that would be missing, and so is
+    /// one that was whole before it was damaged.
     fn judge(
         &self,
         damage: Damage,
@@ -151,7 +151,7 @@ impl<'d> LogScan<'d> {
                     let whole = tail.records_after > 0 || reader.was_whole(damage, &tail)?;
                     whole && !tail.hole
                 }
-                // A header that was never written stands before nothing that anybody counts on.
+                // No acknowledged record follows a header that was never written.
                 None => damage.why == FOREIGN,
             },
             _ => true,
@@ -174,9 +174,9 @@ fn follows(last: Zxid, next: Zxid) -> bool {
 /// when the files do not reach back so far, when anything is missing or damaged between, or when it is more
 /// than `limit` bytes: a learner that is sent a part would lose the rest.
 ///
-/// Every snapshot is of a transaction that this server had. One that the log lacks was the leader's,
-/// and so the log has a gap there that its epochs may hide, or ends before it with what no other
-/// server has (ZOOKEEPER-2846). That goes for one of an epoch's first zxid too.
+/// Every snapshot is of a transaction that this server had. A snapshot whose transaction is not in the log came from the
+/// leader. The log then has a gap there that its epochs may hide, or ends before it with records that no other server has
+/// (ZOOKEEPER-2846). That goes for one of an epoch's first zxid too.
 pub fn records_from(
     disk: &dyn Disk,
     dir: &Path,

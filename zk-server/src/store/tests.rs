@@ -199,7 +199,7 @@ fn damage_in_an_older_log_counts_only_when_something_is_missing() {
     let (mut store, ..) = start(dir.path()).unwrap();
     store.append(Zxid(4), &record(4, 9)).unwrap();
     store.close().unwrap();
-    // a torn record that the next server wrote anew
+    // a torn record that the next server wrote again
     let mut bytes = fs::read(&path).unwrap();
     let end = 16 + 3 * RECORD;
     bytes.resize(end + 4096, 0);
@@ -257,7 +257,7 @@ fn a_changed_bit_at_the_end_of_an_older_log_is_no_torn_end() {
     }
 }
 
-/// Java replays what is left, and serves a tree that nobody ever had.
+/// Java replays the remaining logs, and serves a tree that never existed.
 #[test]
 fn a_log_that_is_missing_between_two_stops_the_start() {
     let dir = filled(3);
@@ -540,7 +540,7 @@ fn truncate_cuts_exactly_and_takes_newer_snapshots_along() {
     assert_eq!(start(dir.path()).unwrap().1.applied.len(), 6);
 }
 
-/// For a learner a log is read while the server goes on.
+/// A log is read for a learner while the server keeps running.
 #[test]
 fn a_log_may_give_back_what_it_has_reserved_while_it_is_read() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,11 +1,10 @@
 //! The transaction log, written (Java: `FileTxnLog`, `FilePadding`).
 //!
-//! A file is a header, then records `[adler32][length][bytes]['B']`, then zeros. A batch of records
-//! takes one write call and one `fdatasync`, however many requests wait for it. After a write or
-//! a sync has failed nobody knows what the file holds, so it takes no more: the page cache may
-//! have dropped what it could not write, and a second sync would claim success. What was not synced
-//! is cut off then, so that no later process takes it for durable. A full disk is no such failure: the batch
-//! stays in memory and can be written later.
+//! A file is a header, then records `[adler32][length][bytes]['B']`, then zeros. A batch of records takes one write call and
+//! one `fdatasync`, however many requests wait for it. After a failed write or sync the content of the file is unknown, so
+//! the log refuses further appends. The page cache may have dropped what it could not write, and a second sync would claim
+//! success. What was not synced is cut off then, so that no later process takes it for durable. A full disk is no such
+//! failure: the batch stays in memory and can be written later.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -142,7 +141,7 @@ impl TxnLog {
         Ok(())
     }
 
-    /// Gives back a part of the space that is reserved for records. False when there is none.
+    /// Gives back a part of the space that is reserved for records. Returns false if no space is reserved.
     pub fn spare_reserve(&mut self) -> bool {
         let Some(log) = &mut self.current else {
             return false;
@@ -425,7 +424,7 @@ mod tests {
         assert!(dir.path().join("log.3").exists());
     }
 
-    /// Has no room while it is told so, after half of what was to be written.
+    /// A disk that is full while the flag is set. A write then fails halfway.
     #[derive(Debug, Clone, Default)]
     struct FullDisk(Arc<std::sync::atomic::AtomicBool>);
 

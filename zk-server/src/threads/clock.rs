@@ -40,8 +40,8 @@ impl Clock {
     }
 }
 
-/// Wall time is set by people and by NTP. Sessions and elections go by the other clock; an operator who
-/// compares logs, or wonders about the times of znodes, must know.
+/// Wall time is set by people and by NTP. Sessions and elections use the other clock, but an operator needs to know of a
+/// step to compare logs or the times of znodes.
 #[derive(Debug, Default)]
 struct Steps {
     last: Option<Now>,

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
 
-/// JobRunner the last snapshot: what sessions, deletions and elections write until somebody has made room.
+/// Space needed in addition to a snapshot, for what sessions, deletions and elections write until an operator frees space.
 const LOG_ROOM: u64 = 128 << 20;
-/// Small disks keep one part in so many free.
+/// Small disks keep their size divided by this number free.
 const PART_OF_DISK: u64 = 20;
 /// Time for which there has to be room again.
 const ROOM_LASTS: Duration = Duration::from_secs(10);

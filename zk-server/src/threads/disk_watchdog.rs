@@ -1,6 +1,5 @@
-//! Warns, while it lasts, that the disk does not finish a write of the log: whoever looks for the reason must
-//! not have to wait until it has. Java logs slow syncs when they are over. Never gives up on the disk: what
-//! waits for it is not acknowledged.
+//! Warns while a write of the log is stalled, so that an operator sees the cause before the write ends. Java logs slow syncs
+//! when they are over. Never gives up on the disk: what waits for it is not acknowledged.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,5 +1,5 @@
-//! Work beside the log thread: snapshots, purges, and reading the log for learners. A job has a thread of its
-//! own. Snapshots are written one at a time.
+//! Work outside the log thread: snapshots, purges, and reading the log for learners. A job has a thread of its own.
+//! Snapshots are written one at a time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -69,7 +69,7 @@ impl Jobs {
         }
     }
 
-    /// Reads the synced part of the log for a learner. Whoever calls may hold the lock of the core.
+    /// Reads the synced part of the log for a learner. The caller may hold the lock of the core.
     pub(super) fn read_log(
         self: &Arc<Self>,
         link: LinkId,
@@ -124,7 +124,8 @@ impl Jobs {
         }
     }
 
-    /// Removes old snapshots and logs beside the log thread: the newest snapshot is read whole before anything goes.
+    /// Removes old snapshots and logs outside the log thread. The newest snapshot is read in full before anything is
+    /// removed.
     pub(super) fn purge(&self) {
         let (log, retain) = (self.log.clone(), self.purges.retain);
         self.run("purge", move || {
@@ -161,7 +162,7 @@ impl Jobs {
     fn spawn(self: &Arc<Self>, job: Job, sender: Option<SnapshotSender>) -> std::io::Result<()> {
         let mut running = self.running();
         running.retain(|job| !job.is_finished());
-        // A snapshot's thread waits for the others, so that whoever waits for it waits for all.
+        // A snapshot's thread waits for the others, so that joining it waits for all of them.
         let (before, job, link) = match job {
             Job::Snapshot { snapshots, image } => {
                 let image = Image(Arc::new(ThrottledImage(image)));
@@ -237,8 +238,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
     core.disk([done]);
 }
 
-/// Sends an operator's snapshot to the one who waits for it; the core has not asked for it and is not
-/// notified.
+/// Sends an operator's snapshot to the waiting request. The core has not asked for it and is not notified.
 fn send_snapshot(
     sender: SnapshotSender,
     snapshots: &Snapshots,
@@ -259,7 +259,7 @@ fn send_snapshot(
         }
         None => Err(StoreError::Datadir("nothing was written".to_owned())),
     });
-    // Nobody waits any more when the operator has gone.
+    // The receiver is gone if the operator has disconnected.
     let _ = sender.send(taken);
 }
 

@@ -136,8 +136,8 @@ impl LogQueue {
         self.disk(DiskOrder::Append { zxid, record });
     }
 
-    /// Queues an order; [`Self::wake`] follows. The log is read at once: a disk that hangs must not keep a
-    /// learner from what it lacks.
+    /// Queues an order; [`Self::wake`] follows. The log is read at once: a stalled disk must not keep a learner from
+    /// catching up.
     pub fn disk(&self, order: DiskOrder) {
         if let DiskOrder::ReadLog { link, after, bytes } = order {
             let orders = self.lock();
@@ -223,8 +223,8 @@ impl LogQueue {
         }
     }
 
-    /// Moves all orders into `batch`; false when there are none and none will come, and after the first batch of an end: a
-    /// leader or clients that connect anew may go on for ever.
+    /// Moves all orders into `batch`. Returns false when no orders are left and none will arrive. Also returns false after
+    /// the first batch of a shutdown, because a leader or reconnecting clients may send orders for ever.
     fn take(&self, batch: &mut Vec<Order>, arrivals: &mut Vec<(Instant, u64)>) -> bool {
         let mut orders = self.lock();
         orders.is_cutting = false;
@@ -296,7 +296,7 @@ impl LogThread {
         let log = worker.synced_log().clone();
         let purges = settings.purges.clone();
         let jobs = Jobs::new(core.clone(), queue.clone(), log, space, purges);
-        // A second thread would be a second owner of the files: there is none.
+        // Set only once: a second thread would be a second owner of the files.
         let _ = queue.jobs.set(Arc::downgrade(&jobs));
         let files = Files {
             worker,

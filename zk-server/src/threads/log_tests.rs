@@ -15,14 +15,14 @@ use crate::ids::Zxid;
 use crate::store::disk::{Access, DirEntry};
 use crate::store::{DatabaseSettings, Disk, DiskFile, RealDisk, Store, StoreConfig, Worker};
 
-/// A disk that lets nobody read a snapshot while its door is shut.
+/// A disk that blocks reads of snapshots while its door is shut.
 #[derive(Debug, Clone, Default)]
 struct Slow(Arc<(Mutex<Door>, Condvar)>);
 
 #[derive(Debug, Default)]
 struct Door {
     shut: bool,
-    /// somebody stands before it
+    /// a reader has waited at the door
     waited: bool,
 }
 

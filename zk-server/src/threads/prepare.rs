@@ -258,7 +258,7 @@ fn failed_folders(error: &StoreError) -> StartError {
     }
 }
 
-/// A server alone has nobody to get a tree from. Java's starts, and refuses every client.
+/// A standalone server has no peer to get a tree from. Java's starts, and refuses every client.
 fn nothing_to_serve(config: &Config) -> StartError {
     unexpected(format!(
         "dataDir={} is empty, and db.autocreate=false forbids to begin with an empty tree. If it had data, bring that back: \

@@ -1,5 +1,5 @@
-//! An image that is walked a piece at a time, with a rest behind each: for snapshots, which nobody waits
-//! for (Java's have a thread that takes all the time it gets).
+//! An image that is walked in pieces with a pause after each, for snapshots, which no request waits for (Java's snapshot
+//! thread takes all the time it gets).
 //!
 //! A million znodes keep a processor busy for half a second, and the scheduler takes it from such a
 //! thread only after some milliseconds: with all processors busy that is how long clients wait, many
@@ -17,7 +17,7 @@ use crate::image::{Image, ImageNode, ImageSource, ZxidDigest};
 
 /// Bytes between two rests: about a quarter of a millisecond.
 const BYTES_BETWEEN_RESTS: usize = 128 << 10;
-/// Of a node beside path and data.
+/// Bytes of a node in addition to path and data.
 const STAT: usize = 76;
 /// A rest is as long as the work before it, but no longer than this: that may have been a sync.
 const MAX_REST: Duration = Duration::from_micros(500);

@@ -192,7 +192,7 @@ impl AclTable {
         self.insert(here, bytes);
     }
 
-    /// The key of a znode of that snapshot. One that its table lacks stays unknown.
+    /// The key of a znode of that snapshot. A key that is missing from its table stays unknown.
     pub fn loaded(&self, key: i64) -> i32 {
         const UNKNOWN: i32 = OPEN - 1;
         match i32::try_from(key) {

@@ -12,7 +12,7 @@ const PLACES: usize = 12;
 #[derive(Debug, Clone, Default)]
 #[repr(align(64))]
 struct Bucket {
-    /// eight bits of each entry's hash, the highest one set; 0 where there is none
+    /// eight bits of each entry's hash, the highest one set; 0 for an empty place
     tags: [u8; PLACES],
     /// entries that went past it, since it was full
     passed: u32,

@@ -25,8 +25,8 @@ const OWNED: u8 = 2;
 /// The bytes are in a piece of their own.
 const IS_SEPARATE: u8 = 4;
 
-/// Fixed-length part of a node. The fields of a stat lie here one by one, since a `StatPersisted` has a gap at
-/// its end, and its owner mostly is none.
+/// Fixed-length part of a node. The fields of a stat are stored one by one, since a `StatPersisted` has padding at its end,
+/// and most nodes have no owner.
 #[derive(Debug, Clone)]
 pub struct Record {
     czxid: i64,
@@ -115,7 +115,7 @@ struct Long {
 pub(super) struct Chunk {
     records: [Record; CHUNK],
     text: Vec<u8>,
-    /// bytes of it that are nobody's
+    /// bytes of it that no node uses
     waste: usize,
     long: Vec<Long>,
 }
@@ -155,7 +155,7 @@ impl Chunk {
         }
     }
 
-    /// Nobody needs the bytes of this slot any more.
+    /// Releases the bytes of this slot.
     fn give_up(&mut self, slot: usize) {
         let record = &mut self.records[slot];
         let at = usize::from(record.at);

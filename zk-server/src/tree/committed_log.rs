@@ -1,12 +1,12 @@
-//! The last committed transactions, in memory (Java: `ZKDatabase.committedLog`,
-//! `zookeeper.commitLogCount`): a learner that lacks only those gets a DIFF of them.
+//! The last committed transactions, in memory (Java: `ZKDatabase.committedLog`, `zookeeper.commitLogCount`). A learner that
+//! is missing only those gets them as a DIFF.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// Bytes that it keeps, of the last transaction even more. Java's has no such limit: 500 large writes are 500 MB. Who
-/// lacks older ones gets them from the log on disk, or a snapshot.
+/// Limit of the bytes kept, which only the last transaction may exceed. Java has no such limit: 500 large writes are 500 MB.
+/// A learner that needs older transactions gets them from the log on disk, or gets a snapshot.
 const MAX_BYTES: usize = 64 << 20;
 
 /// Contiguous within an epoch, oldest first. Keeps nothing until [`CommittedLog::keep`] is called.
@@ -62,8 +62,7 @@ impl CommittedLog {
         self.bytes = 0;
     }
 
-    /// The zxid before the first kept transaction: whoever has less lacks something that is not in
-    /// it.
+    /// The zxid before the first kept transaction. A learner with a lower zxid needs more than this log has.
     pub fn after(&self) -> i64 {
         self.after
     }

@@ -19,7 +19,7 @@ use super::nodes::{Arena, Node, NodeId, NodeMut, Nodes, ROOT};
 use super::quota::{self, QuotaPrefixes, StatsTrack};
 use super::txn::{Create, Kind};
 
-/// A node's share of a snapshot beside its path and data: lengths, ACL and stat.
+/// A node's bytes in a snapshot in addition to its path and data: lengths, ACL and stat.
 const SNAPSHOT_BYTES_OF_NODE: u64 = 76;
 
 /// When and by whom a change was made.
@@ -434,7 +434,7 @@ impl DataTree {
         }
     }
 
-    /// Counts a subtree anew and writes its stat node.
+    /// Recounts a subtree and writes its stat node.
     pub(super) fn recount_quota(&mut self, subtree: &str) {
         let (mut count, mut bytes) = (0, 0);
         if let Some(top) = self.nodes.find(subtree) {

@@ -97,7 +97,7 @@ impl Database {
         self.last_zxid = zxid.0;
         self.committed.begin(zxid.0);
         self.tree.acls.purge_unused();
-        // A snapshot of 3.4 lacks it (Java: `createConfigNode`).
+        // A snapshot of 3.4 has no config node (Java: `createConfigNode`).
         self.add_config_node();
         self.find_quotas();
         if self
@@ -141,7 +141,7 @@ impl Database {
         let _ = self.tree.set_data(CONFIG, Some(text), -1, at, &mut ());
     }
 
-    /// Every limit node makes its subtree counted, and counted anew.
+    /// Registers the subtree of every limit node, and recounts it.
     fn find_quotas(&mut self) {
         let Some(top) = self.tree.find(quota::ROOT) else {
             return;

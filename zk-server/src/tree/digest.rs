@@ -35,8 +35,8 @@ const CRC_BLOCK_BYTES: usize = 64;
 /// Longer input is not copied to save its last bytes.
 const MAX_COPIED_BYTES: usize = 4 * CRC_BLOCK_BYTES;
 
-/// The CRC of what `zeros` zeros were put before, behind bytes with the CRC `before`. A CRC that has
-/// come so far goes on as one with no bit set would if its bits were those of the next four bytes.
+/// Continues the CRC `before` over `bytes`, which begin with `zeros` bytes of padding. Continuing a CRC equals starting from
+/// a zero state with the old state XORed into the next four bytes.
 fn padded(before: u32, bytes: &mut [u8], zeros: usize) -> u32 {
     let next = bytes.iter_mut().skip(zeros);
     for (byte, state) in next.zip((!before).to_le_bytes()) {

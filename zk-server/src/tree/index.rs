@@ -1,13 +1,12 @@
 //! The nodes by the hash of their paths: many small tables, so that no growth moves more than a few
 //! thousand entries (extendible hashing).
 //!
-//! One table for all would move a million entries when a million nodes are there, and nobody is answered
-//! meanwhile. A table that is full is cut in two by one more bit of its entries' hashes; a list of
-//! all combinations of those bits says which table has which. A tree of some thousand nodes has one
-//! table. Smaller ones would be cut faster, but the list of a million nodes' would not stay in the
-//! processor's cache, and every operation looks into it.
+//! A single table would move a million entries when it grows at a million nodes, and no client would be answered meanwhile.
+//! A table that is full is cut in two by one more bit of its entries' hashes; a list of all combinations of those bits says
+//! which table has which. A tree of some thousand nodes has one table. Smaller ones would be cut faster, but the list of a
+//! million nodes' would not stay in the processor's cache, and every operation looks into it.
 //!
-//! No hash and no path is kept here: whoever owns the nodes provides an entry's hash.
+//! No hash and no path is kept here: the owner of the nodes provides an entry's hash.
 
 use super::buckets::Buckets;
 
@@ -19,7 +18,7 @@ const MAX_BITS: u32 = 20;
 #[derive(Debug)]
 pub(super) struct Index {
     parts: Vec<Buckets>,
-    /// so many of the highest bits of the hash are the same for all of a part
+    /// for each part, the number of high hash bits that all its entries share
     same: Vec<u32>,
     /// which part has the hashes that begin with this number
     which: Vec<u32>,

@@ -66,7 +66,7 @@ impl QuotaPrefixes {
 pub struct StatsTrack(BTreeMap<String, i64>);
 
 impl StatsTrack {
-    /// Text that nobody wrote as a quota reads as one without limits.
+    /// Parses a quota. Text that is not a quota yields no limits.
     pub fn parse(data: &[u8]) -> Self {
         let text = String::from_utf8_lossy(data);
         let pairs = text.split([',', ';']).filter_map(|pair| {

@@ -17,7 +17,7 @@ pub struct Create<'a> {
     pub data: Option<&'a [u8]>,
     /// jute vector; `None` is Java's null
     pub acl: Option<&'a [u8]>,
-    /// -1 when a log of 3.3 lacks it
+    /// -1 in a log of 3.3, which has no such field
     pub parent_cversion: i32,
     pub kind: Kind,
 }
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_session_may_lack_its_paths() {
+    fn close_session_record_may_omit_its_paths() {
         let mut record = TxnHeader {
             op: OpCode::CloseSession.code(),
             ..TxnHeader::default()

@@ -438,7 +438,7 @@ mod tests {
             added += 1;
         }
         assert!((800..1000).contains(&added), "{added}");
-        // One that is there takes no more room, and whoever goes gives his back.
+        // An existing watch takes no extra room, and a removed watcher frees its room.
         w.add(&format!("/{long}0"), 0, Mode::CHILD).unwrap();
         w.remove_watcher(0);
         w.add(&format!("/{long}x"), 0, Mode::DATA).unwrap();

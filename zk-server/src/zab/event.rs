@@ -43,7 +43,7 @@ pub enum Event {
         peer: SocketAddr,
         role: Role,
     },
-    /// Leader: what a learner lacks is sent (Java: "Synchronizing with Learner sid: {}").
+    /// Leader: a learner is sent what it is missing (Java: "Synchronizing with Learner sid: {}").
     Synchronizing {
         server: i64,
         sync: Sync,

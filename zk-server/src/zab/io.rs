@@ -69,8 +69,8 @@ pub enum Effect {
     InstallRestored {
         zxid: i64,
     },
-    /// Leader: so many others have it that this server makes a quorum: its files get it, then the
-    /// epoch, whose `EpochWritten` is the answer.
+    /// Leader: enough others have the restored snapshot to form a quorum with this server. Write it to the files, then the
+    /// epoch; answered by `EpochWritten`.
     PersistRestored {
         epoch: i64,
     },
@@ -103,7 +103,7 @@ pub enum Effect {
         session: i64,
         timeout_ms: i32,
     },
-    /// Learner: the leader asks who is alive; the answer goes back by `Learner::pong`.
+    /// Learner: the leader asks which sessions are alive; `Learner::pong` sends the answer.
     Pinged {
         zxid: i64,
     },
@@ -120,7 +120,7 @@ pub enum Effect {
     /// Active from here on (Java: `processReconfig`).
     Activate {
         view: View,
-        /// who should lead, when the change names one
+        /// the designated leader, if the change names one
         leader: Option<i64>,
     },
     /// For the log.

@@ -2,8 +2,8 @@
 //! `LearnerHandler`, `Learner`, `Follower`, `Observer`). Pure: packets and completions in,
 //! [`Effect`]s out; the tree belongs to the server, files to the disk thread, sockets to the driver.
 //!
-//! Whoever owns a machine carries out the effects of one call, in order, before the next call: a
-//! leader reads the database and counts on it to hold all that it has committed.
+//! The owner of a machine carries out the effects of one call, in order, before the next call. A leader reads the database
+//! and relies on it to hold all that it has committed.
 
 mod config;
 pub mod event;

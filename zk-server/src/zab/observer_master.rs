@@ -1,13 +1,12 @@
 //! A follower that serves observers, so that the leader has fewer learners (Java: `ObserverMaster`,
 //! the parts about it in `Follower` and `FollowerZooKeeperServer`).
 //!
-//! An observer gets what the follower has committed, then every commit. What an observer lacks is
-//! decided, sent and followed by commits in one call, so nothing is kept for the time between (Java
-//! keeps `observerMaster.sizeLimit` bytes, and sends an observer away that they do not reach back to).
-//! An observer whose last master had got more of the epoch waits until this one has got it too (Java cuts the
-//! observer's log, and what it has shown to clients is gone for a while).
-//! What observers want of the leader goes on over the follower's own link; the leader answers `sync` in its
-//! order, and a session's revalidations in theirs, so queues show whose answer has come.
+//! An observer gets what the follower has committed, then every commit. One call decides what an observer is missing, sends
+//! it, and starts the commits, so nothing is buffered in between (Java keeps `observerMaster.sizeLimit` bytes, and refuses
+//! an observer that needs older ones). An observer whose last master had got more of the epoch waits until this one has got
+//! it too (Java cuts the observer's log, and what it has shown to clients is gone for a while). Observers' requests to the
+//! leader are forwarded over the follower's own link. The leader answers `sync` requests in order, and a session's
+//! revalidations too, so queues show whose answer has arrived.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -44,7 +43,7 @@ pub(super) struct ObserverMaster {
     leader: LinkId,
     observers: Handlers,
     last_committed: i64,
-    /// who waits for the answer to a `sync`; `None`: this server itself
+    /// the observers that wait for the answer to a `sync`; `None`: this server itself
     syncs: VecDeque<Option<LinkId>>,
     revalidations: VecDeque<Asked>,
     next_ping_us: u64,
@@ -95,7 +94,7 @@ impl ObserverMaster {
             Stage::Informed => self.epoch_acknowledged(link, packet, start, db, now, out),
             Stage::Syncing => self.new_leader_acknowledged(link, packet, now, out),
             Stage::Active => self.served(link, packet, now, out),
-            // The others are a leader's, but for the one who waits for the disk.
+            // The other stages occur only on a leader, except the one that waits for the disk.
             _ => Err(format!("it sent {:?} before it was its turn", packet.kind)),
         };
         if let Err(reason) = done {
@@ -142,8 +141,8 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// For those that wait for their history, where all that they have is committed here. An observer has
-    /// what its leader has committed: what this server lacks of the same epoch is on its way.
+    /// For those that wait for their history, where all that they have is committed here. An observer has only what its
+    /// leader has committed, so any of it that this server is missing in the same epoch will arrive.
     pub(super) fn begin_syncs(
         &mut self,
         start: &Start,
@@ -188,7 +187,7 @@ impl ObserverMaster {
     ) {
         match begun {
             Ok(Begun::Sent { .. }) => {
-                // One that is only proposed is none of theirs yet.
+                // Observers do not get a configuration that is only proposed.
                 let config = start.active.text().clone();
                 self.observers
                     .send_new_leader(link, self.epoch, config, out);
@@ -250,7 +249,7 @@ impl ObserverMaster {
                 }
                 send(self.leader, packet.clone(), out);
             }
-            // Java logs it and goes on.
+            // Java logs it and continues.
             _ => {}
         }
         Ok(())
@@ -297,7 +296,7 @@ impl ObserverMaster {
         self.send(link, packet.clone(), out);
     }
 
-    /// A quorum has logged this. `leader`: who leads the configuration that it brings.
+    /// A quorum has logged this. `leader`: the leader of the configuration that it brings.
     pub(super) fn committed(
         &mut self,
         zxid: i64,

@@ -17,7 +17,7 @@ pub struct Settings {
     pub connect_retry_ms: u64,
     /// `leader.maxTimeToWaitForEpoch`; negative: no such limit
     pub max_time_to_wait_for_epoch_ms: i64,
-    /// the latency of every so many ACKs is measured (`leader.ackLoggingFrequency`); 0: of none
+    /// the latency of every n-th ACK is measured (`leader.ackLoggingFrequency`); 0: never
     pub ack_frequency: i64,
     pub max_concurrent_snap_syncs: usize,
     pub max_concurrent_diff_syncs: usize,
@@ -29,7 +29,7 @@ pub struct Settings {
     pub reconfig_enabled: bool,
     /// Followers serve observers, and observers connect to them (`observerMasterPort`).
     pub observer_masters: bool,
-    /// `observer.reconnectDelayMs`: an observer waits for so long at most before it connects
+    /// `observer.reconnectDelayMs`: the longest delay before an observer connects
     pub reconnect_delay_ms: u64,
 }
 
@@ -81,14 +81,14 @@ pub struct Start {
     pub me: i64,
     /// the configuration that is active
     pub active: View,
-    /// the last one that was proposed; the active one when there is none later
+    /// the last proposed configuration, or the active one if no later one exists
     pub last_seen: View,
     pub accepted_epoch: i64,
     pub current_epoch: i64,
     /// of the last transaction in log and database, which are the same here
     pub last_zxid: i64,
-    /// The answer of the oracle of an ensemble of two (`oraclePath`): whether this server may go on without
-    /// the other one. `None`: there is none.
+    /// The answer of the oracle of an ensemble of two (`oraclePath`): whether this server may go on without the other one.
+    /// `None`: no oracle.
     pub oracle: Option<bool>,
     /// A learner connects no sooner, on the monotonic clock.
     pub connects_us: u64,

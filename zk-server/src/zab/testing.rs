@@ -58,7 +58,7 @@ pub(crate) fn reconfig(zxid: i64, text: &[u8]) -> Bytes {
     out.into()
 }
 
-/// A database after this history, of which it keeps the last so many transactions.
+/// A database after this history, with the last `kept` transactions in memory.
 pub(super) fn database(history: &[i64], kept: usize) -> Database {
     let records = history.iter().map(|&zxid| (zxid, record(zxid)));
     replay(records, kept)
@@ -74,7 +74,7 @@ pub(super) fn replay(history: impl IntoIterator<Item = (i64, Bytes)>, kept: usiz
     db
 }
 
-/// So many voters, then so many observers.
+/// A view with `voters` voters, then `observers` observers.
 pub(super) fn view(voters: i64, observers: i64) -> View {
     let line = |id: i64| {
         let role = if id > voters { ":observer" } else { "" };

@@ -13,7 +13,7 @@ use crate::tree::nodes::NodeId;
 use super::request::Write;
 
 impl Server {
-    /// Only those who make transactions do.
+    /// Whether this server deletes unused containers. Only a server that creates transactions does.
     pub(crate) fn sweeps(&self) -> bool {
         matches!(self.mode, Mode::Standalone | Mode::Leading)
     }
@@ -58,7 +58,7 @@ impl Server {
         all.map(|id| tree.arena().path_of(id)).collect()
     }
 
-    /// Whether nobody wants a container any more, or the time of a node is over.
+    /// Whether a container is no longer used, or a node's TTL has expired.
     fn is_unused(&self, stat: &StatPersisted, children: u32) -> bool {
         let owner = stat.ephemeral_owner;
         let age = self.now.wall_ms.saturating_sub(stat.mtime);

@@ -23,9 +23,9 @@ use super::request::{Write, is_write};
 
 /// A request's header and where its body starts.
 const HEADER: usize = 8;
-/// Bytes of replies made for one connection at a time. A request of thirty bytes can ask for a
-/// megabyte: a client must not make the server build more answers than it reads. What has to be looked at
-/// for them counts too, for meanwhile nobody else has an answer.
+/// Bytes of replies made for one connection at a time. A request of thirty bytes can ask for a megabyte: a client must not
+/// make the server build more answers than it reads. Bytes that are scanned for the replies count too, because no other
+/// client is answered meanwhile.
 const MAX_REPLIES: usize = 1 << 20;
 /// Bytes of records that may wait for the disk before further requests are begun: one of sixty bytes can
 /// become a record of two megabytes.
@@ -309,7 +309,7 @@ impl Server {
         max > 0 && self.outstanding_writes() >= max || self.proposals.bytes() >= MAX_UNLOGGED
     }
 
-    /// Goes on with connections that the throttle held back.
+    /// Resumes the connections that the throttle held back.
     pub(crate) fn wake_throttled(&mut self, out: &mut Vec<Output>) {
         for _ in 0..self.throttled.len() {
             if self.throttle_is_full() {

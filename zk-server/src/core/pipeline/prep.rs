@@ -485,7 +485,7 @@ fn next_version(current: i32, expected: i32) -> Checked<i32> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BadVersion);
     }
-    // -1 asks for any version, so it is none.
+    // -1 matches any version, so it is skipped.
     Ok(match current.wrapping_add(1) {
         -1 => 0,
         next => next,

@@ -139,7 +139,7 @@ impl Server {
         zxid
     }
 
-    /// Nobody may propose another one until this one is in force.
+    /// Proposes a configuration. No other may be proposed until this one is in force.
     fn propose_view(&mut self, zxid: i64, view: View, out: &mut Vec<Output>) {
         if let Some(views) = &mut self.views {
             views.seen = view.clone();

@@ -69,7 +69,7 @@ pub(super) struct Read<'a> {
     pub(super) watcher: u32,
     pub(super) header: ReplyHeader,
     pub(super) out: &'a mut Vec<u8>,
-    /// bytes of the tree that it looks at beside what it answers, about
+    /// approximate bytes of the tree that it scans in addition to its answer
     pub(super) looked_at: Cell<usize>,
     /// events written before the reply
     pub(super) events: u64,
@@ -169,7 +169,7 @@ impl Server {
         if full {
             let what = "watches";
             self.event(Event::LimitReached { client, what });
-            // No client looks at the error of this one: it would wait for events in vain.
+            // Clients ignore this request's error, and would wait for events that never arrive.
             if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
                 self.close(slot, out);
             }
@@ -186,7 +186,7 @@ impl Server {
         }
     }
 
-    /// Nobody else knows the session: it is over at once.
+    /// Closes a local session at once, since no other server knows it.
     fn close_local_session(&mut self, slot: u32, xid: i32, out: &mut Vec<Output>) {
         let session = self.conns.get(slot).map_or(0, |conn| conn.session);
         self.tracker.remove(session);

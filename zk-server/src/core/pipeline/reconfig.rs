@@ -19,8 +19,8 @@ use super::prep::{Checked, Prep};
 
 const CONFIG: &str = "/zookeeper/config";
 
-/// Servers that a request may name. Each is compared with each other while nobody is served, even for clients that may
-/// not change the configuration: Java's codes for wrong lists come before the one for that.
+/// Servers that a request may name. They are compared pairwise while no client is served, even if the sender may not
+/// reconfigure: Java reports an invalid list before a missing permission.
 const MOST_SERVERS: usize = 255;
 
 impl Views {
@@ -77,7 +77,7 @@ impl Views {
         Ok(next)
     }
 
-    /// The last configuration without those who leave and with those who join.
+    /// The last configuration, without the leaving servers and with the joining ones.
     fn changed(
         &self,
         request: &ReconfigRequest<'_>,
@@ -264,7 +264,7 @@ mod tests {
         assert_eq!(next(&good, Some(&line(4, 20)), None, None), refused);
         let all = [line(1, 10), line(2, 20), line(4, 20)].join(",");
         assert_eq!(next(&good, None, None, Some(&all)), refused);
-        // Thousands would hold everybody up.
+        // Thousands of servers would stall all clients.
         let many: Vec<_> = (5..300).map(|id| line(id, 10 * id as u16)).collect();
         let many = Some(many.join(","));
         for (join, all) in [(&many, &None), (&None, &many)] {

@@ -90,7 +90,7 @@ impl Observer for Delivery<'_> {
         let mut child = self.child(path);
         self.stats.node_deleted_watches += (data.len() + child.len()) as u64;
         self.send(&data, EventType::NodeDeleted, path, acl, zxid);
-        // One who watched both gets one event.
+        // A watcher of both gets one event.
         child.retain(|watcher| !data.contains(watcher));
         self.send(&child, EventType::NodeDeleted, path, acl, zxid);
         self.children_changed(parent, parent_acl, zxid);

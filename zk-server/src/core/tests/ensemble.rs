@@ -163,7 +163,7 @@ impl Ensemble {
         }
     }
 
-    /// Delivers one message to or from a learner. False when there is none.
+    /// Delivers one message to or from a learner. Returns false if no message is queued.
     pub(super) fn step_up(&mut self, node: usize) -> bool {
         if self.nodes[node].cut {
             return false;

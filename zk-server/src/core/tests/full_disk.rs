@@ -5,7 +5,7 @@ use super::*;
 const DATA: usize = 100_000;
 
 #[test]
-fn growth_is_refused_and_all_else_goes_on() {
+fn growth_is_refused_and_other_requests_succeed() {
     let mut w = World::new();
     let mut c = w.client();
     for n in 0..30 {

@@ -118,7 +118,7 @@ fn a_quota_that_is_exceeded_is_reported_once_a_minute() {
 }
 
 #[test]
-fn whatever_somebody_writes_as_a_quotas_figures_is_counted_on() {
+fn quota_counting_continues_from_any_written_stats() {
     let mut w = World::with(Settings {
         enforce_quota: true,
         ..Settings::default()
@@ -421,7 +421,7 @@ fn one_whose_reads_are_much_work_gives_others_their_turn() {
 /// Requests of a client that does not read wait for that client alone: others are read from as fast
 /// as ever.
 #[test]
-fn one_that_does_not_read_makes_nobody_else_wait() {
+fn client_that_does_not_read_delays_no_other_client() {
     let mut w = World::with(Settings {
         global_outstanding_limit: 50,
         ..Settings::default()

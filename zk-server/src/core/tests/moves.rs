@@ -126,7 +126,7 @@ fn a_write_that_was_on_its_way_when_the_session_moved_is_not_taken_for_a_later_o
 
 /// An observer gets a write when it is committed, not when it is proposed.
 #[test]
-fn an_observer_takes_no_write_of_before_for_a_later_one() {
+fn observer_does_not_mistake_an_earlier_write_for_a_later_one() {
     let mut e = Ensemble::new();
     let mut old = e.client(1);
     e.auto = false;
@@ -170,7 +170,7 @@ fn wrong_passwords_and_clients_that_are_ahead_are_refused_by_learners() {
     assert_eq!(e.take(2, conn), Vec::<Vec<u8>>::new());
     assert!(e.nodes[2].closed.contains(&conn));
     assert!(!e.nodes[1].closed.contains(&a.client.conn));
-    // One who never was.
+    // A session that never existed.
     let unknown = crate::session::id::password(99);
     let conn = e.connect(2, 99, &unknown, 0);
     assert!(e.connected(2, conn).is_none());

@@ -1,5 +1,5 @@
-//! Clients that wander between servers with writes on their way, and count their requests from the
-//! start again each time: nobody gets another request's answer, nobody waits for ever.
+//! Clients that move between servers with writes in flight, and restart their request numbers each time. No client gets
+//! another request's answer or waits for ever.
 
 use proptest::prelude::*;
 
@@ -60,7 +60,7 @@ impl Wanderer {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
     #[test]
-    fn nobody_gets_an_answer_that_is_not_his(steps in proptest::collection::vec(step(), 1..150)) {
+    fn no_client_gets_the_answer_to_another_request(steps in proptest::collection::vec(step(), 1..150)) {
         let mut e = Ensemble::new();
         let mut clients: Vec<Wanderer> = (0..3)
             .map(|node| Wanderer { member: e.client(node), open: true, asked: Vec::new() })

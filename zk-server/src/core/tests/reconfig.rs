@@ -160,7 +160,7 @@ fn refused_reconfig_names_its_reason() {
 }
 
 #[test]
-fn only_those_who_may_write_the_node() {
+fn reconfig_needs_write_permission_on_the_config_node() {
     let settings = Settings {
         reconfig_enabled: true,
         ..Settings::default()

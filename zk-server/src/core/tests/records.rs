@@ -89,7 +89,7 @@ fn records_that_wait_for_the_disk_have_a_limit() {
     assert_eq!(w.take(c.conn).len(), 400);
 }
 
-/// A client's write becomes a longer record: by who the client is, by text that is not UTF-8, by a number.
+/// A client's write can grow in the log: by the client's identities, by text that is not UTF-8, or by a sequence number.
 #[test]
 fn a_write_that_grows_beyond_what_java_reads_is_refused() {
     let mut w = World::with(Settings {

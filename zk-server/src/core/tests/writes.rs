@@ -301,7 +301,7 @@ fn acls_are_checked_and_hashes_hidden() {
 }
 
 #[test]
-fn pipelined_writes_go_on_behind_reads_and_reads_show_the_writes_before_them() {
+fn pipelined_writes_continue_behind_reads_and_reads_see_earlier_writes() {
     const REQUESTS: i32 = 1000;
     let mut w = World::new();
     let mut c = w.client();

@@ -1,4 +1,4 @@
-//! The command `shed_connections`: a share of the clients loses its connection and goes on with another server (Java:
+//! The command `shed_connections`: closes a share of the connections, so that their clients move to another server (Java:
 //! `ShedConnectionsCommand`, since 3.10).
 
 use std::fmt::Display;

@@ -4,7 +4,7 @@
 //!
 //! | module | what it is |
 //! | --- | --- |
-//! | `accept` | binding the port; reading who connects, before a connection counts as one of a server |
+//! | `accept` | binding the port; identifying the peer before a connection counts as a server's |
 //! | `dial` | connecting to a server |
 //! | `wire` | a connection that is kept: one newest message out, notifications in |
 
@@ -167,7 +167,7 @@ impl ElectionNet {
         });
         let is_limited = self.settings.bind_retry > 0;
         tokio::select! {
-            // A reconfiguration that moves the port binds it anew.
+            // A reconfiguration that moves the port binds it again.
             bound = bound => bound.unwrap_or(Ok(())),
             () = tokio::time::sleep(BIND_WAIT), if !is_limited => Ok(()),
         }
@@ -193,8 +193,7 @@ impl ElectionNet {
         self.notify(to, notification);
     }
 
-    /// Sets the members of the ensemble. When this server's own address is another one, the port is
-    /// bound anew.
+    /// Sets the members of the ensemble. Binds the port again if this server's own address has changed.
     pub fn configure(self: &Arc<Self>, view: &View) {
         let moved = {
             let mut state = self.lock();
@@ -324,7 +323,7 @@ impl ElectionNet {
         }
     }
 
-    /// A connection that has to find out whether it is kept. Its task goes on with it if so.
+    /// A connection that has to find out whether it is kept. If so, its task continues to serve it.
     fn add(&self) -> (Wire, Arc<Slot>) {
         let wire = Wire(self.next_wire.fetch_add(1, Ordering::Relaxed));
         let slot = Arc::new(Slot::default());
@@ -353,7 +352,7 @@ impl ElectionNet {
         self.lock().wires.remove(&wire);
     }
 
-    /// Warns of a connection that is none of a server; not each time.
+    /// Warns of a connection that is not from a server, though not every time.
     fn warn_of_non_server(&self, remote: SocketAddr, why: &str) {
         let line = format!("Closing the connection of {remote} on the election port");
         self.warn_of(remote.ip(), &line, why);

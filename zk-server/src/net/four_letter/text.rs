@@ -81,7 +81,7 @@ pub(super) fn cons(net: &Net, asker: SocketAddr) -> String {
 
 /// One line of `cons` (all of it) or `stat` (brief).
 fn connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &mut String) {
-    // Whoever asks has sent one packet, the word, and is no longer read from.
+    // The asking connection has sent one packet, the word, and is no longer read from.
     let asks = conn.peer == asker;
     let received = conn.stats.received + u64::from(asks);
     put!(

@@ -1,5 +1,5 @@
-//! The figures of each namespace (a child of the root) under Java's names: `mntr` puts the name of
-//! the namespace before that of the metric, Prometheus has it as the label `key`.
+//! The metrics of each namespace (a child of the root) under Java's names. `mntr` prefixes the metric with the namespace,
+//! and Prometheus has it as the label `key`.
 
 use std::collections::BTreeMap;
 

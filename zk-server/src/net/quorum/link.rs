@@ -1,6 +1,6 @@
-//! One connection between leader and learner as all threads share it: its socket, and what waits to
-//! be written. Whoever queued a packet writes it, without waiting; what the socket does not take is
-//! left to the link's own task. A snapshot goes between the packets before and after it.
+//! One connection between leader and learner as all threads share it: its socket, and what waits to be written. The thread
+//! that queues a packet writes it without blocking, and leaves the rest to the link's own task. A snapshot goes between the
+//! packets before and after it.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -59,13 +59,13 @@ struct Outbox {
     /// packets behind the items, encoded
     tail: Vec<u8>,
     bytes: usize,
-    /// not connected yet, the socket took no more, or a snapshot is on its way
+    /// not connected yet, the socket was full, or a snapshot is being sent
     blocked: bool,
     /// over, as far as this server is concerned
     closing: bool,
     /// nothing more can be written
     broken: Option<String>,
-    /// the zxid of the snapshot that comes next, once somebody wants it
+    /// the zxid of the next snapshot, once it is requested
     receive: Option<i64>,
 }
 

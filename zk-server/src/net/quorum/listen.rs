@@ -68,8 +68,7 @@ fn take(stream: TcpStream, peer: SocketAddr, net: &Arc<QuorumNet>, core: Arc<Cor
         .spawn(link_task::accepted(net.clone(), core, stream, peer, place));
 }
 
-/// A port that is taken for longer is taken by somebody else, not by the listener that was closed just
-/// now.
+/// A port that stays in use for longer is not held by the listener that was just closed.
 const REPORT_AFTER: Duration = Duration::from_millis(100);
 /// A leader whose port is taken for as long gives up its role, and helps others to a leader while the port is
 /// taken. Java's gives up at once, and is elected again and again.
@@ -155,7 +154,7 @@ fn log_unbound(net: &QuorumNet, port: Port, why: &str) {
 /// Why a port could not be bound.
 pub(super) struct Unbound {
     pub(super) why: String,
-    /// Nobody listens there: a connection that comes from the port holds it, and most of them end soon.
+    /// No listener holds the port, only an outgoing connection, and most of those end soon.
     pub(super) passing: bool,
 }
 

@@ -30,7 +30,7 @@ pub struct Trailer {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Loaded {
-    /// from the file's name: where the replay of the log goes on
+    /// from the file's name: where the replay of the log continues
     pub zxid: Zxid,
     pub nodes: u64,
     /// bytes of the longest data of a node

@@ -21,8 +21,8 @@ use crate::store::restoring::DatabaseSettings;
 use crate::tree::Database;
 
 const SIGNATURE: &str = "BenWasHere";
-/// So many times longer than its longest entry may an ACL be. Java has no such limit, and writes ACLs that are longer than
-/// any request: by `auth` entries, each of which stands for all that a client is.
+/// Limit of an ACL's length, in multiples of the limit per entry. Java has no such limit, and writes ACLs that are longer
+/// than any request: each `auth` entry expands to all identities of a client.
 const ENTRIES: usize = 16;
 /// Key of the ACL and persisted stat, which end a node.
 const NODE_END: usize = 8 + 60;

@@ -1,7 +1,6 @@
 //! Dumping, repairing and chopping a log file (Java: `TxnLogToolkit`, `LogChopper`).
 //!
-//! Reads what [`crate::store::reader`] refuses: records whose checksum is wrong are shown, and
-//! written anew where asked.
+//! Reads what [`crate::store::reader`] refuses: records with a wrong checksum are shown, and rewritten on request.
 
 use std::io::{self, BufRead, Read, Write};
 

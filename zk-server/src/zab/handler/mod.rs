@@ -1,6 +1,5 @@
-//! The learners of a leader or of an observer master: who they are, what is sent to bring them up to
-//! date, how long they may be silent (Java: `LearnerHandler`, `LearnerMaster`). What a learner has to
-//! wait for, and what its packets mean in the end, is its master's business.
+//! The learners of a leader or of an observer master: their identities, their synchronization, and their timeouts (Java:
+//! `LearnerHandler`, `LearnerMaster`). The master decides what a learner has to wait for, and what its packets mean.
 
 mod state;
 mod sync;
@@ -104,7 +103,7 @@ impl Handlers {
         self.all.values().any(serves)
     }
 
-    /// From here on it is known who is at the other end.
+    /// Records which server is at the other end of the link.
     pub(super) fn identify(
         &mut self,
         link: LinkId,
@@ -228,7 +227,7 @@ impl Handlers {
         late
     }
 
-    /// For operators, after so many ticks.
+    /// The learners' status for operators, at tick `ticks`.
     pub(super) fn status(&self, ticks: u64) -> Vec<LearnerStatus> {
         let all = self.all.iter();
         all.map(|(&link, learner)| LearnerStatus {
@@ -246,7 +245,7 @@ impl Handlers {
         .collect()
     }
 
-    /// The counters of observers begin anew (Java: `resetObserverConnectionStats`).
+    /// Resets the counters of observers (Java: `resetObserverConnectionStats`).
     pub(super) fn reset_observers(&mut self) {
         for learner in self.all.values_mut() {
             if learner.role == Role::Observer {

@@ -1,7 +1,7 @@
 //! Brings a learner up to date (Java: second half of `LearnerHandler.run`, `LearnerSyncThrottler`).
 //!
-//! One call decides what a learner lacks, sends it, and adds the learner to those that are sent commits: none
-//! can come between (TLA+ issues 1 and 2, ZOOKEEPER-3104).
+//! One call decides what a learner is missing, sends it, and adds the learner to the receivers of commits. No commit can
+//! come between (TLA+ issues 1 and 2, ZOOKEEPER-3104).
 
 use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};

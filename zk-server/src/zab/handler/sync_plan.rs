@@ -132,7 +132,7 @@ mod tests {
     use crate::tree::EphemeralTypes;
     use crate::zab::testing::{database, record, zxid as z};
 
-    /// The leader's database after this history, of which it keeps the last so many.
+    /// The leader's database after this history, with the last `kept` transactions in memory.
     fn leader(history: &[i64], kept: usize) -> Database {
         database(history, kept)
     }

@@ -113,7 +113,7 @@ impl Leader {
                 let request = Request::read(packet).map_err(|error| error.to_string())?;
                 self.request(link, request, ids, out);
             }
-            // Java logs it and goes on.
+            // Java logs it and continues.
             _ => {}
         }
         Ok(())

@@ -99,7 +99,7 @@ impl Outstanding {
         }
     }
 
-    /// The oldest one, when a quorum has logged it, or `alone`, who is enough.
+    /// Removes the oldest proposal if a quorum has logged it, or the server `alone`, which is enough by itself.
     pub(super) fn pop_committed(&mut self, alone: Option<i64>) -> Option<Proposal> {
         let oldest = self.proposals.front()?;
         let enough = alone.is_some_and(|id| oldest.acks.contains(id));

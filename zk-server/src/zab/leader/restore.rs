@@ -1,11 +1,11 @@
 //! A leader that brings an operator's snapshot in the place of its own history.
 //!
-//! Election and discovery are those of any leader, by its own history: so it has all that any quorum has
-//! committed, and its epoch is later than any before. Then learners get the snapshot as they would get
-//! the history of a leader that they lack much of, Java's too. Its zxid is of an epoch that this one
-//! leaves out and nobody can have. This server's own files get it last, when with them a quorum has it:
-//! until then it is nothing to a crash here. A learner that has it while no quorum does has an epoch
-//! older than that of whoever leads without it, and gives it up, as any history that was not established.
+//! Election and discovery are those of any leader, by its own history. So it has all that any quorum has committed, and its
+//! epoch is later than any before. Then learners, including Java's, get the snapshot as if they were far behind. The
+//! snapshot's zxid is in an epoch that this leader skips and that no server can have. This server writes it last, when its
+//! own copy completes a quorum: until then a crash here leaves no trace of it. A learner may have the snapshot while no
+//! quorum does. Its epoch is then older than that of any leader without the snapshot, so it drops the snapshot like any
+//! history that was not established.
 
 use std::collections::BTreeSet;
 
@@ -36,8 +36,8 @@ impl Leader {
         leader
     }
 
-    /// Distance of the new epoch from the accepted ones. The one between is the snapshot's: whoever
-    /// accepts the new one follows no leader of that.
+    /// Distance of the new epoch from the accepted ones. The epoch in between is the snapshot's: a server that accepts the
+    /// new epoch follows no leader of that one.
     pub(super) fn epochs(&self) -> i64 {
         1 + i64::from(self.restore.is_some())
     }
@@ -65,7 +65,7 @@ impl Leader {
     /// `db` is the snapshot from here on.
     pub fn offered(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         self.restore = Some(RestoreStep::Offered);
-        // What its log has is the history of before.
+        // The log still has the former history.
         self.learners.snapshots_only(true);
         self.synchronize_elected(db, now, out);
         self.check_established(now, out);

@@ -120,7 +120,7 @@ impl Leader {
         self.proposal_sizes = ProposalSizes::default();
     }
 
-    /// The counters of observers begin anew (Java: `resetObserverConnectionStats`).
+    /// Resets the counters of observers (Java: `resetObserverConnectionStats`).
     pub fn reset_observers(&mut self) {
         self.learners.reset_observers();
     }

@@ -54,7 +54,7 @@ impl Learner {
                 Ok((leader, record)) => self.inform(zxid, record, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
-            // Java logs it and goes on.
+            // Java logs it and continues.
             PacketType::UpToDate | PacketType::Proposal | PacketType::Commit => {}
             kind => self.unexpected(kind, out),
         }

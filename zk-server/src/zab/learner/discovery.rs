@@ -88,8 +88,8 @@ impl Learner {
 
     /// Connects, for the n-th time.
     ///
-    /// Different from Java on purpose: an observer whose masters refuse over and over tries the leader in turn with
-    /// them. A change of members that is under way may have given it a vote, and nobody serves before it has voted.
+    /// Different from Java on purpose: an observer whose masters refuse over and over tries the leader in turn with them. A
+    /// pending reconfiguration may have made it a voter, and no server serves clients before it has voted.
     pub(super) fn dial(&mut self, out: &mut Vec<Effect>) {
         let Phase::Connecting {
             dials, retry_us, ..

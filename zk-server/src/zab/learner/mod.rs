@@ -32,12 +32,12 @@ use super::observer_master::ObserverMaster;
 use super::settings::{Settings, Start};
 use crate::ids::LinkId;
 
-/// So many links, from the one that it is given on, are a learner's own: Java's five tries to connect
-/// with `leaderConnectDelayDuringRetryMs` between them, and before those some with shorter pauses, for
-/// a leader that has not begun to listen yet.
+/// Number of link ids that a learner owns, from the one that it is given. They cover Java's five attempts to connect,
+/// `leaderConnectDelayDuringRetryMs` apart, and some earlier ones with shorter pauses for a leader that is not listening
+/// yet.
 pub const LINKS: u64 = 10;
 const FIRST_PAUSE_US: u64 = 5_000;
-/// A ping may be late by so much before the leader's machine is asked whether it is there.
+/// Time by which a ping may be late before the leader's machine is probed.
 const PING_SLACK_US: u64 = 250_000;
 /// Time between two such questions.
 const PROBE_INTERVAL_US: u64 = 1_000_000;
@@ -107,7 +107,7 @@ pub struct Learner {
     silent_since_us: u64,
     /// when the leader's machine was last asked whether it is there
     probed_us: u64,
-    /// so many dials were made when the last connection was accepted
+    /// the number of dials when the last connection was accepted
     dialled: u64,
     /// how long `Connecting` may last
     give_up_us: u64,
@@ -226,7 +226,7 @@ impl Learner {
                 }
                 self.broadcast_packet(packet, out);
             }
-            // The leader sends nothing before it knows who connects.
+            // The leader sends nothing before the learner has identified itself.
             Phase::Connecting { .. } | Phase::Accepting | Phase::ReceivingSnapshot { .. } => {
                 self.unexpected(packet.kind, out);
             }

@@ -1,7 +1,7 @@
 //! From DIFF, TRUNC or SNAP to UPTODATE (Java: `Learner.syncWithLeader` of 3.9.5).
 //!
-//! A leader of 3.6 or 3.9 takes its snapshot while it goes on: proposals and commits that are in the
-//! snapshot already may follow it. They are passed over; a hole never is.
+//! A leader of 3.6 or 3.9 keeps committing while it takes its snapshot, so proposals and commits that are in the snapshot
+//! may follow it. They are passed over; a hole never is.
 
 use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
@@ -320,8 +320,7 @@ impl Learner {
         }
     }
 
-    /// Java: `QuorumPeer.processReconfig`. A change of this server's role, or of who leads, ends
-    /// its role.
+    /// Java: `QuorumPeer.processReconfig`. A change of this server's role, or of the leader, ends its role.
     pub(super) fn activate(&mut self, view: View, leader: Option<i64>, out: &mut Vec<Effect>) {
         let view = view.with_hosts_of(&self.start.active);
         let before = &self.start.active;

@@ -51,7 +51,7 @@ fn a_minority_commits_nothing() {
 
 /// Acknowledgements from before a truncation of the follower's log do not count after it.
 #[test]
-fn acknowledgements_are_withdrawn_when_a_follower_comes_anew() {
+fn acknowledgements_are_withdrawn_when_a_follower_reconnects() {
     let mut world = World::new(view(3, 0));
     world.establish();
     world.cut(world.link_of(3).unwrap());

@@ -1,5 +1,4 @@
-//! Observers that a follower serves: what they are sent, what of theirs goes on to the leader, whose
-//! answer is whose.
+//! Observers that a follower serves: what they are sent, what is forwarded to the leader, and how answers are routed back.
 
 use bytes::Bytes;
 use proto::quorum::PacketType::*;
@@ -130,7 +129,7 @@ fn sync(session: i64) -> QuorumPacket {
 }
 
 #[test]
-fn an_observer_gets_what_it_lacks_then_every_commit() {
+fn observer_gets_missing_transactions_then_every_commit() {
     let mut master = Master::new();
     master.out.clear();
     master.joins(OBSERVERS[0], 4, z(5, 1));
@@ -191,7 +190,7 @@ fn an_observer_that_is_ahead_waits_for_its_master() {
 
 /// Java: `FollowerRequestProcessor`, `FollowerZooKeeperServer.sync`.
 #[test]
-fn answers_to_sync_go_to_those_who_asked() {
+fn answers_to_sync_go_to_their_senders() {
     let mut master = Master::with_observers();
     master.gets(OBSERVERS[1], sync(7));
     let (op, none) = (OpCode::Sync.code(), Bytes::new());
@@ -216,7 +215,7 @@ fn answers_to_sync_go_to_those_who_asked() {
 
 /// Java: `revalidateLearnerSession`.
 #[test]
-fn a_session_is_revalidated_for_whom_it_has_moved_to() {
+fn session_is_revalidated_for_the_server_it_has_moved_to() {
     let mut master = Master::with_observers();
     let ask = |session| Revalidate {
         session,
@@ -327,7 +326,7 @@ fn an_observer_whose_masters_refuse_tries_the_leader() {
     assert_eq!(dialled, [3, 2, 3, 2, 3, 1, 3, 1]);
 }
 
-/// `observer.reconnectDelayMs`: at most so long.
+/// `observer.reconnectDelayMs` limits the delay.
 #[test]
 fn an_observer_waits_before_it_connects_to_the_leader() {
     let settings = Settings {

@@ -1,5 +1,4 @@
-//! Two servers with an oracle: who goes on without the other one, and until when (Java:
-//! `QuorumOracleMaj`).
+//! Two servers with an oracle: which one continues without the other, and until when (Java: `QuorumOracleMaj`).
 
 use bytes::Bytes;
 use proto::quorum::PacketType::*;
@@ -92,7 +91,7 @@ impl Alone {
 }
 
 #[test]
-fn a_server_that_the_oracle_names_goes_on_alone() {
+fn server_that_the_oracle_names_continues_alone() {
     let mut alone = Alone::new(2, Some(true));
     assert_eq!(alone.leader.phase(), Phase::Serving);
     alone.write(z(5, 1));

@@ -379,7 +379,7 @@ impl World {
         }
     }
 
-    /// The power fails: so much of what was not synced is lost.
+    /// Cuts the power, which loses `lost` of the unsynced entries.
     pub(super) fn crash(&mut self, id: i64, lost: usize) {
         let at = self.at(id);
         let node = &mut self.nodes[at];

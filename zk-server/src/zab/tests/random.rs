@@ -72,7 +72,7 @@ fn idle(world: &World, id: i64) -> bool {
     matches!(world.node(id).role, Role::Idle)
 }
 
-/// Follows whoever leads, established or not.
+/// Follows the current leader, established or not.
 fn join(world: &mut World, id: i64) {
     let leader = world.nodes.iter();
     let leader = leader.filter(|n| matches!(n.role, Role::Leading(_)));

@@ -25,7 +25,7 @@ fn kinds(world: &World, to: i64) -> Vec<PacketType> {
 
 /// Histories of learners, with the packets that the leader sends for each.
 #[test]
-fn a_learner_gets_what_it_lacks() {
+fn learner_gets_its_missing_transactions() {
     let leader = [z(1, 1), z(1, 2), z(1, 3), z(2, 1), z(2, 2)];
     let cases: [(&[i64], usize, PacketType); 8] = [
         (&leader, 9, Diff),
@@ -320,7 +320,7 @@ fn a_configuration_that_is_only_proposed_is_not_in_force_at_uptodate() {
     }
 }
 
-/// A leader of Java's takes its snapshot while it goes on.
+/// A Java leader keeps committing while it takes its snapshot.
 #[test]
 fn transactions_in_the_snapshot_are_skipped() {
     let mut alone = Alone::new(0);
@@ -454,7 +454,7 @@ fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
 }
 
 #[test]
-fn a_leader_of_before_zab_is_refused() {
+fn leader_with_a_pre_zab_protocol_is_refused() {
     let start = Start {
         me: 2,
         active: view(3, 0),

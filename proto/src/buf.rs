@@ -39,7 +39,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Takes jute text that is not UTF-8 as Java does: U+FFFD stands for what is none.
+    /// Reads jute text that is not UTF-8 as Java does: U+FFFD replaces invalid bytes.
     pub fn repairing(bytes: &'a [u8], mended: &'a RepairedText) -> Self {
         Self {
             mended: Some(mended),
@@ -130,8 +130,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Text that [`Reader::repairing`] had to make, kept for whoever borrows it: a list, so that each stays
-/// in its place when the next is added.
+/// Text that [`Reader::repairing`] had to make, kept alive for its borrowers. A linked list, so that no text moves when the
+/// next is added.
 #[derive(Debug, Default)]
 pub struct RepairedText(OnceCell<Box<(String, RepairedText)>>);
 

@@ -1,6 +1,6 @@
-//! Values in configuration files that Java and this project read differently from what their author meant: quotes,
-//! comments, letters in another encoding, semicolons for commas, characters that nobody sees, numbers with a unit.
-//! Pure: text in, sentences without place and full stop out.
+//! Values in configuration files that Java and this project read differently from what their author meant: quotes, comments,
+//! letters in another encoding, semicolons for commas, invisible characters, numbers with a unit. Pure: text in, sentences
+//! without place and full stop out.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -210,9 +210,9 @@ fn is_invisible(c: char) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Unit {
     None,
-    /// of so many milliseconds
+    /// a unit of time, in milliseconds
     Time(f64),
-    /// of so many bytes
+    /// a unit of size, in bytes
     Size(f64),
 }
 
@@ -267,7 +267,7 @@ const SIZES: [(&[&str], f64); 5] = [
     (&["t", "tb", "tib"], 1_099_511_627_776.0),
 ];
 
-/// The whole number to write for what somebody typed: `1e3`, `10,000`, `"5"`, `7d`, `64 MB`.
+/// The whole number that a user meant by `1e3`, `10,000`, `"5"`, `7d` or `64 MB`.
 pub fn number_meant(text: &str, unit: Unit) -> Option<i64> {
     let typed = as_typed(&seen(text, true));
     let bare = typed.split(" #").next().unwrap_or_default();

@@ -382,7 +382,7 @@ pub fn decode_long(text: &str) -> Option<i64> {
 /// The known key that is the name but for two letters, or but for one where the name is short.
 pub fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let most = if name.len() < 6 { 1 } else { 2 };
-    // nobody's key is as long, and a name of any length may stand here
+    // no key is this long, and the name may have any length
     if name.len() > 100 {
         return None;
     }

@@ -1,12 +1,12 @@
 //! Freed memory goes back to the system. The C library (glibc) keeps what a large request has needed: after a few of 100 MB
-//! a server would take 200 MB for good. It reads its settings from the environment when a program begins, so one that
-//! was started without them begins anew with them, as the same process.
+//! a server would take 200 MB for good. glibc reads its settings from the environment at start, so a program that was
+//! started without them executes itself again with them, as the same process.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// Larger pieces are borrowed from the system and given back at once; smaller ones are used again, as getting them anew costs
-/// a page fault every 4 KB. Of those so much stays.
+/// Allocations above the first threshold go back to the system when they are freed. Smaller ones are reused, because fresh
+/// memory costs a page fault every 4 KB. The second threshold limits how much of that is kept.
 const SETTINGS: [(&str, &str); 2] = [
     ("MALLOC_MMAP_THRESHOLD_", "4194304"),
     ("MALLOC_TRIM_THRESHOLD_", "8388608"),

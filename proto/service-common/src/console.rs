@@ -1,6 +1,6 @@
-//! Arguments, input and output of programs: arguments, variables, piped text in any encoding, and output that nobody
-//! reads. There a command line tool ends (Java's tools go on): `println!` panics instead, and a program that ships
-//! aborts by that.
+//! Arguments, input and output of programs: arguments, variables, piped text in any encoding, and output without a reader. A
+//! command line tool ends when its reader is gone (Java's tools continue). `println!` would panic instead, which aborts a
+//! release build.
 #![allow(clippy::disallowed_methods, reason = "ends the process")]
 
 use std::any::Any;
@@ -9,8 +9,8 @@ use std::io::{self, Read, Write};
 
 use proto::text::Decoder;
 
-/// The arguments of this process. One that is not UTF-8 ends it with a sentence: what a terminal or a script in
-/// another encoding means is anybody's guess.
+/// The arguments of this process. An argument that is not UTF-8 ends the process with a message, because its encoding cannot
+/// be guessed.
 pub fn arguments() -> Vec<String> {
     let all = std::env::args_os().skip(1).map(OsString::into_string);
     all.collect::<Result<_, _>>().unwrap_or_else(|argument| {
@@ -73,8 +73,8 @@ impl<R: Read> Read for Piped<R> {
 /// The standard library's message when `println!` and its kin could not write.
 const NOT_PRINTED: &str = "failed printing to ";
 
-/// From here on a tool ends when its output cannot be written: with success where whoever read it has
-/// had enough (`| head -1`, `| grep -q`), else with 1 and the reason. Other panics stay what they are.
+/// Makes the tool exit when its output cannot be written: with success if the reader has closed the pipe (`| head -1`,
+/// `| grep -q`), otherwise with 1 and the reason. Other panics stay what they are.
 pub fn end_with_the_reader() {
     let others = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,5 +1,5 @@
-//! Makes `jps` list a daemon by the main class that it stands for. A JVM keeps figures in `/tmp/hsperfdata_USER/PID`, and
-//! `jps` reads one text of them: the command line, which begins with the class. Nothing else is in ours.
+//! Makes `jps` list a daemon by the main class that it stands for. A JVM keeps counters in `/tmp/hsperfdata_USER/PID`, and
+//! `jps` reads one of them: the command line, which begins with the class. Nothing else is in ours.
 #![allow(clippy::disallowed_methods, reason = "writes that file")]
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -22,7 +22,7 @@ pub struct Listed {
     _lock: Flock<File>,
 }
 
-/// Lists this process with a command line that begins with the main class. Whoever cannot be listed serves all the same.
+/// Lists this process with a command line that begins with the main class. A process that cannot be listed still serves.
 pub fn list(command: &str) -> Option<Listed> {
     let user = User::from_uid(Uid::effective()).ok().flatten()?;
     let folder = Path::new("/tmp").join(format!("hsperfdata_{}", user.name));
@@ -49,7 +49,7 @@ fn list_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
     Ok(Listed { path, _lock: lock })
 }
 
-/// Makes the folder if need be. In `/tmp` it may be somebody else's, who could lead this process to other files.
+/// Makes the folder if need be. In `/tmp` it may belong to another user, who could redirect this process to other files.
 fn own(folder: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o755).create(folder) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
@@ -162,7 +162,7 @@ mod tests {
             names.sort();
             names
         };
-        // no processes have these numbers, and a JVM's file is none of ours
+        // no processes have these numbers, and a JVM's file is not ours
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join("4294967295"), "short").unwrap();
         fs::write(folder.join("4294967294"), vec![0; 32 << 10]).unwrap();
@@ -172,7 +172,7 @@ mod tests {
         assert_eq!(length % 4096, 0);
         drop(listed);
         assert_eq!(names(), ["4294967294"]);
-        // somebody else may write there
+        // other users may write there
         fs::set_permissions(&folder, std::os::unix::fs::PermissionsExt::from_mode(0o777)).unwrap();
         assert!(list_in(&folder, 1, "Main").is_err());
     }

@@ -64,7 +64,7 @@ impl Descriptors {
         number(socket) < self.limit.saturating_sub(self.kept)
     }
 
-    /// From this descriptor on those who have not identified themselves, and operators, get a few only.
+    /// The descriptor number from which unidentified peers and operators get only a few connections.
     pub fn crowded_from(&self) -> u64 {
         self.limit.saturating_sub(self.kept / 2)
     }

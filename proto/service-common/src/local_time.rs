@@ -1,6 +1,5 @@
-//! Local time for log lines and dumps, as Java prints it. The system's time zone is read once;
-//! without one it is UTC. No C library call: those are not safe beside threads that change the
-//! environment.
+//! Local time for log lines and dumps, as Java prints it. The system's time zone is read once; without one it is UTC. The C
+//! library is not called, because its functions are not safe while other threads change the environment.
 
 use std::fmt;
 use std::sync::OnceLock;

@@ -146,7 +146,7 @@ impl Default for Latency {
 }
 
 impl Latency {
-    /// Something took so long.
+    /// Records a duration.
     pub fn took(&self, time: Duration) {
         self.times.record(millis(time), self.now_ms(Instant::now()));
     }
@@ -207,7 +207,7 @@ impl Recent {
         let number = now_ms / WINDOW_MS + 1;
         let windows = self.windows.get_or_init(Box::default);
         let window = &windows[usize::from(number % 2 == 1)];
-        // whoever comes first begins the window; a value that others add meanwhile may get lost
+        // the first thread resets the window; a value that others add meanwhile may get lost
         if window.number.load(Ordering::Relaxed) != number
             && window.number.swap(number, Ordering::Relaxed) != number
         {

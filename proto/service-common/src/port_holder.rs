@@ -8,8 +8,8 @@ pub fn of_port(port: u16) -> Option<String> {
     process_of(&listener(port)?)
 }
 
-/// A part of a message about a taken port, to stand after "the port is taken": who listens there, or whose
-/// connection has been given it, or nothing where nothing is known.
+/// The part of a message that follows "the port is taken": the process that listens there, or whose connection uses the
+/// port. Empty if neither is known.
 pub fn describe(port: u16) -> String {
     if let Some(inode) = listener(port) {
         return process_of(&inode).map_or_else(String::new, |who| format!(" ({who})"));
@@ -24,7 +24,7 @@ pub fn describe(port: u16) -> String {
     })
 }
 
-/// Whether anybody listens on the port, whoever it is.
+/// Whether any process listens on the port.
 pub fn is_listened(port: u16) -> bool {
     listener(port).is_some()
 }
@@ -62,7 +62,7 @@ fn process_of(inode: &str) -> Option<String> {
     None
 }
 
-/// A socket of the port that is in such a state; one that nobody has open any more has no inode.
+/// The inode of a socket of the port in a wanted state. A socket that no process has open has no inode.
 fn inode(table: &str, port: u16, wanted: impl Fn(&str) -> bool) -> Option<String> {
     table.lines().skip(1).find_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();

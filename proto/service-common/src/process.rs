@@ -1,5 +1,5 @@
-//! The figures of the process itself, under the names that Prometheus' client libraries share; zeros
-//! where there is no `/proc`. What belongs to a JVM alone has no counterpart.
+//! The metrics of the process itself, under the names that Prometheus' client libraries share. They are zero without
+//! `/proc`. What belongs to a JVM alone has no counterpart.
 #![allow(clippy::disallowed_methods, reason = "reads /proc")]
 
 use nix::sys::resource::{Resource, getrlimit};
@@ -166,7 +166,7 @@ fn thread(id: u64) -> Option<Thread> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn this_process_has_figures() {
+    fn this_process_has_metrics() {
         let mut families = Vec::new();
         super::families(&mut families);
         let value = |at: usize| families[at].metric[0].gauge.as_ref().and_then(|g| g.value);

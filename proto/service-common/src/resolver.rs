@@ -1,6 +1,6 @@
 //! Addresses of the hosts that this process connects to or listens at.
 //!
-//! A look-up has no time limit of its caller, and goes on when the caller has given up: with a dead name server the
+//! A look-up ignores its caller's time limit, and continues after the caller has given up: with a dead name server the
 //! answer takes seconds. The last answer of a name counts while a newer one is slow or fails (Java:
 //! `MultipleAddresses.recreateSocketAddress`).
 #![allow(

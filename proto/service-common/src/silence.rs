@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 /// is made again then.
 pub const DARK_AFTER: Duration = Duration::from_millis(1900);
 
-/// Has the system end the connection when the other machine confirms nothing for so long, also while nothing is sent.
+/// Makes the system end the connection when the other machine acknowledges nothing for `silence`, even while it is idle.
 pub(crate) fn limit(stream: &TcpStream, silence: Duration) -> io::Result<()> {
     // the system counts these in whole seconds
     let second = Duration::from_secs(1);

@@ -17,7 +17,7 @@ use nix::sys::signal::{SigSet, Signal};
 use crate::local_time::LocalTime;
 use crate::process::{self, Thread};
 
-/// Writes whole lines, so that those before a lock which nobody gives back are read.
+/// Writes whole lines, so that the earlier ones are visible if a lock is never released.
 type Parts = Box<dyn Fn(&mut dyn Write) -> io::Result<()> + Send + Sync>;
 
 /// Prints at each SIGQUIT.
@@ -56,7 +56,7 @@ impl ThreadDump {
         let _ = self.parts.set(Box::new(parts));
     }
 
-    /// An error there is ignored: nobody is there to read it.
+    /// Prints the dump. Write errors are ignored, since they could not be reported either.
     fn print(&self, program: &str) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |now| i64::try_from(now.as_millis()).unwrap_or(i64::MAX));

@@ -1,8 +1,7 @@
 //! Jute, ZooKeeper's record format (Java: `BinaryInputArchive`, `BinaryOutputArchive`).
 //!
-//! Integers are big-endian; a `ustring`, a `buffer` and a `vector` carry an `i32` length, where -1
-//! stands for Java's null. Records borrow from the bytes they were read from; what must outlive
-//! those is copied by whoever keeps it.
+//! Integers are big-endian; a `ustring`, a `buffer` and a `vector` carry an `i32` length, where -1 stands for Java's null.
+//! Records borrow from the bytes that they were read from. The caller copies what must outlive those.
 
 use crate::buf::{ReadError, Reader};
 

@@ -46,7 +46,7 @@ macro_rules! apis {
                 }
             }
 
-            /// First version with compact lengths and tagged fields, `i16::MAX` if there is none.
+            /// First version with compact lengths and tagged fields, or `i16::MAX` if no version has them.
             pub const fn flexible_from(self) -> i16 {
                 match self {
                     $( Self::$name => <messages::$module::$request as Message>::FLEXIBLE_FROM, )*

@@ -45,7 +45,7 @@ pub struct ErrorTally {
 #[derive(Debug, Default)]
 pub struct Encoder {
     buf: Vec<u8>,
-    /// Pieces that come after so many bytes of `buf`.
+    /// Pieces to insert, each with its position in `buf`.
     shared: Vec<(usize, Segment)>,
     shared_len: usize,
     /// Depth of tagged fields, whose length must be known in `buf`: inside them all is copied.

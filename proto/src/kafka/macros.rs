@@ -14,10 +14,9 @@
 //! }
 //! ```
 //!
-//! A field outside its versions reads as its default. Writing one that differs from its default is
-//! an error unless it is `ignorable`. Tagged fields stand last, by rising tag. An `Option` starts
-//! as `None` where null is legal in every version of the field and Kafka's schema names no other
-//! default (Java would start with an empty value that nobody means).
+//! A field outside its versions reads as its default. Writing one that differs from its default is an error unless it is
+//! `ignorable`. Tagged fields stand last, by rising tag. An `Option` starts as `None` where null is legal in every version
+//! of the field and Kafka's schema names no other default (Java would start with an unintended empty value).
 
 /// Declares messages; see the module's documentation for the language.
 macro_rules! messages {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use bytestring::ByteString;
 
 /// `throttle_time_ms`: how long a client has to wait before it asks again (KIP-219). A broker does not set it in its
-/// messages: the encoder puts in what it was told, where the version has the field.
+/// messages: the encoder writes its own value, if the version has the field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ThrottleTime(pub i32);
 

@@ -79,7 +79,7 @@ impl<T: Nullable> Wire for Option<T> {
 pub trait Message: Wire + Default {
     const NAME: &'static str;
     const VERSIONS: VersionRange;
-    /// First flexible version; past the last one if there is none.
+    /// First flexible version, or a number past the last version if none is flexible.
     const FLEXIBLE_FROM: i16;
 
     fn ver(version: i16) -> Ver {

@@ -29,7 +29,7 @@ impl Identities {
         }
     }
 
-    /// `packet` goes on from its byte `at` with the number of pairs, and ends with the last one.
+    /// Reads `packet` from byte `at`: the number of pairs, then the pairs, which end the packet.
     pub(super) fn read(packet: &Bytes, at: usize) -> Result<Self, ReadError> {
         let mut r = Reader::new(packet);
         r.take(at)?;

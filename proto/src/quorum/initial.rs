@@ -1,5 +1,5 @@
-//! The first message on a connection to the election port (Java: `QuorumCnxManager.InitialMessage`): who
-//! dials, and where that server listens for elections. Pure.
+//! The first message on a connection to the election port (Java: `QuorumCnxManager.InitialMessage`): the dialling server,
+//! and where it listens for elections. Pure.
 
 use std::fmt;
 
@@ -41,7 +41,7 @@ pub enum InitialError {
 /// A connection's first message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitialMessage {
-    /// who dials
+    /// the id of the dialling server
     pub server: i64,
     /// where it listens for elections; none from a 3.4 server
     pub addresses: Vec<Address>,

@@ -112,7 +112,7 @@ pub(super) fn compress_within(
     Ok(())
 }
 
-/// Takes so many bytes and no more.
+/// A writer that accepts at most `most` bytes.
 struct Within<'a> {
     out: &'a mut Vec<u8>,
     most: usize,

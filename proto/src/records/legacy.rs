@@ -16,7 +16,7 @@ struct Wrapper {
     compressed: bool,
 }
 
-/// Iterates the messages inside a wrapper, or the one message that is none.
+/// Iterates the messages inside a wrapper, or a single message that is not a wrapper.
 #[derive(Debug)]
 pub(super) struct InnerMessages<'a> {
     bytes: &'a [u8],

@@ -2,8 +2,8 @@
 //! whatever format and codec came in. Mirrors Java's `LogValidator` and
 //! `UnifiedLog.analyzeAndValidateRecords`.
 //!
-//! A batch that needs no rewriting is not copied: its 61 header bytes are made anew and its records
-//! stay a slice of what the producer sent. (Java since 3.0 stores v2 only as well.)
+//! A batch that needs no rewriting is not copied: its 61 header bytes are rebuilt and its records stay a slice of what the
+//! producer sent. (Java since 3.0 stores v2 only as well.)
 
 use bytes::Bytes;
 

@@ -27,7 +27,7 @@ impl<'a> Id<'a> {
         Self { scheme, id }
     }
 
-    /// `world:anyone`, whom everybody is.
+    /// `world:anyone`, which matches every client.
     pub const ANYONE: Id<'static> = Id::new("world", "anyone");
 }
 

@@ -64,7 +64,7 @@ crate::jute_records! {
         path: &'a str,
         version: i32,
     }
-    /// All `new_members`, or else who joins and who leaves.
+    /// Either all `new_members`, or the joining and the leaving servers.
     struct ReconfigRequest<'a> {
         joining_servers: Option<&'a str>,
         leaving_servers: Option<&'a str>,

@@ -25,7 +25,7 @@ crate::jute_records! {
         data: Option<&'a [u8]>,
         acl: Vec<Acl<'a>>,
         ephemeral: bool,
-        /// cversion of the parent after the creation; -1 when a log older than 3.4 lacks it
+        /// cversion of the parent after the creation; -1 in a log older than 3.4
         parent_cversion: i32,
     }
     struct CreateTxnV0<'a> {

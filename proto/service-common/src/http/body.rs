@@ -1,5 +1,5 @@
-//! Bodies of requests and responses. Long content never lies in memory whole: a reader that does not
-//! read for the idle time loses its connection, and so does who sends drop by drop.
+//! Bodies of requests and responses. Long content is never in memory as a whole. A peer loses its connection if it does not
+//! read for the idle time, or sends too slowly.
 
 use std::io::{self, Read};
 use std::pin::Pin;

@@ -1,5 +1,5 @@
-//! Shares partitions out among the members of a group. Pure. Mirrors Java's `RangeAssignor`
-//! (without racks), so that a group of Java's consumers and ours gets the same shares whoever leads.
+//! Shares partitions out among the members of a group. Pure. Mirrors Java's `RangeAssignor` (without racks), so that a group
+//! of Java's consumers and ours gets the same assignment whichever member leads.
 
 use std::collections::BTreeMap;
 

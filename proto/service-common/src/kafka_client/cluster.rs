@@ -1,5 +1,5 @@
-//! A cluster as its clients see it: bootstrap addresses, brokers by id, leaders, coordinators. For tools, whose users
-//! are told what takes long.
+//! A cluster as its clients see it: bootstrap addresses, brokers by id, leaders, coordinators. Meant for tools, which report
+//! long waits to their users.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::Future;
@@ -60,7 +60,7 @@ pub fn parse_addresses(list: &str) -> Result<Vec<(String, u16)>, AddressError> {
     Ok(addresses)
 }
 
-/// One that is silent for so long no longer holds up the next address.
+/// Time after which the next address is tried while one is still silent.
 const HEAD_START: Duration = Duration::from_secs(1);
 
 /// The first that answers, tried in their order.
@@ -292,7 +292,7 @@ impl Cluster {
         let (host, port) = (host.to_owned(), port_of(port));
         // a broker that is alone has just sent its address itself
         let is_one_of_many = self.brokers.len() > 1;
-        // where it is the address that was typed, nobody needs to know whose it is
+        // an error about the address that the user typed need not name its broker
         let was_typed = self.bootstrap.iter().any(|(h, p)| *h == host && *p == port);
         async move {
             if let Some(open) = open {

@@ -24,7 +24,7 @@ use super::membership::{CoordinatorCall, GroupError, Membership};
 use super::offsets::{EARLIEST, LATEST, TopicPartition, committed, list_reachable_offsets};
 use super::reports::Reported;
 
-/// So many heartbeats and commits may be under way.
+/// Limit of the heartbeats and commits in flight.
 const ERRANDS: usize = 2;
 
 /// Topics and partitions of a consumer.
@@ -49,7 +49,7 @@ pub enum Reset {
 pub struct ConsumerOptions {
     pub fetch: FetchOptions,
     pub reset: Reset,
-    /// all records were asked for: a warning names a group that goes on where it stopped
+    /// all records were requested: a warning names a group that resumes from its offsets instead
     pub from_beginning: bool,
     /// `None`: never by itself
     pub auto_commit: Option<Duration>,
@@ -105,7 +105,7 @@ pub struct Consumer {
     waiting_since: Instant,
     next_placing: Instant,
     reported: Reported,
-    /// set by a rebalance, until somebody looks
+    /// set by a rebalance, until the caller takes it
     assigned: Option<Vec<TopicPartition>>,
     rebalancing: Duration,
     created: Instant,
@@ -258,7 +258,7 @@ impl Consumer {
                 if missing {
                     next = backoff;
                 }
-                // A group shares out anew what has changed. Whoever reads one partition goes on.
+                // A group rebalances if the partitions have changed. A consumer of a single partition continues.
                 if let Some(membership) = &mut self.membership {
                     let is_outdated = membership.has_outdated_shares().await;
                     self.joined &= known == self.known && !is_outdated;
@@ -363,7 +363,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Where the group goes on. The others are looked for.
+    /// The positions at which the group resumes. The others are looked for.
     async fn starting_positions(
         &mut self,
         assigned: &[TopicPartition],
@@ -475,7 +475,8 @@ impl Consumer {
         for (partition, offset) in found {
             match offset {
                 Ok(offset) => {
-                    // It is committed like any other position: what comes while nobody reads is this group's, too.
+                    // The position is committed like any other: records that arrive while no member reads belong to this
+                    // group too.
                     self.unplaced.remove(&partition);
                     self.fetcher.seek(partition, offset.max(0));
                 }

@@ -44,7 +44,7 @@ impl Default for FetchOptions {
     }
 }
 
-/// Leaders are looked for no more often (Java: `retry.backoff.ms`).
+/// Minimum interval between lookups of leaders (Java: `retry.backoff.ms`).
 pub const LEADER_LOOKUP_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The most that one batch may grow to when it is decompressed.
@@ -150,7 +150,7 @@ impl Fetcher {
         self.positions.insert(partition, offset);
     }
 
-    /// Fetches this partition no more until it is sought.
+    /// Stops fetching this partition until the next seek.
     pub fn forget(&mut self, partition: &TopicPartition) {
         self.buffered.retain(|f| f.partition != *partition);
         self.positions.remove(partition);
@@ -160,8 +160,8 @@ impl Fetcher {
         !self.buffered.is_empty()
     }
 
-    /// Sends a request to each leader that has none under way, and looks for those that are not known; whether some
-    /// partition lacks one still. Its user comes again after [`LEADER_LOOKUP_BACKOFF`] then.
+    /// Sends a request to each leader that has none in flight, and looks up unknown leaders. Returns whether a partition
+    /// still has no leader. If so, the caller retries after [`LEADER_LOOKUP_BACKOFF`].
     pub async fn start(&mut self) -> Result<bool, CallError> {
         if !self.ask_leaders() {
             return Ok(false);
@@ -207,7 +207,7 @@ impl Fetcher {
         leaderless
     }
 
-    /// Learns the leaders anew.
+    /// Looks the leaders up again.
     async fn find_leaders(&mut self) -> Result<(), CallError> {
         let mut names: Vec<&str> = self.positions.keys().map(|(t, _)| t.as_str()).collect();
         names.dedup();

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 pub(super) struct Hold(Mutex<Option<Instant>>);
 
 impl Hold {
-    /// From now on for so long, unless it lasts longer already. Gives by how much that is longer than what was known.
+    /// Holds the connection for `wait` from now, unless it is held for longer already. Returns the time added.
     pub(super) fn extend(&self, wait: Duration) -> Duration {
         let now = Instant::now();
         let mut until = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -46,7 +46,7 @@ impl Hold {
         }
     }
 
-    /// Waits for `work`, which may take so long after the connection was held for the last time.
+    /// Waits for `work`, for up to `limit` after the last hold of the connection has ended.
     pub(super) async fn limit<T>(
         &self,
         limit: Duration,

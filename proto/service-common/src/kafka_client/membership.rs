@@ -129,7 +129,7 @@ impl Membership {
         }
     }
 
-    /// Whether the group still knows this member: what somebody else commits would count as an outsider's.
+    /// Whether the group still knows this member. Otherwise its commits would count as an outsider's.
     pub fn is_known(&self) -> bool {
         self.generation >= 0
     }
@@ -326,7 +326,7 @@ impl Membership {
         Ok(assignments)
     }
 
-    /// Keeps this member's place in the group. For a task beside other work.
+    /// Keeps this member's place in the group. The future can run as a separate task.
     pub fn heartbeat(&self) -> impl Future<Output = (Cluster, CoordinatorCall)> + Send + use<> {
         let request = HeartbeatRequest {
             group_id: self.options.group.clone(),
@@ -346,7 +346,7 @@ impl Membership {
         }
     }
 
-    /// Commits as this member. For a task beside other work.
+    /// Commits as this member. The future can run as a separate task.
     pub fn commit(
         &self,
         offsets: BTreeMap<TopicPartition, i64>,
@@ -367,8 +367,8 @@ impl Membership {
         self.cluster = cluster;
     }
 
-    /// Whether we are still a member after this answer to a heartbeat; otherwise we have to join again. While the
-    /// coordinator is away, the session goes on.
+    /// Whether we are still a member after this answer to a heartbeat; otherwise we have to join again. The session
+    /// continues while the coordinator is away.
     pub fn is_member(&mut self, answer: Result<ErrorCode, GroupError>) -> Result<bool, GroupError> {
         let error = match answer {
             Ok(error) => error,

@@ -311,7 +311,7 @@ impl Producer {
         ))
     }
 
-    /// Asks who leads the partitions now.
+    /// Asks for the current leaders of the partitions.
     async fn refresh(&mut self) -> Result<ErrorCode, CallError> {
         let topic = self.topic.clone();
         let response = self.cluster.metadata_creating(&[&topic]).await?;
@@ -336,7 +336,8 @@ impl Producer {
         }
     }
 
-    /// Sends all that is gathered; what could not be delivered comes back. May be dropped at any moment: the next one goes on.
+    /// Sends all that is gathered; what could not be delivered comes back. The future may be dropped at any moment: the next
+    /// call continues its work.
     pub async fn flush(&mut self) -> Vec<Undelivered> {
         if self.buffered > 0 {
             self.identify().await;
@@ -397,7 +398,7 @@ impl Producer {
                 partition.next_sequence = 0;
             }
         }
-        // A broker that does not lead any more has no other way to tell who wants no answer.
+        // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
         let leaders = self.partitions.iter().map(|partition| partition.leader);
         let mut hung_up = leaders.filter(|leader| self.cluster.has_lost(*leader));
         if self.options.acks == 0 && hung_up.next().is_some() {
@@ -599,7 +600,7 @@ impl Producer {
     }
 }
 
-/// The first sequence number behind a batch. They begin anew after the highest.
+/// The first sequence number behind a batch. Sequence numbers wrap around after the highest.
 fn sequence_after(first: i32, batch: &Batch) -> i32 {
     let next = first.unsigned_abs() + batch.records.len() as u32;
     (next & i32::MAX.unsigned_abs()) as i32

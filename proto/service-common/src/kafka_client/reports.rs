@@ -1,5 +1,4 @@
-//! Messages of a tool to a user who waits: what for, where that takes longer than a moment, and each thing once a
-//! minute.
+//! Messages that tell a tool's user what a long wait is for. Each is printed at most once a minute.
 #![allow(clippy::disallowed_methods, reason = "a driver: goes by the clock")]
 
 use std::collections::BTreeMap;
@@ -32,7 +31,7 @@ impl Reported {
     }
 }
 
-/// Reporter of waits; clones share their state. The default is a program that nobody watches.
+/// Reporter of waits; clones share their state. The default reports nothing, for an unattended program.
 #[derive(Debug, Clone, Default)]
 pub struct WaitReporter(Option<Arc<User>>);
 
@@ -40,7 +39,7 @@ pub struct WaitReporter(Option<Arc<User>>);
 struct User {
     moment: Duration,
     reported: Mutex<Reported>,
-    /// the waits for quotas that were not told yet
+    /// the waits for quotas that were not reported yet
     held: Mutex<Duration>,
 }
 
@@ -69,7 +68,7 @@ impl WaitReporter {
         self.0.is_some()
     }
 
-    /// A quota makes the client wait for so long. Short waits are told together.
+    /// Notes that a quota makes the client wait for `wait`. Short waits are reported together.
     pub fn held_for(&self, wait: Duration) {
         let Some(user) = &self.0 else {
             return;

@@ -188,7 +188,7 @@ impl Transactions {
         }
     }
 
-    /// Asks the coordinator, which is looked for first where none is known; an error code where there is none.
+    /// Asks the coordinator, and looks it up first if it is unknown. Returns an error code if none is found.
     async fn try_ask<R: Request>(
         &mut self,
         cluster: &mut Cluster,

@@ -28,7 +28,7 @@ use crate::local_time::LocalTime;
 pub const STARTUP: &str = "startup";
 
 /// Scripts set this variable for a server that they start in the background. In the foreground the console has the whole
-/// log, as with Apache's servers: whoever watches a container sees nothing else.
+/// log, as with Apache's servers: a container's user sees nothing else.
 const IN_BACKGROUND: &str = "IN_BACKGROUND";
 
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +54,7 @@ pub enum Pattern {
     Kafka { logger: fn(&str) -> &str },
 }
 
-/// Sets up logging for the whole process. `file` is where lines go beside the console.
+/// Sets up logging for the whole process. Lines go to `file` as well as to the console.
 pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result<(), LogError> {
     let file = match file {
         Some(path) => Some(
@@ -87,8 +87,8 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
     Ok(())
 }
 
-/// Console output for a configuration and the presence of a log file. `elsewhere`: nobody watches
-/// it, and everything is in a log file.
+/// Console output for a configuration and the presence of a log file. `elsewhere`: the console is unattended, and everything
+/// is in a log file.
 fn console(configured: Console, elsewhere: bool) -> Console {
     match configured {
         Console::Auto if elsewhere => Console::Startup,
@@ -171,8 +171,7 @@ impl<S: Subscriber> Layer<S> for Lines {
         let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(file) = file.as_mut() {
             if let Err(error) = file.write(line.as_bytes()) {
-                // Where this can't be written either (a full disk that has both), the server goes on all the
-                // same.
+                // If this fails too (both are on a full disk), the server still continues.
                 let _ = writeln!(
                     std::io::stderr(),
                     "cannot write the log file {}: {error}: make room there; lines are lost until then",

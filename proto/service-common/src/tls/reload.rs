@@ -42,7 +42,7 @@ struct Current<C> {
 struct Watched {
     /// of the files that were read last, good or bad
     digest: Vec<u8>,
-    /// a certificate was warned about with so many days left
+    /// certificates that were warned about, with the days left at that time
     warned: Vec<(Summary, i64)>,
 }
 

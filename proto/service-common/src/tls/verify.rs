@@ -56,7 +56,7 @@ impl Trust {
         certificates: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Self {
-        // Whoever owns a trusted certificate that is none of an authority could otherwise make more of them.
+        // Otherwise the owner of a trusted certificate that is not an authority's could issue further certificates.
         let is_authority = |der: &&CertificateDer<'static>| {
             Fields::read(der).is_some_and(|fields| fields.is_authority())
         };

@@ -1,4 +1,4 @@
-//! `Metadata`: brokers, topics and who leads them (API key 3).
+//! `Metadata`: brokers, topics and their leaders (API key 3).
 //!
 //! "All topics" is an empty array in version 0 and null later, when an empty array means none. 4
 //! may forbid the creation of missing topics. Ids appear in 10, and can be asked for from 12 on.

@@ -12,7 +12,7 @@ messages! {
     /// Java: `ProduceRequestData`.
     struct ProduceRequest (0..=11, flexible 9..) {
         transactional_id: Option<Str> [3..],
-        /// -1: all of the ISR, 1: the leader, 0: nobody, and no response
+        /// -1: all of the ISR, 1: the leader, 0: no acknowledgement and no response
         acks: i16,
         /// how long the ISR may take
         timeout_ms: i32,

@@ -130,7 +130,7 @@ fn a_request_is_read_back_and_its_records_are_slices_of_the_frame() {
 }
 
 #[test]
-fn a_field_that_the_version_lacks_must_be_default_or_ignorable() {
+fn field_outside_its_versions_must_be_default_or_ignorable() {
     // allow_auto_topic_creation came with version 4 and cannot be ignored.
     let strict = MetadataRequest {
         allow_auto_topic_creation: false,

@@ -16,8 +16,8 @@ use crate::kafka::messages::*;
 use crate::kafka::types::Str;
 use crate::kafka::wire::Message;
 
-/// Null and empty look alike here: a field that the version lacks is null in ours and may be empty
-/// in the oracle's. Where the version has it, the comparison of bytes tells them apart.
+/// Null and empty look alike here: a field that the version does not have is null in ours and may be empty in the oracle's.
+/// Where the version has it, the comparison of bytes tells them apart.
 const NOTHING: &str = "None";
 
 /// A debug text with the two crates' differences taken out: names of types, forms of wrappers.

@@ -363,7 +363,7 @@ impl Calls {
         Ok(call(OpCode::Delete, Some(path), body, None, decode_nothing))
     }
 
-    /// The Stat; an error `NoNode` when there is none.
+    /// The Stat, or the error `NoNode` if the znode does not exist.
     pub fn exists(&self, path: &str, watch: bool) -> Result<Call<Stat>, Error> {
         let register = watch.then_some(Registration::Exists as fn(_) -> _);
         self.watch_call(OpCode::Exists, path, register, decode_stat)

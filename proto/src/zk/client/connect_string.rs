@@ -94,13 +94,13 @@ fn parse_server(text: &str) -> Result<Server, ConnectStringError> {
 pub struct Chroot(Option<Box<str>>);
 
 impl Chroot {
-    /// A chroot of `/` is none.
+    /// A chroot of `/` means no chroot.
     pub fn new(chroot: &str) -> Result<Self, PathError> {
         path::validate(chroot)?;
         Ok(Self((chroot.len() > 1).then(|| chroot.into())))
     }
 
-    /// The chroot's path; `/` when there is none.
+    /// The chroot's path, or `/` without a chroot.
     pub fn as_str(&self) -> &str {
         self.0.as_deref().unwrap_or("/")
     }

@@ -117,7 +117,7 @@ pub struct WatchedEvent {
 /// Event that the driver handles or passes on, in this order.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Connect to this server, resolving its name anew; a connection that is open is dropped.
+    /// Connect to this server, resolving its name again. An open connection is dropped.
     Dial(Server),
     /// Drop the connection or the attempt.
     HangUp,

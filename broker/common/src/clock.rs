@@ -28,7 +28,7 @@ impl Clock {
         Self(Source::System(Instant::now()))
     }
 
-    /// One that somebody else puts forward.
+    /// A clock that the caller advances.
     pub fn by_hand(ms: Arc<AtomicU64>) -> Self {
         Self(Source::ByHand(ms))
     }

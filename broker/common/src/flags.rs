@@ -18,7 +18,7 @@ enum Value {
     Needed(&'static str),
     /// one or more words, up to the next option
     Many(&'static str),
-    /// what is meant where it lacks
+    /// with the default for an omitted value
     Optional(&'static str, &'static str),
 }
 
@@ -127,7 +127,7 @@ impl Flag {
 /// Mistake in the arguments, in jopt-simple's words.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Mistake {
-    /// an option that is unknown or lacks its value
+    /// an option that is unknown or has no value
     Option(String),
     /// a value that cannot be read, or too many
     Value(String),
@@ -162,7 +162,7 @@ pub trait Table: Sized {
         chosen.next().is_none().then_some(*action)
     }
 
-    /// The first option that the action lacks.
+    /// The first option that the action needs and that is missing.
     fn missing_with(&self, action: &str) -> Option<String> {
         let flags = Self::flags().into_iter();
         let needed = flags.filter(|flag| flag.needed_with.contains(&action));

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
-/// So many are on their way at a time: each wake looks at all of them.
+/// Limit of the futures in progress at a time: each wake polls all of them.
 const MAX_CONCURRENT: usize = 64;
 
 /// The results, in the order of the work.
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn results_keep_their_order_and_nobody_waits_for_the_one_before() {
+    async fn futures_run_concurrently_and_results_keep_their_order() {
         let all_are_there = Barrier::new(MAX_CONCURRENT);
         let work = (0..2 * MAX_CONCURRENT).map(|number| {
             let all_are_there = &all_are_there;

@@ -30,7 +30,7 @@ pub(super) fn log_dirs(settings: &Settings) -> Result<Vec<String>, ConfigError> 
     Ok(dirs)
 }
 
-/// `host:port,host:port/chroot` without the blanks that people put beside commas.
+/// `host:port,host:port/chroot` without blanks around the commas.
 pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigError> {
     const KEY: &str = "zookeeper.connect";
     let Some((text, _)) = settings.text(KEY) else {

@@ -1,10 +1,9 @@
 //! The broker's configuration: every key by name, the values of one broker and of its topics.
 //!
-//! `def` defines what a key is, `keys` lists them, `settings` holds texts with the place they came
-//! from, `broker` the values in use, `listeners` addresses, `tls` their key stores, `sasl` their users, `authorizer` who may
-//! do everything, `locations` folders and ZooKeeper, `topic` what topics set themselves,
-//! `describe` what DescribeConfigs answers about all that, `jvm` notes for operators who set Java's options, `providers`
-//! values that stand in other files or in the environment.
+//! `def` defines what a key is, `keys` lists them, `settings` holds texts with the place they came from, `broker` the values
+//! in use, `listeners` addresses, `tls` their key stores, `sasl` their users, `authorizer` the super users, `locations`
+//! folders and ZooKeeper, `topic` what topics set themselves, `describe` what DescribeConfigs answers about all that, `jvm`
+//! notes for operators who set Java's options, `providers` values from other files or from the environment.
 
 mod authorizer;
 mod broker;

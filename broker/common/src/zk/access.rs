@@ -89,8 +89,8 @@ impl ZkAccess {
             .is_some_and(|client| client.state() == States::Connected)
     }
 
-    /// Writes one entity's configuration and the notification for all brokers, in one step: whoever asks for it may
-    /// go away at any moment.
+    /// Writes one entity's configuration and the notification for all brokers atomically, since the caller may be cancelled
+    /// at any moment.
     pub async fn set_config(
         &self,
         entity: &str,
@@ -158,7 +158,7 @@ impl ZkAccess {
             };
             let topic = create_op(paths::topic(name), assignment.clone());
             match client.multi(&[config, topic]).await {
-                // somebody deletes or creates the same topic
+                // another client is deleting or creating the same topic
                 Err(Error::Multi { index: 0, code }) if code == otherwise => {}
                 done => {
                     return done
@@ -223,7 +223,7 @@ impl ZkAccess {
         Ok(())
     }
 
-    /// Configuration of an entity such as `topics/T`; empty where there is none.
+    /// Configuration of an entity such as `topics/T`, or an empty map if it has none.
     pub async fn read_config(&self, entity: &str) -> Result<BTreeMap<String, String>, ZkError> {
         let client = self.client()?;
         let node = get(&client, &format!("/config/{entity}"), false).await?;
@@ -281,7 +281,7 @@ where
     }
 }
 
-/// A znode; `None` if there is none.
+/// Reads a znode. Returns `None` if it does not exist.
 pub async fn get(client: &ZkClient, path: &str, watch: bool) -> Result<Option<Node>, Error> {
     match retry(|| client.get_data(path, watch)).await {
         Ok((data, stat)) => Ok(Some((data.unwrap_or_default(), stat))),
@@ -299,8 +299,8 @@ pub async fn children(client: &ZkClient, path: &str, watch: bool) -> Result<Vec<
     }
 }
 
-/// Reads a znode, and treats one without read permission as missing: what belongs to somebody else is no
-/// reason to leave everything.
+/// Reads a znode, and treats one without read permission as missing, so that a foreign znode does not fail the whole
+/// operation.
 pub async fn get_readable(
     client: &ZkClient,
     path: &str,
@@ -337,7 +337,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
         match retry(|| client.create(part, data, &acl, CreateMode::Persistent)).await {
             Ok(_) => break,
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => break,
-            // who may create nothing there may use what others have made
+            // a client without the create permission may still use a znode that exists
             Err(error) if error.code() == Some(ErrorCode::NoAuth) => {
                 match retry(|| client.exists(part, false)).await? {
                     Some(_) => break,

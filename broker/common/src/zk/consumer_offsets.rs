@@ -57,7 +57,7 @@ async fn set_or_create(client: &ZkClient, path: &str, data: &[u8]) -> Result<(),
         let acl = [OwnedAcl::OPEN];
         match access::retry(|| client.create(path, Some(data), &acl, CreateMode::Persistent)).await
         {
-            // somebody else was faster, or the answer to our own create was lost
+            // another client was first, or the answer to our own create was lost
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => {}
             done => return done.map(drop),
         }

@@ -30,7 +30,7 @@ impl Names {
     }
 }
 
-/// Everybody below `users`, `clients` or `ips`, by path.
+/// The paths of the entities below `users`, `clients` or `ips` that match `names`.
 pub async fn of_one(client: &ZkClient, kind: &str, names: &Names) -> Result<Vec<String>, Error> {
     let names = names.below(client, &format!("/config/{kind}")).await?;
     let paths = names.into_iter().map(|name| format!("{kind}/{name}"));
@@ -97,7 +97,7 @@ impl ZkAccess {
             let mut steps: Vec<Op> = gone.into_iter().map(delete).collect();
             steps.push(access::notification(entity));
             match retry(|| client.multi(&steps)).await {
-                // somebody has changed something there meanwhile, or there was no broker yet
+                // another client has changed something there meanwhile, or no broker has run yet
                 Err(Error::Multi {
                     code: ErrorCode::NoNode | ErrorCode::NotEmpty,
                     ..

@@ -91,7 +91,7 @@ fn parse_strictly<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
     }
 }
 
-/// The parts of a list that is typed, or comes out of a loop: blanks may stand beside its commas, and a comma at its end.
+/// The items of a list that is typed or built by a loop. Allows blanks around its commas, and a trailing comma.
 pub fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(trim).filter(|item| !item.is_empty())
 }

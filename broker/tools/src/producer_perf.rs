@@ -249,7 +249,7 @@ impl Window {
 struct Stats {
     all: Window,
     window: Window,
-    /// how many records took so many milliseconds
+    /// the number of records for each latency in milliseconds
     latencies: std::collections::BTreeMap<i64, u64>,
 }
 

@@ -103,7 +103,7 @@ pub(super) async fn connect(
         client_id: Str::from(client_id),
         // it tries on
         connect_timeout: REPORT_AFTER,
-        // Beside the time that the broker itself may take.
+        // Leaves room for the time that the broker itself may take.
         request_timeout: options.request_timeout * 2,
         security,
         ..ClientOptions::default()
@@ -121,7 +121,7 @@ pub(super) async fn connect(
     Ok(Producer::new(cluster, topic, options, seed))
 }
 
-/// So many records a second; less than 0: as many as there are.
+/// A rate in records a second. A negative rate means no limit.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
     begun: Instant,
@@ -145,7 +145,7 @@ impl Pace {
     }
 }
 
-/// Makes records on a thread, at that pace, until there is none.
+/// Makes records on a thread, at that pace, until `next` returns `None`.
 pub(super) fn make_records(
     pace: Pace,
     mut next: impl FnMut(u64) -> Option<ProducerRecord> + Send + 'static,

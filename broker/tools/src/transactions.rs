@@ -37,7 +37,7 @@ const TOOL: Tool = Tool {
     bad_value: on_standard_error,
 };
 
-/// A coordinator that is not known yet is asked for so long.
+/// Time limit of the search for a coordinator.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Partitions in one request.
 const MAX_PARTITIONS_PER_REQUEST: usize = 500;

@@ -15,7 +15,7 @@ use super::Failure;
 
 /// Longest wait for a connection, as Apache's tools have it.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
-/// After so long without an answer a warning names what a tool is waiting for.
+/// Time without an answer after which a warning names what the tool is waiting for.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
 impl From<Error> for Failure {
@@ -112,7 +112,7 @@ pub async fn delete_tree(client: &ZkClient, path: &str) -> Result<(), Failure> {
             match client.delete(&path, -1).await {
                 Ok(()) => {}
                 Err(error) if is(&error, ErrorCode::NoNode) => {}
-                // Somebody has put a child there meanwhile.
+                // Another client has created a child meanwhile.
                 Err(error) if is(&error, ErrorCode::NotEmpty) => continue,
                 Err(error) => return Err(error.into()),
             }

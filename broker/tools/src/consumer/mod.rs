@@ -154,7 +154,7 @@ async fn show_all(
     Ok(None)
 }
 
-/// Whether somebody still reads the output.
+/// Writes the output. Returns whether it still has a reader.
 fn write_out(out: &mut Vec<u8>) -> bool {
     let mut stdout = std::io::stdout().lock();
     let result = stdout.write_all(out).and_then(|()| stdout.flush());

@@ -1,6 +1,5 @@
-//! A group as consumers of 0.8 form it, in znodes: who is in it, who owns which partition, offsets
-//! (Java: `ZookeeperConsumerConnector`, `RangeAssignor`, `TopicCount` of 0.8.2). Shares with such
-//! consumers of Java's.
+//! A group of 0.8 consumers, in znodes: members, owners of partitions, and offsets (Java: `ZookeeperConsumerConnector`,
+//! `RangeAssignor`, `TopicCount` of 0.8.2). Shares with such consumers of Java's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -205,7 +205,7 @@ impl OldConsumer {
     async fn close(mut self, own_group: bool) {
         let mut done = self.commit().await;
         if own_group {
-            // Nobody will come back to a group with a random name.
+            // No consumer returns to a group with a random name.
             done = done.and(self.group.forget().await);
         }
         if let Err(failure) = done {

@@ -1,4 +1,4 @@
-//! Indexes, producer snapshots and leader epochs. Entries are compared with the data beside them.
+//! Indexes, producer snapshots and leader epochs. Entries are compared with the data files next to them.
 
 use std::collections::BTreeMap;
 use std::io::Write;

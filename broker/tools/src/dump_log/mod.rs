@@ -1,5 +1,4 @@
-//! `kafka-dump-log`: what the files of a partition hold (Java: `DumpLogSegments` of 3.9). Reads them beside a broker that
-//! runs.
+//! `kafka-dump-log`: what the files of a partition hold (Java: `DumpLogSegments` of 3.9). Works while the broker is running.
 #![allow(
     clippy::disallowed_methods,
     reason = "reads the files that the user names"
@@ -58,7 +57,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     run_tool(parser, args, async |options: Options| {
         match dump(&options) {
             Ok(()) => Ok(0),
-            // whoever read it has seen enough
+            // the reader has closed the pipe
             Err(Stop::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(0),
             Err(Stop::Output(error)) => Err(error.into()),
             Err(Stop::File(failure)) => Err(failure),

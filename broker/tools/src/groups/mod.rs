@@ -216,7 +216,7 @@ fn show_state(group: &str, state: &str, some: bool) -> bool {
     state != "Dead" && some
 }
 
-/// Members with the most partitions first, then what nobody reads.
+/// Members with the most partitions first, then the partitions that no member reads.
 async fn offset_rows(
     admin: &mut Admin,
     group: &str,

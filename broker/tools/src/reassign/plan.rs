@@ -132,7 +132,7 @@ pub(super) fn joined<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     all.join(",")
 }
 
-/// The ending of a noun for so many.
+/// The plural ending of a noun for `count`.
 pub(super) fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }

@@ -28,7 +28,7 @@ use crate::options::AdminClient;
 
 /// Type of a topic in DescribeConfigs.
 const TOPIC: i8 = 2;
-/// Source of a value that nobody set (Java: `ConfigSource.DEFAULT_CONFIG`).
+/// Source of a value that was never set (Java: `ConfigSource.DEFAULT_CONFIG`).
 const DEFAULT_CONFIG: i8 = 5;
 /// Milliseconds that a broker may take for a change.
 const TIMEOUT_MS: i32 = 60_000;

@@ -170,7 +170,7 @@ impl ZooKeeper {
             return Err(Failure::new(text).into());
         }
         validate(configs)?;
-        // The configuration first: whoever sees the topic finds it there.
+        // The configuration is written first, so that a broker that sees the topic also finds it.
         self.write_config(topic, configs).await?;
         let assignment = TopicAssignment {
             id: None,

@@ -147,7 +147,7 @@ impl Reader<'_> {
     async fn run(&mut self) -> Result<(), Failure> {
         let failed = |error: &dyn std::fmt::Display| Failure(error.to_string());
         while self.left != Some(0) {
-            // short, for a rebalance is told before a record comes
+            // a short poll, so that a rebalance is reported before a record arrives
             let polled = self.consumer.poll(Some(Duration::from_millis(100))).await;
             let has_records = polled.map_err(|e| failed(&e))?;
             if let Some(assigned) = self.consumer.take_assigned() {

@@ -1,5 +1,5 @@
 //! `kafka-replica-verification`: fetches the same records of all replicas, compares them and prints how far behind the
-//! slowest is, until somebody stops it (Java: `ReplicaVerificationTool` of 2.7 and 3.9).
+//! slowest is, until it is stopped (Java: `ReplicaVerificationTool` of 2.7 and 3.9).
 #![allow(clippy::disallowed_methods, reason = "a driver: reads the clock")]
 
 mod compare;

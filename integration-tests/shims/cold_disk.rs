@@ -1,6 +1,6 @@
-//! Loaded into a broker (LD_PRELOAD): while the file of GATE exists, whoever reads bytes below the folder of
-//! COLD that are not in memory waits until it is gone, and adds a line to GATE's file with `.waits`
-//! behind its name. So does whoever reads anything below the folder of HELD. A test compiles it.
+//! Loaded into a broker (LD_PRELOAD). While the file of GATE exists, it blocks reads of uncached bytes below the folder of
+//! COLD, and all reads below the folder of HELD. Each blocked read adds a line to a file named like GATE's with `.waits`
+//! appended. A test compiles it.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::io::Write;

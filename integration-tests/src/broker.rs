@@ -74,7 +74,7 @@ impl BrokerConfig {
         }
     }
 
-    /// So many files may it have open.
+    /// Limits the number of its open files.
     #[must_use]
     pub fn open_files(mut self, limit: u32) -> Self {
         self.open_files = Some(limit);

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use crate::proc::run;
 
-/// Somebody who signs certificates, with a folder for all files.
+/// A certificate authority, with a folder for all files.
 #[derive(Debug)]
 pub struct Authority {
     dir: PathBuf,
@@ -42,7 +42,7 @@ impl Authority {
         self.dir.join(file)
     }
 
-    /// Makes `NAME.pem` with a private key and its certificate, which ends after so many days. `names` are those of a
+    /// Makes `NAME.pem` with a private key and its certificate, which expires after `days` days. `names` are those of a
     /// host, as openssl writes them; without any the certificate is of version 1.
     #[track_caller]
     pub fn certify(&self, name: &str, subject: &str, names: &str, days: i32) -> PathBuf {

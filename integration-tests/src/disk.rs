@@ -2,13 +2,13 @@
 //! tears writes that were not synced, forgets names, runs full, fails a sync, or loses power at the
 //! n-th operation. The same seed gives the same run.
 //!
-//! What is durable: bytes of a file after its `sync`, names after `sync_dir`. Of the rest, a power
-//! cut keeps any sectors of any writes, and the first so many changes of names. A sector comes to the
-//! medium as memory has it at that moment, with all that was written to it before.
+//! What is durable: bytes of a file after its `sync`, names after `sync_dir`. Of the rest, a power cut keeps any sectors of
+//! any writes, and a prefix of the changes of names. A sector comes to the medium as memory has it at that moment, with all
+//! that was written to it before.
 //!
-//! After a failed sync it does what Linux does: what the device has refused stays in memory, where every
-//! process reads it, counts as written, and is gone with the power, whatever is synced later; unless
-//! somebody writes to the same sector again, which takes it along.
+//! After a failed sync it behaves like Linux. Data that the device has refused stays in memory, where every process reads
+//! it, and counts as written. A power cut loses it despite later syncs, unless a later write to the same sector has taken it
+//! along.
 //!
 //! It counts what it has done to its user, so that a run can distinguish planned faults from those that struck.
 
@@ -192,8 +192,8 @@ impl SimDisk {
         self.world().sync_failed
     }
 
-    /// A file that shows other bytes than a power cut would leave, but for zeros at its end and for files
-    /// that nobody counts on yet.
+    /// A file whose bytes differ from what a power cut would leave. Ignores trailing zeros, and files that nothing relies on
+    /// yet.
     pub fn not_durable(&self) -> Option<PathBuf> {
         let world = self.world();
         let differs = |(path, number): &(&OsString, &u64)| {
@@ -205,7 +205,7 @@ impl SimDisk {
         world.live.iter().find(differs).map(|(path, _)| path.into())
     }
 
-    /// A file that has bytes, or a name, that were never synced; but for files that nobody counts on yet.
+    /// A file with bytes, or a name, that were never synced. Ignores files that nothing relies on yet.
     pub fn unsynced(&self) -> Option<PathBuf> {
         let world = self.world();
         let named = world.unsynced.is_empty();

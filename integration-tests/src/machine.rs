@@ -11,7 +11,7 @@ use std::process::Command;
 use crate::netns::Net;
 use crate::proc::{Process, wait_until};
 
-/// The machine's first process and what it takes to run others beside it.
+/// The machine's first process, and the means to run others on the machine.
 #[derive(Debug)]
 pub struct Machine {
     init: Process,
@@ -27,7 +27,7 @@ impl Machine {
         for (ours, theirs) in mounts {
             script += &format!("mount --bind '{}' {theirs}; ", ours.display());
         }
-        // An init that takes note of whoever ends: a shell that waits does.
+        // The init must reap ended processes, which a waiting shell does.
         script += "echo booted; while :; do sleep 86400 & wait; done";
         let mut unshare = Command::new("unshare");
         unshare.args(["--mount", "--uts", "--pid", "--fork", "--kill-child"]);

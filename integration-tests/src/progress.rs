@@ -51,7 +51,7 @@ impl AllProgress {
             .collect()
     }
 
-    /// Waits until all together have so many acknowledgements more. `check` panics when a client has failed.
+    /// Waits until all clients together have `more` further acknowledgements. `check` panics when a client has failed.
     #[track_caller]
     pub fn wait_for(&self, more: u64, check: impl Fn()) {
         let from: u64 = self.counts().iter().sum();
@@ -86,8 +86,8 @@ impl AllProgress {
 /// Whether clients wait no longer where Apache's servers are replaced than where these are restarted. A round gives the
 /// longest waits: Apache's restarted, ours in their place, Apache's back.
 ///
-/// On a busy machine any of them may be held up, so that one round may mislead. Ours take over sooner than Java's; when
-/// Java's come back it is they who elect, each just started, and that varies by a second.
+/// On a busy machine any of them may be held up, so that one round may mislead. Ours take over sooner than Java's. When
+/// Java's come back, they hold the election just after their start, and that varies by a second.
 pub fn waits_no_longer(rounds: usize, mut round: impl FnMut() -> [Duration; 3]) -> bool {
     let mut all: Vec<[Duration; 3]> = Vec::new();
     (0..rounds).any(|_| {

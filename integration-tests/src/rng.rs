@@ -36,7 +36,7 @@ impl Rng {
     }
 }
 
-/// The seed of this run: `TEST_SEED` when set, else new each time; printed by whoever uses it.
+/// The seed of this run: `TEST_SEED` when set, else new each time. The caller prints it.
 #[allow(clippy::disallowed_methods, reason = "a new seed needs a clock")]
 pub fn seed() -> u64 {
     match std::env::var("TEST_SEED") {

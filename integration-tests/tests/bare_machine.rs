@@ -118,7 +118,7 @@ fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
         finished.stderr.contains("There is no apt-get here"),
         "{finished:?}"
     );
-    // Who has sudo and an old compiler gets a new one.
+    // A user with sudo and an old compiler gets a new one.
     let sudo = (
         "sudo",
         "[ \"$1\" = -n ] && exit; echo \"as root: $*\"; exit 7",
@@ -132,7 +132,7 @@ fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
     );
 }
 
-/// Somebody else's ZooKeeper would get the quickstart's broker and topic. The script refuses before the build.
+/// A foreign ZooKeeper would get the quickstart's broker and topic. The script refuses before the build.
 #[test]
 fn a_port_that_is_taken_ends_the_quickstart() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
@@ -147,7 +147,7 @@ fn a_port_that_is_taken_ends_the_quickstart() {
     drop(listener);
 }
 
-/// Ends what the quickstart has started, however the test goes on.
+/// Ends what the quickstart has started, however the test ends.
 struct Started<'a>(&'a Machine);
 
 impl Started<'_> {
@@ -237,7 +237,7 @@ fn programs_older_than_their_sources_are_built_before_they_are_installed() {
             source.set_modified(at).unwrap();
         }
     };
-    // What it prints next, as these two are not all: it goes on with what is there.
+    // The script continues with the programs that exist, and prints this next, because these two are not all.
     let next = "install.sh: zk-cli is not in ";
     let hour = Duration::from_secs(3600);
     changed(now - hour);

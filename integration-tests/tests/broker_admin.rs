@@ -10,7 +10,7 @@ use proto::kafka::messages::delete_records::{
 use proto::records::{BatchBuilder, BatchOptions};
 
 const LINES: [&str; 2] = [
-    // A follower's fetch waits so long when nothing happens. It hears of a new start when that ends.
+    // The time that a follower's fetch waits when nothing happens. It hears of a new start when that ends.
     "replica.fetch.wait.max.ms=2000",
     // the records are old
     "log.retention.ms=-1",

@@ -19,7 +19,7 @@ use proto::kafka::{ErrorCode, Str};
 use proto::zk::OpCode;
 use proto::zk::request::SetDataRequest;
 
-/// Sessions may be short, and nobody waits for further members.
+/// Sessions may be short, and groups do not wait for further members.
 const GROUPS: &[&str] = &[
     "group.min.session.timeout.ms=1000",
     "group.initial.rebalance.delay.ms=0",

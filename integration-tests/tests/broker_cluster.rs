@@ -1,6 +1,5 @@
-//! One cluster of our broker and Apache's 2.7.0 and 3.9.2 on one ZooKeeper, with topics of factor 1:
-//! whoever is the controller, all know the same, partitions are made, served and deleted on each,
-//! and any of them may leave.
+//! One cluster of our broker and Apache's 2.7.0 and 3.9.2 on one ZooKeeper, with topics of factor 1. With any of them as
+//! controller, all have the same metadata, partitions are created, served and deleted on each, and any broker may leave.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::net::SocketAddr;
@@ -465,7 +464,7 @@ fn our_broker_and_javas_of_2_7_and_3_9_are_one_cluster() {
     }
     check(&cluster, OURS);
 
-    // the next controller is who is left; the others come back to it
+    // the remaining broker becomes controller; the others then rejoin
     for (controller, others) in [(1, [OURS, 2]), (2, [OURS, 1])] {
         for id in others {
             cluster.stop(id);

@@ -1,5 +1,5 @@
-//! Topics with cleanup.policy=compact: they shrink while clients write, whoever reads them comes to the last value of
-//! each key, and Apache's brokers go on with what ours has compacted, and the other way round.
+//! Topics with cleanup.policy=compact. They shrink while clients write, and every reader ends with the last value of each
+//! key. Apache's brokers continue with what ours has compacted, and the other way round.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::collections::BTreeMap;
@@ -231,7 +231,7 @@ fn records_wait_for_their_time() {
     }
 }
 
-/// The disk of somebody who upgrades is full of records that nobody needs.
+/// After an upgrade the disk may be full of obsolete records.
 #[test]
 fn uncompacted_log_shrinks_after_cleaner_is_enabled() {
     let dir = tempfile::tempdir().unwrap();

@@ -145,7 +145,7 @@ impl Cluster {
         });
     }
 
-    /// A machine goes dark, until others have its place, and comes back. `from`: who is asked.
+    /// A machine goes dark, until others have its place, and comes back. `from`: the broker that is asked.
     fn goes_dark(&self, id: u8, from: u8) {
         let begun = Instant::now();
         self.net.cut(id, true);

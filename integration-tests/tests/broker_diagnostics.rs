@@ -232,7 +232,7 @@ fn a_coordinator_that_is_not_alive_is_named_once() {
     });
 }
 
-/// Java's broker goes on without a warning.
+/// Java's broker continues without a warning.
 #[test]
 fn records_that_went_while_the_broker_was_stopped_are_logged() {
     let dir = tempfile::tempdir().unwrap();

@@ -108,7 +108,7 @@ fn one_directory_fails_and_then_the_other() {
     create(port.addr(), "second");
     let failed = fill(port.addr(), "first").unwrap();
     assert_eq!(failed, ErrorCode::KAFKA_STORAGE_ERROR);
-    // the controller is notified, asks which replicas are gone, and nobody leads them
+    // the controller is notified, asks which replicas are gone, and leaves them without a leader
     let mut client = RawKafka::connect(port.addr()).unwrap();
     wait_until("the partition to be without a leader", || {
         let known = client.call(5, &metadata("first", false)).unwrap();

@@ -1,5 +1,5 @@
-//! Firewalls that reject between brokers look like the end of a process. A broker behind one is replaced and comes back;
-//! a broker that reaches nobody takes nobody for dead.
+//! Firewalls that reject between brokers look like the end of a process. A broker behind one is replaced and comes back. A
+//! broker that reaches no other broker declares none of them dead.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::path::Path;

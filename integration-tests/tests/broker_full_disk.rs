@@ -51,7 +51,7 @@ impl Small {
         }
     }
 
-    /// Another program's file takes all room but so many bytes.
+    /// Fills the disk with another program's file, until `left` bytes are free.
     fn fill(&self, left: u64) {
         let space = rustix::fs::statvfs(&self.disk).unwrap();
         let free = space.f_bavail * space.f_frsize;

@@ -40,7 +40,7 @@ fn batch(value: &str) -> Vec<u8> {
     builder.build().unwrap()
 }
 
-/// Sends that many records, once there is a leader who takes the first.
+/// Sends `count` records, once a leader accepts the first.
 fn write(broker: &mut RawKafka, by: &str, count: usize) {
     broker.call(4, &metadata(TOPIC, true)).unwrap();
     for n in 0..count {
@@ -123,7 +123,7 @@ fn session_is_over(zookeeper: &ZkServer) {
     });
 }
 
-/// 2.7 writes the topic's znode anew, without its id.
+/// 2.7 rewrites the topic's znode without its id.
 fn more_partitions(broker: &mut RawKafka) {
     let request = CreatePartitionsRequest {
         topics: vec![CreatePartitionsTopic {

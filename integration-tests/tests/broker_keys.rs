@@ -58,7 +58,7 @@ impl Pair {
         !partitions.is_empty() && partitions.iter().all(|p| p.leader_id == broker)
     }
 
-    /// Writes who leads partition 0 and who is in sync.
+    /// Writes the leader and the ISR of partition 0.
     fn write_state(&self, leader: i32, isr: &[i32]) -> ZkClient {
         let state = format!(
             "{{\"controller_epoch\":1,\"leader\":{leader},\"version\":1,\"leader_epoch\":9,\"isr\":{isr:?}}}"
@@ -174,7 +174,7 @@ fn topics_and_leaders_are_as_configured() {
     assert_eq!(known.topics[0].partitions[0].replica_nodes.len(), 2);
     let racks = known.brokers.iter().map(|broker| broker.rack.as_deref());
     assert_eq!(racks.collect::<Vec<_>>(), [Some("r1"); 2]);
-    // nobody else is in sync, and nobody is asked
+    // no other replica is in sync, and no controlled shutdown is requested
     pair.write_for_new_controller(1, &[1]);
     let (_, process) = &mut pair.brokers[1];
     assert!(process.stop().success());

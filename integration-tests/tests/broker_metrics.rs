@@ -63,7 +63,7 @@ const NOT_HERE: &[(&str, &str)] = &[
     ),
 ];
 
-/// Names beside those of Kafka's MBeans, by what they begin with: Kafka Exporter's, Strimzi's, and the room on disks.
+/// Prefixes of the names that are not from Kafka's MBeans: Kafka Exporter's, Strimzi's, and the space on disks.
 const OTHER_NAMES: &[&str] = &[
     "kafka_brokers",
     "kafka_topic_partition",
@@ -133,7 +133,7 @@ fn names(text: &str) -> BTreeMap<String, BTreeSet<Vec<String>>> {
     names
 }
 
-/// Reads from the start of the topic, waiting for so much.
+/// Reads from the start of the topic, waiting up to `max_wait_ms` for `min_bytes`.
 fn fetch(broker: &mut RawKafka, min_bytes: i32, max_wait_ms: i32) {
     let request = FetchRequest {
         max_wait_ms,
@@ -301,7 +301,7 @@ fn old_messages(magic: u8) -> Vec<u8> {
     records
 }
 
-/// Records that are written anew and records that are refused are counted, as are the controller's news.
+/// Rewritten records and refused records are counted, as are the controller's updates.
 #[test]
 fn conversions_and_what_is_refused_are_counted() {
     let dir = tempfile::tempdir().unwrap();

@@ -32,7 +32,7 @@ enum Trouble {
     Killed,
     /// it stands still for longer than its session lasts
     Paused,
-    /// nobody reaches its machine
+    /// its machine is unreachable
     CutOff,
     /// it is stopped and started in order
     Restarted,
@@ -45,7 +45,7 @@ const TROUBLES: [Trouble; 4] = [
     Trouble::Restarted,
 ];
 
-/// Every cluster of three with one of ours at least. Who has which place does not matter: each has every role in turn.
+/// Every cluster of three with one of ours at least. Their order does not matter: each has every role in turn.
 fn compositions() -> Vec<[Kind; 3]> {
     let kinds = [OURS, JAVA27, JAVA33, JAVA39];
     let mut all = Vec::new();
@@ -197,7 +197,7 @@ fn brokers_of_any_kind_fail_and_come_back() {
 fn ours_change_their_isr_under_a_controller_of_2_6() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
-    // nobody's session ends
+    // no broker's session ends
     let lines = [
         "zookeeper.session.timeout.ms=60000",
         "replica.lag.time.max.ms=2000",

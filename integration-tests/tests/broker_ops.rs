@@ -1,5 +1,5 @@
-//! Operating a broker: starts that cannot serve log why and what to change, those that are risky
-//! warn, log lines look like Kafka's, Prometheus gets its figures, and a lost session is survived.
+//! Operating a broker: starts that cannot serve log why and what to change, those that are risky warn, log lines look like
+//! Kafka's, Prometheus gets its metrics, and a lost session is survived.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::io::{Read, Write};

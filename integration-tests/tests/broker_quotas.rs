@@ -1,4 +1,4 @@
-//! Quotas of clients: whoever sets them, they count, and clients that know nothing of them keep to them all the same.
+//! Quotas of clients: they apply however they were set, and also limit clients that know nothing of quotas.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::io::{Read, Write};
@@ -109,7 +109,7 @@ fn get(addr: SocketAddr, path: &str) -> String {
     String::from_utf8_lossy(&answer).into_owned()
 }
 
-/// Whether a producer is told to wait. It has a connection of its own, which is not read from for as long.
+/// Whether a producer is sent a throttle time. It has a connection of its own, which is not read from for as long.
 fn is_limited(addr: SocketAddr) -> bool {
     let mut client = RawKafka::connect(addr).unwrap();
     let answer = client.call(9, &produce(TOPIC, 1, batch())).unwrap();
@@ -142,7 +142,7 @@ fn too_many_topics_are_refused() {
     let _broker = config.start();
     let create = |name: &str, partitions: usize| {
         let request = create_on(name, vec![vec![0]; partitions]);
-        // who has made too many is held back on its connection
+        // a client that has created too many is throttled on its connection
         let mut client = RawKafka::connect(config.addr()).unwrap();
         let answer = client.call(6, &request).unwrap();
         (answer.topics[0].error_code, answer.throttle_time_ms.0 > 0)
@@ -210,7 +210,7 @@ fn quotas_of_all_tools_count() {
 }
 
 #[test]
-fn an_address_begins_no_more_connections_than_it_may() {
+fn connection_rate_of_an_address_is_limited() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     // a window of one second

@@ -123,7 +123,7 @@ fn threads_come_and_go_while_records_are_written() {
         wait_until("two threads of each", || {
             (count("network-"), count("log-shard-")) == (2, 2)
         });
-        // one of these two is on the new thread, and goes on when that is given up
+        // one of these two is on the new thread, and keeps working when that thread is removed
         let mut both = [(); 2].map(|()| RawKafka::connect(config.addr()).unwrap());
         set(&mut admin, "num.io.threads", "1");
         set(&mut admin, "num.network.threads", "1");

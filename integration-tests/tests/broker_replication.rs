@@ -176,7 +176,7 @@ fn acknowledged_records_survive_loss_of_any_broker() {
     ours.has_all(leader, &acknowledged);
     acknowledged.extend(ours.write(leader, 300, 300));
 
-    // who was away catches up, and so does who comes back with an empty disk
+    // a broker that was away catches up, and so does one that returns with an empty disk
     ours.start(2);
     await_isr(ours.addr(0), TOPIC, &all);
     let empty = usize::try_from(1 - leader).unwrap();
@@ -235,7 +235,7 @@ fn is_another_boot(logs: &Path) {
 
 /// Both die, and one machine has lost power with its process: its log is shorter, and the boot that it knows is over.
 #[test]
-fn a_leader_that_has_lost_power_waits_for_who_has_all() {
+fn leader_that_lost_power_waits_for_a_complete_replica() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let mut ours = two(dir.path(), &zookeeper.connect_string());
@@ -263,7 +263,8 @@ fn a_leader_that_has_lost_power_waits_for_who_has_all() {
     );
 }
 
-/// One broker is gone for good, nobody writes any more, and later the other one's machine loses power: nobody has more.
+/// One broker is gone for good, writes stop, and later the other broker's machine loses power. No replica has more than that
+/// broker.
 #[test]
 fn sole_isr_member_leads_again_after_power_cut() {
     let dir = tempfile::tempdir().unwrap();

@@ -23,7 +23,7 @@ fn run(plan: Plan) -> Coverage {
 }
 
 #[test]
-fn without_faults_there_is_one_controller_and_nobody_leaves() {
+fn without_faults_there_is_one_controller_and_no_isr_shrinks() {
     let coverage = run(Plan::calm(1));
     assert_eq!(coverage.happened.get("controller elected"), Some(&1));
     assert_eq!(coverage.happened.get("ISR shrunk"), None);

@@ -7,7 +7,7 @@ use broker::mutants::{self, Mutant};
 use integration_tests::sim::Failure;
 use integration_tests::sim::brokers::{Plan, Scenario, World};
 
-/// So many seeds at most for one bug.
+/// Limit of the seeds that are tried for one bug.
 const SEEDS: u64 = 100;
 
 /// The first seed that fails with this bug in.
@@ -183,7 +183,7 @@ fn open_transactions_that_are_read() {
 }
 
 #[test]
-fn a_transaction_whose_decision_is_told_too_early() {
+fn a_transaction_whose_decision_is_acknowledged_too_early() {
     is_found(Mutant::DecideAtOnce, "KIP-98", &["TransactionsAreWhole"]);
 }
 

@@ -1,5 +1,5 @@
-//! A disk that does not answer holds up only those who read what is not in memory: appends and reads of what is
-//! go on, on the same partition and the same thread. Nor does a start wait for a large log that is to be checked.
+//! A stalled disk blocks only reads of uncached data. Appends and cached reads continue, on the same partition and the same
+//! thread. Nor does a start wait for a large log that is to be checked.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs::File;
@@ -58,7 +58,7 @@ fn forget(folder: &Path) {
 }
 
 #[test]
-fn a_disk_that_hangs_holds_up_only_those_who_need_it() {
+fn stalled_disk_blocks_only_uncached_reads() {
     // not where temporary files are, which may be in memory
     let dir = tempfile::tempdir_in(target_dir()).unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
@@ -89,7 +89,7 @@ fn a_disk_that_hangs_holds_up_only_those_who_need_it() {
 
     let waiting = || std::fs::read_to_string(&waits).map_or(0, |text| text.lines().count());
     let addr = config.addr();
-    // The system may keep a page that it is asked to forget, where somebody else holds it at that moment.
+    // The system may keep a page that it is asked to drop, if the page is in use at that moment.
     let cold = (0..FORGETS).find_map(|_| {
         forget(&data.join(format!("{TOPIC}-0")));
         std::fs::write(&gate, "").unwrap();

@@ -263,7 +263,7 @@ fn a_detached_start_that_fails_prints_why() {
 
 /// The start may be part of a restart, so the second broker waits for the first to end.
 #[test]
-fn a_detached_start_beside_a_broker_that_runs_says_so() {
+fn detached_start_reports_a_running_broker() {
     let (dir, installed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let folder = dir.path().join("b");

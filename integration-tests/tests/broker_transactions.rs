@@ -83,7 +83,7 @@ fn copy_while_killing(kinds: [Kind; 3], lines: &[&str]) {
             Process::spawn(peer, command, &dir.path().join(peer))
         })
         .collect();
-    // whoever leads the partition answers
+    // the partition's leader answers
     let copied = || {
         let ends = addrs.values().filter_map(|addr| {
             let mut broker = RawKafka::connect(*addr).ok()?;
@@ -239,7 +239,7 @@ const ONE_BROKER: [&str; 5] = [
 
 /// Ours and Apache's in turn on one folder. Each finds what the one before has done and has left open.
 #[test]
-fn javas_brokers_and_ours_go_on_with_each_others_transactions() {
+fn javas_brokers_and_ours_continue_each_others_transactions() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();

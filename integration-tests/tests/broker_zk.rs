@@ -356,7 +356,7 @@ fn leave_traces(addr: SocketAddr) {
     }
 }
 
-/// Every znode of the broker's: path, data, who may do what, and whether it goes with the session.
+/// Every znode of the broker: path, data, ACL, and whether it is ephemeral.
 fn znodes(server: &ZkServer, port: u16) -> Vec<String> {
     let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
     let mut nodes = Vec::new();

@@ -1,6 +1,6 @@
-//! ZooKeeper goes away while a broker serves: every request that needs it is answered within its time with a
-//! code that clients try again after, what needs none goes on, and all works when ZooKeeper is back. Brokers
-//! end without it too. (Java's request threads wait for ZooKeeper until it is there, and so does its end.)
+//! ZooKeeper goes away while a broker serves. Every request that needs it gets a retriable error within its timeout, other
+//! requests continue, and everything works when ZooKeeper is back. Brokers end without it too. (Java's request threads wait
+//! for ZooKeeper until it is there, and so does its end.)
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::net::SocketAddr;
@@ -225,7 +225,7 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
     drop(zookeeper);
 }
 
-/// Nobody can move leaderships then, so nobody is asked to.
+/// No controller can move leaderships then, so the brokers do not ask for it.
 #[test]
 fn brokers_end_without_zookeeper() {
     let dir = tempfile::tempdir().unwrap();

@@ -27,7 +27,7 @@ fn zookeeper_and_broker(dir: &Path) -> (ZkServer, BrokerConfig) {
     (server, config)
 }
 
-/// Nobody reads this but its owner.
+/// An ACL that lets only its owner read.
 const THEIRS: &str = "digest:other:1GJXfqRi8AKN4nzdr4lSSwvYQwE=:cdrwa";
 
 #[test]
@@ -82,8 +82,8 @@ fn unreadable_znodes_are_skipped() {
     assert!(process.log().contains("secret may not be read"));
 }
 
-/// Kafka's tools write a topic's configuration first and notify nobody. What is wrong there is logged
-/// once, and the rest counts.
+/// Kafka's tools write a topic's configuration first and send no notification. What is wrong there is logged once, and the
+/// rest counts.
 #[test]
 fn a_topic_that_a_tool_makes_goes_by_its_configuration() {
     let dir = tempfile::tempdir().unwrap();
@@ -152,7 +152,7 @@ fn a_controller_without_rights_begins_again() {
     assert!(process.log().matches("elected, epoch").count() < 40);
 }
 
-/// With an epoch from before, the brokers would obey nobody.
+/// The brokers would ignore a controller with an older epoch.
 #[test]
 fn there_is_no_controller_without_the_last_epoch() {
     let dir = tempfile::tempdir().unwrap();

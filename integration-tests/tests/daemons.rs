@@ -27,7 +27,7 @@ fn a_hangup_is_a_clean_end() {
     broker.signal(Signal::SIGHUP);
     assert_eq!(broker.wait().code(), Some(0));
     assert!(config.log_dir().join(".kafka_cleanshutdown").exists());
-    // its registration has gone with it: nobody waits for the end of a session
+    // its registration has gone with it, so the next start does not wait for a session to expire
     let mut again = config.start();
     again.stop();
     zookeeper.process.signal(Signal::SIGHUP);

@@ -1,5 +1,5 @@
-//! Disks that refuse, and outputs that nobody reads: both servers acknowledge nothing that rests on what failed,
-//! log what and where it was and what to do, and have all that was acknowledged when the disk is well again.
+//! Failing disks, and outputs without a reader. Both servers acknowledge nothing that depends on what failed, and log what
+//! failed, where, and what to do. They have all acknowledged data when the disk works again.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::net::SocketAddr;
@@ -132,7 +132,7 @@ fn zookeeper_waits_for_room_when_its_log_finds_none() {
 }
 
 #[test]
-fn zookeeper_goes_on_without_a_reserve_and_without_snapshots() {
+fn zookeeper_continues_without_a_reserve_and_without_snapshots() {
     let dir = tempfile::tempdir().unwrap();
     let disk = BadDisk::new(dir.path());
     let config = ZkConfig::new(&dir.path().join("zk")).line("snapCount=50");
@@ -209,7 +209,7 @@ fn zookeeper_logs_that_a_disk_hangs_while_it_does() {
     assert_eq!(server.process.log().matches(warning).count(), 1);
 }
 
-/// The leader's disk hangs. What a returning member lacks is no longer in memory.
+/// The leader's disk hangs. The transactions that a returning member needs are no longer in memory.
 #[test]
 fn leader_with_a_hanging_disk_brings_members_up_to_date() {
     let dir = tempfile::tempdir().unwrap();
@@ -343,8 +343,8 @@ fn ends(addr: SocketAddr, topic: &str) -> Vec<Option<i64>> {
     partitions.map(end).collect()
 }
 
-/// As Java's: the broker serves what the other disk has, answers for the rest that it cannot be had, and never
-/// begins it anew where there is room.
+/// Like Java's, the broker serves what the other disk has and reports the rest as unavailable. It never recreates those
+/// partitions on another disk.
 #[test]
 fn a_broker_starts_without_the_disk_that_has_failed() {
     let dir = tempfile::tempdir().unwrap();
@@ -415,7 +415,7 @@ fn a_broker_starts_without_the_disk_that_has_failed() {
 
 /// `kafka-topics.sh --list | grep -q TOPIC` is no failure, with `pipefail` neither, as with Java's tools.
 #[test]
-fn tools_end_quietly_when_nobody_reads_them() {
+fn tools_end_quietly_when_their_output_is_closed() {
     for (program, arguments) in [
         ("zk-server", &["--version"][..]),
         ("kafka-tools", &["kafka-topics", "--version"]),

@@ -80,8 +80,8 @@ fn a_java_program_compiles_and_runs_against_a_peer() {
     assert_eq!(run(command, b"").success(), "multi is 14\n");
 }
 
-/// cargo names the servers beside the programs of tests, and marks them as testable: who ran them all would start
-/// servers, and clean up data.
+/// cargo lists the servers among the test programs, and marks them as testable. Running them all would start servers, and
+/// clean up data.
 #[test]
 fn only_programs_of_tests_are_run_as_such() {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

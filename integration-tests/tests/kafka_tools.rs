@@ -344,7 +344,7 @@ fn topics_through_zookeeper_as_in_2_7() {
         server: ["--bootstrap-server".to_owned(), broker.bootstrap()],
         ..tools
     };
-    // 2.7 prompts even where nobody looks; 3.9 and we do not.
+    // 2.7 prompts even without a terminal; 3.9 and we do not.
     let produce = ["--topic", "javas", "--sync"];
     let printed = tools.javas("kafka-console-producer", &produce, "one\ntwo\n");
     assert_eq!(printed.success(), ">>>");

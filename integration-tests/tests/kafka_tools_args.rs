@@ -52,7 +52,7 @@ fn a_long_dash_is_named() {
 
 /// Waiting would not help.
 #[test]
-fn a_name_that_nobody_knows_ends_a_tool_at_once() {
+fn unknown_host_name_ends_a_tool_at_once() {
     let java = java_or_skip!();
     // no resolver is asked for a name with an empty part
     let args = ["--bootstrap-server", "no..name:1", "--list"];

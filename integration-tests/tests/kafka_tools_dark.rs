@@ -1,5 +1,5 @@
 //! Kafka's command line tools and machines that vanish: the next server is tried, users read what is waited for, a consumer
-//! goes on, and Ctrl-C ends it in every state.
+//! continues, and Ctrl-C ends it in every state.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::path::Path;
@@ -157,7 +157,7 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
 
 /// A position counts where nothing was read from it, too.
 #[test]
-fn a_group_gets_what_came_while_nobody_read() {
+fn group_gets_records_that_arrived_while_it_had_no_member() {
     let dir = tempfile::tempdir().unwrap();
     let (_zookeeper, config, _broker) = one_broker(dir.path());
     let server = config.bootstrap();
@@ -178,10 +178,10 @@ fn a_group_gets_what_came_while_nobody_read() {
     assert_eq!(read, "meanwhile\n");
 }
 
-/// Each machine of three vanishes once: among them are the leader, the group's coordinator, the controller and the only one that
-/// the consumer was told of.
+/// Each of three machines vanishes once. Among them are the leader, the group's coordinator, the controller and the
+/// consumer's only bootstrap server.
 #[test]
-fn a_consumer_goes_on_when_a_machine_vanishes_and_when_it_is_back() {
+fn consumer_continues_when_a_machine_vanishes_and_returns() {
     if let Some(why) = unavailable() {
         return skipped(&why);
     }

@@ -1,5 +1,5 @@
 //! Our kafka-dump-log, kafka-transactions, and the tools that put load on a broker, next to Apache's of 3.9: the same
-//! arguments print the same, but for figures and times.
+//! arguments print the same, except for numbers and times.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::collections::BTreeMap;

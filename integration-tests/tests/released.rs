@@ -177,7 +177,7 @@ fn gone(release: &Path, list: &str, names: &BTreeSet<&str>) -> Vec<String> {
     gone.map(|name| format!("{list}: {name}")).collect()
 }
 
-/// The name in a line of figures: without labels and value.
+/// The name in a line of metrics, without labels and value.
 fn name(line: &str) -> &str {
     line.split(['{', ' ', '\t']).next().unwrap()
 }

@@ -1,5 +1,5 @@
-//! Where the servers of an ensemble are, in every form that a configuration may have: IPv6, names
-//! that change, several addresses a server, all addresses of a machine. Ours beside Apache's.
+//! Where the servers of an ensemble are, in every form that a configuration may have: IPv6, names that change, several
+//! addresses a server, all addresses of a machine. Our servers run together with Apache's.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -83,9 +83,9 @@ fn servers_have_addresses_of_ipv6() {
     serves(&ensemble, "third");
 }
 
-/// Members are known by name, and a name may mean another machine at any time. The second member
-/// knows the third by a wrong address at first: it dials in vain, each time for as long as
-/// `connectToLearnerMasterLimit` says, until the name is corrected, and nobody is started again.
+/// Members are known by name, and a name may mean another machine at any time. At first the second member has a wrong
+/// address for the third. Each dial fails after `connectToLearnerMasterLimit`, until the name is corrected. No member is
+/// restarted.
 #[test]
 fn names_are_looked_up_at_every_dial() {
     let java = java_or_skip!();
@@ -93,7 +93,7 @@ fn names_are_looked_up_at_every_dial() {
         return skipped(&why);
     }
     let in_vain = [
-        // a leader of ours goes on dialling it
+        // a leader of ours keeps dialling it
         (
             [JAVA39, OURS, OURS],
             "can't be reached in time: zk3:2888 (10.77.0.9): no answer in 2000 ms",
@@ -162,7 +162,7 @@ fn a_server_is_reached_at_any_of_its_addresses() {
             ensemble.own_line(id, &line);
         }
     }
-    // Ours would wait for so long without the check.
+    // Without the check ours would wait for this whole timeout.
     for id in [1, 3] {
         ensemble.own_line(id, "cnxTimeout=3600000");
     }
@@ -250,7 +250,7 @@ fn a_server_may_listen_on_all_addresses() {
     ensemble.start_all_led_by_highest(&[JAVA36, OURS, OURS]);
     serves(&ensemble, "first");
     ensemble.wait_level();
-    // It does not take itself for a stranger when it looks who listens at its address.
+    // The server does not take itself for a stranger when it checks what listens at its address.
     let log = ensemble.log(3);
     for wrong in ["Another server listens", "with our own ID"] {
         assert!(!log.contains(wrong), "{log}");

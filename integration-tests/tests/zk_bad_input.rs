@@ -70,8 +70,8 @@ fn frames_over_the_limit_close_the_connection() {
     server.process.assert_running();
 }
 
-/// Nobody else is served while a list is looked through for duplicates: one of 25,000 entries costs what 250 lists of
-/// 100 do, and not a hundred times as much.
+/// No other client is served while a list is searched for duplicates. So a list of 25,000 entries must cost what 250 lists
+/// of 100 do, and not a hundred times as much.
 #[test]
 fn an_acl_of_25000_entries_takes_no_longer_than_many_short_ones() {
     let (_dir, server) = server(&[]);

@@ -142,7 +142,7 @@ fn killed_while_written(server: &mut ZkServer, done: &[u64], rng: &mut Rng) -> V
     writers.into_iter().map(|w| w.join().unwrap()).collect()
 }
 
-/// Killed while clients write, each goes on in the folder of the other: nobody has put it in order before.
+/// Each server is killed while clients write, and the other kind continues in its folder without any repair.
 #[test]
 fn killed_server_leaves_a_folder_that_the_other_kind_opens() {
     let java = java_or_skip!();

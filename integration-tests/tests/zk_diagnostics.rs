@@ -206,7 +206,7 @@ fn a_quorum_port_that_is_taken_is_logged_at_the_start() {
     }
 }
 
-/// Takes connections and closes them, as who speaks another protocol does, or keeps them and sends nothing.
+/// Accepts connections and closes them, like a server of another protocol, or keeps them and sends nothing.
 struct Stranger {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -276,7 +276,7 @@ fn a_server_whose_quorum_port_a_stranger_has_does_not_stand_for_election() {
 fn a_leader_whose_quorum_port_a_stranger_has_gives_up() {
     for silent in [true, false] {
         let dir = tempfile::tempdir().unwrap();
-        // Nobody waits for so long.
+        // This limit is longer than the test waits.
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).line("initLimit=1000");
         for id in [1, 2] {
             ensemble.start(id, OURS);
@@ -535,7 +535,7 @@ fn invalid_config_names_file_and_correction() {
     let (_, one) = line_of(&config, "server.1=");
     text.push_str(&format!("server.9={one}\n"));
     std::fs::write(&config, &text).unwrap();
-    // As Apache's server it goes on, here to the epoch that still cannot be.
+    // Like Apache's server it continues, here up to the epoch that is still impossible.
     let (code, output) = refused(&config);
     assert_eq!(code, Some(1), "{output}");
     let mut warned = output.lines().filter(|line| line.contains(" - WARN "));
@@ -603,7 +603,7 @@ fn a_slow_disk_and_a_clock_that_jumps_are_logged() {
             .log()
             .contains("The clock of this machine jumped by +3")
     });
-    // Nobody's session has ended by it.
+    // The jump has ended no session.
     create(&mut client, "/ahead");
     std::fs::remove_file(&clock).unwrap();
     wait_until("the jump back is told", || {
@@ -623,7 +623,7 @@ fn a_slow_disk_and_a_clock_that_jumps_are_logged() {
 
 /// The file myid was copied with the rest: two machines are server 2.
 #[test]
-fn a_number_that_two_machines_have_is_logged_by_who_meets_both() {
+fn duplicate_server_id_is_logged_by_a_peer_of_both() {
     if let Some(why) = netns::unavailable() {
         return skipped(&why);
     }

@@ -180,7 +180,7 @@ fn three_elect_and_two_elect_again_at_once() {
     // Without an answer at once there would be one after a minute; a busy machine takes seconds.
     let took = start.elapsed();
     assert!(took < Duration::from_secs(30), "{took:?}");
-    // Who comes back finds the leader, whatever its log.
+    // A returning server finds the leader, whatever its log.
     let three = Voter::start(3, &view, 9);
     assert_eq!(three.wait_decision(), (PeerState::Following, 2));
     for voter in [one, two, three] {
@@ -189,9 +189,9 @@ fn three_elect_and_two_elect_again_at_once() {
 }
 
 #[test]
-fn garbage_on_the_election_port_is_closed_and_harms_nobody() {
+fn garbage_on_the_election_port_closes_only_its_connection() {
     let (ports, view) = three();
-    // Who sends nothing would stay for an hour.
+    // A silent connection would stay for an hour.
     let long_timeout = ElectionNetSettings {
         hello_timeout: Duration::from_secs(3600),
         ..settings(1)
@@ -265,7 +265,7 @@ fn votes_are_counted_by_apaches_servers_and_theirs_by_ours() {
         let mut ensemble = ensemble.java_option("-Dpeer.log=INFO");
         let view = view_of(&ensemble, 1);
         ensemble.start(3, Kind::Java(version));
-        // Alone it elects nobody: the vote that makes a quorum is ours.
+        // Alone it elects no leader: our vote completes the quorum.
         let one = Voter::start(1, &view, 0);
         assert_eq!(one.wait_decision(), (PeerState::Following, 3), "{version}");
         wait_until("Java leads", || {

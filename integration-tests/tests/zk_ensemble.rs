@@ -290,7 +290,7 @@ fn servers_are_replaced_under_load_and_back() {
     }
 }
 
-/// Every ensemble of three with one of ours at least; who has the highest id leads first.
+/// Every ensemble of three with at least one of ours. The server with the highest id leads first.
 fn compositions() -> Vec<[Kind; 3]> {
     let kinds = [OURS, JAVA39, JAVA36];
     let mut all = Vec::new();

@@ -7,7 +7,7 @@ use integration_tests::sim::Failure;
 use integration_tests::sim::ensemble::{Plan, SCENARIOS, Scenario, World};
 use zk_server::mutants::{self, Mutant};
 
-/// So many seeds at most for one bug.
+/// Limit of the seeds that are tried for one bug.
 const SEEDS: u64 = 200;
 
 /// The first seed that fails with this bug in.
@@ -97,7 +97,7 @@ fn a_log_that_a_start_has_read_and_not_synced() {
 }
 
 #[test]
-fn watch_events_that_nobody_is_sent() {
+fn watch_events_that_are_never_sent() {
     is_found(Mutant::LoseWatchEvents, "WatchBeforeData", Plan::random);
 }
 
@@ -201,12 +201,12 @@ fn a_member_that_has_lost_its_files_and_votes() {
 }
 
 #[test]
-fn a_leader_that_nobody_reaches_and_all_elect() {
+fn an_unreachable_leader_that_all_elect() {
     is_found(Mutant::ElectUnreachable, "ServesSoon", Plan::healthy_quorum);
 }
 
 #[test]
-fn a_leader_that_nobody_follows_and_that_stays() {
+fn a_leader_that_stays_without_followers() {
     is_found(Mutant::LeadNobody, "ServesSoon", Plan::healthy_quorum);
 }
 

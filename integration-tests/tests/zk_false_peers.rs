@@ -28,7 +28,7 @@ fn view_of(ensemble: &Ensemble) -> View {
     View::parse("zoo.cfg", lines.join("\n").as_bytes(), false).unwrap()
 }
 
-/// A server's election port with somebody else behind it.
+/// An impostor on a server's election port.
 struct FalsePeer {
     runtime: Runtime,
     net: std::sync::Arc<ElectionNet>,
@@ -326,7 +326,7 @@ fn creates_kept(zxid: i64) -> Vec<u8> {
     txn.extend(1i32.to_be_bytes());
     text(&mut txn, b"/kept");
     text(&mut txn, KEPT);
-    // one entry: everybody may do everything
+    // one entry: all permissions for every client
     txn.extend([0, 0, 0, 1, 0, 0, 0, 31]);
     text(&mut txn, b"world");
     text(&mut txn, b"anyone");
@@ -352,7 +352,7 @@ fn sends_history(listener: &TcpListener) -> TcpStream {
     }
 }
 
-/// Goes on until a follower has acknowledged NEWLEADER.
+/// Repeats until a follower has acknowledged NEWLEADER.
 fn synchronise(listener: &TcpListener) {
     loop {
         let mut socket = sends_history(listener);

@@ -1,5 +1,5 @@
-//! Disks that fill up: no server ends, what needs no more room goes on, and all else does when there is room again,
-//! without a restart.
+//! Disks that fill up. No server ends, and operations that need no more space continue. All others resume when space is free
+//! again, without a restart.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs::File;
@@ -57,7 +57,7 @@ fn fill(client: &mut ZkClient, name: &str) -> usize {
     made.expect("a disk that fills up")
 }
 
-/// Another program's file. It takes so many megabytes, or all that there are.
+/// Another program's file. It takes `megabytes` megabytes, or all free space.
 fn occupy(file: &Path, megabytes: usize) {
     let mut file = File::create(file).unwrap();
     let full = (0..megabytes).any(|_| file.write_all(&vec![1; 1 << 20]).is_err());

@@ -482,7 +482,7 @@ fn a_read_only_folder_refuses_the_start() {
     let case = Case::new(&[]);
     let cfg = case.config.write();
     let data = case.config.data_dir();
-    // In a mount namespace of its own; that needs rights which not everybody has.
+    // In a mount namespace of its own, which needs rights that not every user has.
     let start = |data: &Path| {
         let mut command = Command::new("unshare");
         command.args(["-m", "sh", "-c"]).arg(format!(

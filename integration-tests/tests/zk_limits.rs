@@ -248,7 +248,7 @@ fn one_whose_queue_is_full_is_left() {
     ensemble.wait_log(2, &format!("{at}: no answer in 300 ms"));
 }
 
-/// Which timer runs on the socket that is connected to that port of loopback: 00 is none, 02 keep-alive.
+/// The timer of the socket that is connected to that port of loopback: 00 for no timer, 02 for keep-alive.
 fn timer_of_connection_to(port: u16) -> Option<String> {
     let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
     let remote = format!("0100007F:{port:04X}");
@@ -260,7 +260,7 @@ fn timer_of_connection_to(port: u16) -> Option<String> {
     })
 }
 
-/// `electionPortBindRetry`: so many tries, and it is enough that the last of them succeeds.
+/// `electionPortBindRetry` is the number of attempts, and it is enough that the last one succeeds.
 #[test]
 fn the_election_port_is_tried_as_often_as_configured() {
     let dir = tempfile::tempdir().unwrap();
@@ -312,7 +312,7 @@ fn a_silent_leader_is_left_after_sync_limit() {
     assert!(!ensemble.log(3).contains("it has been silent"));
 }
 
-/// A leader with so many transactions, whose observers are the test's. Gives its quorum port and the last zxid.
+/// Starts a leader with `count` transactions, whose observers the test plays. Returns its quorum port and the last zxid.
 fn leads(java: Option<Java>, dir: &Path, lines: &[&str], count: usize) -> (Ensemble, u16, i64) {
     let (ensemble, kind) = members(dir, java, 1, 5);
     let mut ensemble = ensemble.line("standaloneEnabled=false");
@@ -338,7 +338,7 @@ fn learners_are_synchronised_as_configured() {
     let lines = [
         "commitLogCount=5",
         "snapshotSizeFactor=-1",
-        // None of those who send nothing more is given up before the last one has come.
+        // No stalled learner times out before the last one has connected.
         "initLimit=200",
         "leader.maxConcurrentSnapSyncs=2",
         "leader.maxConcurrentDiffSyncs=1",
@@ -361,7 +361,7 @@ fn learners_are_synchronised_as_configured() {
     });
 
     learners_get_what_they_lack(None);
-    // Apache's leader has done with who is sent so little: for its limits `zk_limits_java` sends more.
+    // Apache's leader finishes such a small sync at once, so `zk_limits_java` sends more to test its limits.
     learners_get_what_they_lack(Some(java_or_skip!()));
 }
 

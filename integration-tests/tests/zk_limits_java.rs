@@ -1,6 +1,5 @@
-//! Limits between the servers of an ensemble with one of Apache's at the other end: who waits for whom and
-//! for how long, how many learners are brought up to date at a time, the options of their sockets, and what ours
-//! logs about one that wants TLS or SASL.
+//! Limits between the servers of an ensemble with one of Apache's at the other end: timeouts, how many learners are
+//! synchronized at a time, the options of their sockets, and what ours logs about a peer that wants TLS or SASL.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -28,10 +27,10 @@ fn connect(ensemble: &Ensemble, id: usize) -> ZkClient {
     ensemble.connect(id, 60_000)
 }
 
-/// More than sockets take of one who does not read.
+/// Number of large znodes that is more than the sockets buffer for a peer that does not read.
 const UNREAD_REPLIES: u64 = 24;
 
-/// Writes so many bytes under names that begin like this.
+/// Creates `UNREAD_REPLIES` znodes of 900,000 bytes, whose names begin with `name`.
 fn fill(client: &mut ZkClient, name: &str) {
     for n in 0..UNREAD_REPLIES {
         let create = CreateRequest {
@@ -201,8 +200,7 @@ fn nobody_waits_longer_than_init_limit() {
     }
 }
 
-/// A follower whose leader refuses it votes anew; the leader sees that and gives up with
-/// `leader.maxTimeToWaitForEpoch`.
+/// A follower whose leader refuses it votes again; the leader sees that and gives up with `leader.maxTimeToWaitForEpoch`.
 #[test]
 fn a_leader_that_cannot_be_reached_is_left_and_knows_it() {
     let java = java_or_skip!();

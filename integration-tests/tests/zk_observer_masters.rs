@@ -21,7 +21,7 @@ use proto::zk::request::{CreateRequest, PathRequest, PathWatchRequest};
 const OURS: Kind = Kind::Ours;
 const JAVA36: Kind = Kind::Java("3.6.2");
 const JAVA39: Kind = Kind::Java("3.9.5");
-/// Longer than the comparison of the members takes on a slow machine: nobody pings meanwhile.
+/// Longer than the comparison of the members takes on a slow machine: no client pings meanwhile.
 const SESSION_MS: i32 = 120_000;
 const OBSERVERS: [usize; 2] = [4, 5];
 

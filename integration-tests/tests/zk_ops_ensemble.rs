@@ -26,7 +26,7 @@ use proto::zk::request::{
 use serde_json::Value;
 
 const JAVA: Kind = Kind::Java("3.9.5-prometheus");
-/// Longer than all is compared: nobody pings meanwhile. And no number that a port may have.
+/// Longer than the whole comparison, during which no client pings. Also too large to be mistaken for a port.
 const SESSION_MS: i32 = 300_000;
 
 /// An ensemble, its side ports, and what its members are to it.
@@ -300,7 +300,7 @@ const NOT_HERE: [(&str, &str); 3] = [
 ];
 const CACHE: &str = "replies are not cached";
 
-/// Figures that the same requests bring to the same value, whatever serves them.
+/// Metrics that the same requests bring to the same value on either kind of server.
 const SAME_VALUE: [&str; 33] = [
     "approximate_data_size",
     "close_session_prep_time_count",
@@ -466,8 +466,7 @@ fn of_the_process(name: &str) -> bool {
         .any(|prefix| name.starts_with(prefix))
 }
 
-/// Whether a name is new in 3.10, and missing in the compared release: there is none later with AdminServer and
-/// Prometheus at once.
+/// Whether a name is new in 3.10, and missing in the compared release. No later release has both AdminServer and Prometheus.
 fn is_later(name: &str) -> bool {
     ["op_count_", "ttl_node_", "jvm.memory."]
         .iter()

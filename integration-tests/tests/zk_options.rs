@@ -1,5 +1,5 @@
-//! Options of an ensemble that clients and operators notice: who counts, who serves whom, what a member
-//! allows while it is without a quorum. Ours beside Apache's servers.
+//! Options of an ensemble that clients and operators notice: whose votes count, which members serve clients, and what a
+//! member allows without a quorum. Our servers run together with Apache's.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -46,8 +46,8 @@ fn wait_quorum_lost(ensemble: &Ensemble) {
     });
 }
 
-/// Two groups, and the member with the highest id weighs nothing: it leads never, is missed by nobody
-/// and helps nobody, while each of the others is needed.
+/// Two groups, and the member with the highest id has weight 0. It never leads and makes no difference to a quorum, while
+/// each of the others is needed.
 #[test]
 fn groups_and_weights_decide_who_counts() {
     let java = java_or_skip!();
@@ -79,7 +79,7 @@ fn groups_and_weights_decide_who_counts() {
     }
 }
 
-/// `version` beside the lines of the servers: members go on from it, and do not begin anew.
+/// Members continue from the `version` next to the lines of the servers, and do not start over.
 #[test]
 fn the_list_in_zoo_cfg_has_its_version() {
     let java = java_or_skip!();
@@ -97,8 +97,8 @@ fn the_list_in_zoo_cfg_has_its_version() {
     }
 }
 
-/// `leaderServes=no`: clients are served by the others alone. Beside it what a member decides for its
-/// own clients: the least timeout of a session, and that a local session has no ephemerals.
+/// `leaderServes=no`: clients are served by the others alone. Also tests what a member decides for its own clients: the
+/// minimum timeout of a session, and that a local session has no ephemerals.
 #[test]
 fn members_decide_for_their_own_clients() {
     let java = java_or_skip!();
@@ -278,7 +278,7 @@ fn new_clients_read_without_a_quorum() {
     }
 }
 
-/// An observer that is cut off serves nobody, is missed by nobody, and comes back with its session.
+/// An observer that is cut off serves no clients, does not affect the others, and comes back with its session.
 #[test]
 fn observers_that_are_cut_off_come_back() {
     let java = java_or_skip!();

@@ -222,8 +222,8 @@ fn two(java: Java, dir: &Path, kinds: [Kind; 2]) -> Ensemble {
     ensemble
 }
 
-/// A follower forwards what it can't answer: it is the same to its clients who follows and who leads.
-/// A choice by seed; `ENSEMBLES=all` runs every one.
+/// A follower forwards what it can't answer, so its clients see no difference whichever kind follows and leads. A choice by
+/// seed; `ENSEMBLES=all` runs every one.
 #[test]
 fn every_operation_through_a_follower() {
     let java = java_or_skip!();

@@ -1,5 +1,5 @@
-//! Two servers with an oracle (`oraclePath`, which servers before 3.7 don't know), ours and Apache's: the
-//! one that it names goes on without the other one, and stops when the oracle turns to that.
+//! Two servers with an oracle (`oraclePath`, which servers before 3.7 don't know), ours and Apache's. The server that the
+//! oracle names continues without the other, and stops when the oracle names the other.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -49,7 +49,7 @@ fn decides(dir: &Path, java: Option<Java>, kinds: [Kind; 2]) {
     names(dir, 1);
     ensemble.start_all(&kinds);
     write(&ensemble, 1, "/both");
-    // The other one dies: the one that is named goes on, whoever led.
+    // The other server dies: the named one continues, whichever led.
     ensemble.kill(2);
     ensemble.wait_mode(1, Some("leader"));
     write(&ensemble, 1, "/first-alone");

@@ -94,7 +94,7 @@ fn strangers_are_closed_with_one_line() {
 fn a_learner_that_sends_nonsense_is_closed_and_one_that_sends_nothing_too() {
     let dir = tempfile::tempdir().unwrap();
     let (ensemble, port) = leader(dir.path());
-    // A packet that is none of a learner's first ones.
+    // A packet that a learner never sends first.
     let mut packet = Vec::new();
     QuorumPacket::new(PacketType::Commit, 7).encode(&mut packet);
     closed_after(port, &packet);
@@ -119,7 +119,7 @@ fn a_learner_that_sends_nonsense_is_closed_and_one_that_sends_nothing_too() {
     still_serves(&ensemble);
 }
 
-/// Of each host a few places are for those who have not sent their id.
+/// Each host has only a few places for connections that have not sent their id.
 #[test]
 fn silent_connections_by_the_hundred_keep_no_server_out() {
     let dir = tempfile::tempdir().unwrap();
@@ -239,7 +239,7 @@ fn acks_of_non_members_make_no_quorum() {
     drop(crowd);
 }
 
-/// A stranger registers as a member, which nobody can notice: what it may break is itself.
+/// A stranger registers as a member, which cannot be detected. It must harm only its own connection.
 #[test]
 fn a_false_member_that_acknowledges_what_was_not_proposed_is_closed() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! Changes of a running ensemble, ours and Apache's servers mixed: ports and addresses of members,
-//! who belongs to it; and what remains of it in the files.
+//! Changes of a running ensemble, ours and Apache's servers mixed: the members, their ports and addresses, and what remains
+//! of a change in the files.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -157,8 +157,8 @@ fn moved(ensemble: &mut Ensemble) {
     assert_eq!(agreed(ensemble, "files"), text);
 }
 
-/// All members are given at once, under the version that the client knows; who is not among them follows
-/// on without a vote, and may come back as an observer.
+/// All members are given at once, under the version that the client knows. A server that is not listed keeps following
+/// without a vote, and may come back as an observer.
 #[test]
 fn a_member_that_leaves_has_no_vote() {
     let java = java_or_skip!();

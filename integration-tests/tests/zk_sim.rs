@@ -188,7 +188,7 @@ fn a_session_expires_when_its_client_is_silent_but_not_when_the_server_was() {
     assert_eq!(call(&mut world, conn, &create).unwrap().0, 0);
     let there = Request::read(OpCode::Exists, "/mine", false);
 
-    // The whole server stands still for a minute: nobody could have pinged it.
+    // The whole server stalls for a minute, in which no client could have pinged it.
     world.stall(60_000);
     world.settle().unwrap();
     assert_eq!(call(&mut world, observer, &there).unwrap().0, 0);

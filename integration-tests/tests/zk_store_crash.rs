@@ -319,7 +319,7 @@ fn a_full_disk_loses_nothing_and_a_failed_snapshot_leaves_nothing() {
     disk.set_capacity(None);
     let (mut store, found, _) = open(&disk).unwrap();
     assert_eq!(found, state);
-    // A process that waits for room goes on where it was.
+    // A process that waits for space continues where it was.
     disk.set_capacity(Some(1));
     store.append(Zxid(zxid), &record(&mut rng, zxid)).unwrap();
     for _ in 0..2 {

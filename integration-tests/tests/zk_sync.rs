@@ -1,6 +1,6 @@
-//! Synchronisation of a member with a leader of the other kind: what its log has too much is cut off, what
-//! it lacks comes as transactions or, when that is too much, as a snapshot. An epoch that has no number
-//! left. And a member that believes to be in step and is not.
+//! Synchronisation of a member with a leader of the other kind. Extra transactions in its log are truncated. Missing ones
+//! arrive as transactions or, if there are too many, as a snapshot. An epoch that has no number left. And a member that
+//! believes to be in step and is not.
 //!
 //! A choice by seed (`TEST_SEED`); `ENSEMBLES=all` runs every one.
 #![allow(
@@ -60,7 +60,7 @@ const CUT: [&str; 2] = [
 const SNAPSHOT: [&str; 2] = ["sending Snap", "Getting a snapshot from the leader"];
 const DIFF: [&str; 2] = ["sending Diff", "Getting a diff from the leader"];
 
-/// The third member leads and writes what nobody else gets; then the second one leads it.
+/// The third member leads and writes what no other member gets; then it follows the second.
 fn in_step_again(dir: &Path, java: Java, second: Kind, third: Kind) {
     println!("led by {second}: {third}");
     let mut ensemble = Ensemble::on_hosts(dir, 3, 0)
@@ -153,8 +153,8 @@ fn a_leader_of_the_other_kind_cuts_sends_and_copies() {
 const FALSE: &[u8] = b"it was cac";
 const TRUE: &[u8] = b"it was bcb";
 
-/// The log of one member has come to hold something else, without a sign of it. Each transaction has the digest
-/// of the tree that it leads to, and from that one on the member counts every one, whoever leads it.
+/// The log of one member has come to hold something else, without a sign of it. Each transaction has the digest of the
+/// resulting tree. From the damaged one on, the member counts each as a mismatch, under either kind of leader.
 #[test]
 fn a_member_notices_that_its_tree_is_not_the_leaders() {
     let java = java_or_skip!();
@@ -231,8 +231,8 @@ fn replace_in_logs(dir: &Path, old: &[u8], new: &[u8]) -> usize {
     count
 }
 
-/// Leaders have a switch to begin near the end of the numbers of an epoch: at the end the ensemble elects
-/// anew, and loses nothing. Once Java's leads ours, then ours leads Java's.
+/// Leaders have a switch to begin near the last zxid of an epoch. At that end the ensemble elects again, and loses nothing.
+/// Once Java's leads ours, then ours leads Java's.
 #[test]
 fn an_epoch_without_numbers_left_is_followed_by_another() {
     let java = java_or_skip!();

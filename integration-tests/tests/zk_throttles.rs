@@ -130,8 +130,8 @@ fn sessions_over_the_tokens_are_refused() {
     assert_eq!(resumed, [true, true, false, false], "4 and 3 and 3 of 12");
 }
 
-/// `connection_throttle_freeze_time` and `_drop_increase`: who comes while there are no tokens makes it likelier
-/// that the next ones are refused, also when there are tokens again.
+/// `connection_throttle_freeze_time` and `_drop_increase`: a connection that arrives while there are no tokens makes later
+/// refusals likelier, even when there are tokens again.
 #[test]
 fn an_empty_bucket_makes_refusals_likelier() {
     let java = java_or_skip!();
@@ -172,7 +172,7 @@ fn requests_that_waited_too_long_are_answered_so() {
         let path = "/";
         let read = PathWatchRequest { path, watch: false };
         clients[2].send(OpCode::GetData, &read.to_vec());
-        // So long has what is sent next to wait at least.
+        // The queued requests wait at least this long.
         std::thread::sleep(Duration::from_millis(400));
         tested.set_disk_stopped(false);
         clients.map(|mut client| client.receive().unwrap().0)
@@ -181,7 +181,7 @@ fn requests_that_waited_too_long_are_answered_so() {
     assert_eq!(answers, [0, throttled, throttled]);
 }
 
-/// Nobody gets their replies.
+/// No client gets their replies.
 #[test]
 fn writes_whose_client_has_left_are_counted() {
     let java = java_or_skip!();
@@ -205,7 +205,7 @@ fn writes_whose_client_has_left_are_counted() {
     assert_eq!(stale, 2.0);
 }
 
-/// `globalOutstandingLimit`: a server that has so many requests reads no more of them.
+/// A server with `globalOutstandingLimit` requests in progress stops reading further ones.
 #[test]
 fn reading_stops_at_the_limit_of_requests() {
     const MAX_OUTSTANDING: usize = 5;
@@ -236,7 +236,7 @@ fn reading_stops_at_the_limit_of_requests() {
 
 /// `largeRequestThreshold` and `largeRequestMaxBytes`
 #[test]
-fn large_requests_have_room_for_so_many_bytes() {
+fn large_requests_share_a_byte_limit() {
     let java = java_or_skip!();
     let lines = ["largeRequestThreshold=1000", "largeRequestMaxBytes=5000"];
     let answers = same(java, &lines, |tested| {

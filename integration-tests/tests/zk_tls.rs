@@ -394,7 +394,7 @@ fn refused_handshakes_are_logged_once() {
     for _ in 0..3 {
         assert!(exchange(addr, b"ruok").is_empty());
         assert!(exchange(addr, b"GET / HTTP/1.1\r\n\r\n").is_empty());
-        // A hello that does not go on, and one that is none.
+        // A hello that is cut short, and an invalid one.
         exchange(addr, &[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc]);
         exchange(addr, &[0x16, 3, 1, 0, 4, 1, 0, 0, 0]);
         assert!(exchange(addr, &[0x16, 3, 1]).is_empty());

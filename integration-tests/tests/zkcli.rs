@@ -157,7 +157,7 @@ fn compare(ours: &Printed, javas: &Printed, what: &str) {
 fn script(version: &str) -> String {
     let file = repo_root().join("integration-tests/scenarios/zkcli-100.txt");
     let text = std::fs::read_to_string(file).unwrap();
-    // 3.6 ends the connection of whoever sends an operation that it does not know.
+    // 3.6 closes a connection that sends an unknown operation.
     let known = |line: &&str| version != "3.6.2" || *line != "whoami";
     text.lines()
         .filter(known)

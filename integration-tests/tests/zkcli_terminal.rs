@@ -16,7 +16,7 @@ use integration_tests::zk::ZkConfig;
 
 const UP: &str = "\x1b[A";
 
-/// Somebody at a terminal.
+/// A user at a terminal.
 struct Typist {
     child: Child,
     screen: PathBuf,
@@ -108,7 +108,7 @@ fn names_are_completed_lines_come_back_and_none_is_lost() {
     typist.types("\n");
     typist.sees("data-of-it\r\n");
     typist.prompt(4);
-    // Several lines at once, as who pastes them: each is a command.
+    // Several lines at once, as if pasted: each is a command.
     typist.types("delete /a-long-name\nls /\nhistory\n");
     typist.prompt(5);
     typist.sees("[zookeeper]\r\n");

@@ -1,5 +1,5 @@
-//! A client of a cluster: it finds who leads a partition and who coordinates a group, as Kafka's clients do, and gives up a
-//! broker that does not answer in time.
+//! A client of a cluster. It finds partition leaders and group coordinators, as Kafka's clients do, and gives up on a broker
+//! that does not answer in time.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -25,7 +25,7 @@ struct Leader {
 pub struct Client {
     brokers: BTreeMap<i32, SocketAddr>,
     open: HashMap<i32, RawKafka>,
-    /// who is asked next for what every broker knows
+    /// the broker that gets the next request that any broker can answer
     turn: usize,
     leaders: HashMap<(String, i32), Leader>,
 }

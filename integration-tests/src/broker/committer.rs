@@ -26,7 +26,7 @@ pub(super) fn committed_of(group: &str, topic: &str, partitions: &[i32]) -> Offs
     }
 }
 
-/// Commits by who is no member.
+/// A commit by a client that is not a group member.
 pub(super) fn commit(
     group: &str,
     topic: &str,

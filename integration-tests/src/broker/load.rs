@@ -20,7 +20,7 @@ use super::{Client, RawKafka};
 use crate::proc::wait_until;
 use crate::progress::{AllProgress, Progress};
 
-/// A client that goes on until it is stopped.
+/// A client that runs until it is stopped.
 type Run = Box<dyn FnOnce(&AtomicBool, &Progress) + Send>;
 
 /// In the group that reads.
@@ -75,7 +75,7 @@ impl Load {
         load
     }
 
-    /// One more producer. Nobody waits for it: its partition may be without a leader for a while.
+    /// One more producer. The test does not wait for it, since its partition may be without a leader for a while.
     pub fn also_write(&mut self, topic: &str, partition: i32, idempotent: bool) {
         self.write(topic, partition, idempotent, Arc::default());
     }
@@ -87,7 +87,7 @@ impl Load {
         self.writers.push(thread);
     }
 
-    /// Waits until each client has so many requests more acknowledged.
+    /// Waits until each client has `more` further requests acknowledged.
     #[track_caller]
     pub fn wait_for(&self, more: u64) {
         self.progress.wait_for_each(more, || self.check_running());

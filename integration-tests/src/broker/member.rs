@@ -72,7 +72,7 @@ impl Seen {
         self.lock()[partition as usize].is_committed = true;
     }
 
-    /// So many records of each partition have been read.
+    /// The number of records read from each partition.
     pub(super) fn counts(&self) -> Vec<u64> {
         self.lock()
             .iter()
@@ -285,7 +285,7 @@ impl Member {
         let answer = self.client.call(leader, 11, &request, TIMEOUT).ok()?;
         let answer = &answer.responses.first()?.partitions[0];
         if answer.error_code != ErrorCode::NONE {
-            // a consumer would begin anew somewhere
+            // a real consumer would reset its position
             assert!(
                 answer.error_code.is_retriable(),
                 "{}-{partition} from {position}: broker {leader} answers {}",

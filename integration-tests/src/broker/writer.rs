@@ -15,7 +15,7 @@ use super::produce;
 use crate::proc::TEST_TIMEOUT;
 use crate::progress::Progress;
 
-/// Between two batches, and two turns of who reads: the brokers share the machine with all that is tested.
+/// Pause between two batches, and between two turns of a reader: the brokers share the machine with all other tests.
 pub(super) const PAUSE: Duration = Duration::from_millis(25);
 
 /// Records that one producer has written. Its records are numbered from 0 on.
@@ -27,7 +27,7 @@ pub(super) struct Written {
     pub(super) idempotent: bool,
     /// numbers of records by the offsets that they were acknowledged with
     pub(super) acknowledged: BTreeMap<i64, u64>,
-    /// so many records, all of them acknowledged
+    /// the number of records, all of them acknowledged
     pub(super) count: u64,
 }
 

@@ -133,7 +133,7 @@ impl Java {
             .args(brief)
             .args(options)
             .args(["-cp", class_path, main])
-            // Java writes `?` for what a locale such as POSIX lacks
+            // Java writes `?` for characters that a locale such as POSIX does not have
             .env("LC_ALL", "C.UTF-8")
             .env_remove("JAVA_TOOL_OPTIONS")
             .env_remove("JDK_JAVA_OPTIONS");

@@ -16,7 +16,7 @@ pub(crate) use kafka::broker_command;
 pub use kafka::{JavaBroker, broker_count};
 pub use python::python;
 
-/// The Java machine, or a skipped test where there is none: `let java = java_or_skip!();`
+/// Returns the Java machine, or skips the test without one: `let java = java_or_skip!();`
 #[macro_export]
 macro_rules! java_or_skip {
     () => {

@@ -7,7 +7,7 @@ use std::process::Command;
 use super::maven::{cache, lock};
 use crate::proc::run;
 
-/// A Python that has `packages` (`confluent_kafka==2.4.0`), kept under `name`, or why there is none.
+/// A Python that has `packages` (`confluent_kafka==2.4.0`), kept under `name`, or the reason why it is unavailable.
 #[track_caller]
 pub fn python(name: &str, packages: &[&str]) -> Result<PathBuf, String> {
     let _held = lock(name);

@@ -84,7 +84,7 @@ fn build() -> PathBuf {
         .expect("cargo names the programs that it has built")
 }
 
-/// Where the programs lie, by cargo's messages. It names programs of tests beside them.
+/// Where the programs lie, by cargo's messages. The messages also name test programs.
 fn folder_of_programs(messages: &str) -> Option<PathBuf> {
     let program = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;

@@ -155,7 +155,7 @@ pub fn behind(mut wrapper: Command, command: &Command) -> Command {
     wrapper
 }
 
-/// A command that may have so many files open.
+/// A command that may have up to `limit` files open.
 pub fn with_open_files(limit: u32, command: &Command) -> Command {
     let mut shell = Command::new("sh");
     let script = format!("ulimit -n {limit}; exec \"$@\"");
@@ -163,7 +163,7 @@ pub fn with_open_files(limit: u32, command: &Command) -> Command {
     behind(shell, command)
 }
 
-/// A command that finds an empty disk of so many kilobytes in the place of a folder. The disk is gone when the command has
+/// A command that finds an empty disk of `kb` kilobytes in the place of a folder. The disk is gone when the command has
 /// ended; until then [`Process::path`] leads there. Needs root.
 pub fn with_small_disk(folder: &Path, kb: u32, command: &Command) -> Command {
     std::fs::create_dir_all(folder).expect("a folder to mount on");

@@ -1,4 +1,4 @@
-//! A firewall in front of a port of this machine: it forwards connections, or rejects them as if nobody listened.
+//! A firewall in front of a port of this machine: it forwards connections, or rejects them like a closed port.
 #![allow(clippy::disallowed_methods, reason = "moves bytes by threads")]
 
 use std::io::{self, ErrorKind};

@@ -1,4 +1,4 @@
-//! Clients that mean no good, for either service: bytes of other protocols, of nobody, and none.
+//! Hostile clients for either service: they send bytes of other protocols, random bytes, or nothing.
 #![allow(clippy::disallowed_methods, reason = "plain sockets")]
 
 use std::io::{ErrorKind, Read, Write};
@@ -51,7 +51,7 @@ impl Strangers {
         }
     }
 
-    /// So many send random bytes, half of them in whole frames.
+    /// Sends random bytes on `count` connections, half of them in whole frames.
     #[track_caller]
     pub fn send_random(&mut self, random: &mut Rng, count: usize) {
         for round in 0..count {

@@ -1,7 +1,7 @@
 //! The deterministic world: real state machines, simulated clock, disk and connections. The same
 //! seed gives the same bytes.
 //!
-//! `ensemble` and `brokers` are simulators of their own. What both are made of lies beside them.
+//! `ensemble` and `brokers` are simulators of their own. The other modules here are shared by both.
 
 pub mod brokers;
 pub mod coverage;

@@ -72,7 +72,7 @@ impl<L: PartialEq, T> Cuts<L, T> {
         self.held.len()
     }
 
-    /// Cuts end that are over, and all that was held goes on, in its order: some of it to be held again.
+    /// Ends the cuts that have expired, and returns all held messages in order. Some of them may be held again.
     pub fn release(&mut self, now: u64) -> Vec<(L, T)> {
         self.until.retain(|_, until| *until > now);
         std::mem::take(&mut self.held)

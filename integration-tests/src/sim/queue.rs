@@ -31,7 +31,7 @@ impl<E> Queue<E> {
         self.times.push(Reverse((at, self.scheduled, place)));
     }
 
-    /// The next event with its time; none when there is no more, or when that is after the end.
+    /// The next event with its time, or `None` if the queue is empty or the event is after `end`.
     pub fn next_until(&mut self, end: u64) -> Option<(u64, E)> {
         let Reverse((at, _, place)) = self.times.pop()?;
         let event = self.events.remove(place);

@@ -20,7 +20,7 @@ pub fn check(ensemble: &mut Ensemble, load: Load) {
     let gap = load.longest_gap();
     let reports = load.stop();
     ensemble.wait_level();
-    // Nobody pings the sessions any more, and dumps take long.
+    // The sessions are no longer pinged, and dumps take long.
     for id in ensemble.running() {
         let server = format!("member {id}");
         ensemble.through(id, |client| {
@@ -50,7 +50,7 @@ pub fn check(ensemble: &mut Ensemble, load: Load) {
     println!("{writes} writes acknowledged, longest gap {gap:?}");
 }
 
-/// So many transactions lie between two digests that a member notes.
+/// Number of transactions between two digests that a member notes.
 const DIGEST_INTERVAL: usize = 128;
 const SEQUENTIAL: i32 = 2;
 

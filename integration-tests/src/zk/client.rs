@@ -72,8 +72,8 @@ impl ZkClient {
         Self::handshake(conn, &Ticket::default(), timeout, false)
     }
 
-    /// Goes on with a session, or opens one when the ticket is a new one. `limit` is for each wait.
-    /// A session that has expired comes back as 0.
+    /// Resumes a session, or opens one if the ticket is new. `limit` is for each wait. A session that has expired comes back
+    /// as 0.
     pub fn resume(
         addr: SocketAddr,
         ticket: &Ticket,

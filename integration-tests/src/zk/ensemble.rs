@@ -149,7 +149,7 @@ impl Ensemble {
         self
     }
 
-    /// Adds a line to everybody's zoo.cfg.
+    /// Adds a line to every member's zoo.cfg.
     #[must_use]
     pub fn line(mut self, line: &str) -> Self {
         self.lines.push(line.to_owned());
@@ -164,7 +164,7 @@ impl Ensemble {
         lines.push(line.to_owned());
     }
 
-    /// A system property of everybody.
+    /// Sets a system property for every member.
     #[must_use]
     pub fn property(mut self, name: &str, value: &str) -> Self {
         self.properties.push(format!("-D{name}={value}"));
@@ -178,14 +178,14 @@ impl Ensemble {
         self
     }
 
-    /// So many files may each server have open.
+    /// Limits the number of open files of each server.
     #[must_use]
     pub fn open_files(mut self, limit: u32) -> Self {
         self.open_files = Some(limit);
         self
     }
 
-    /// Each member has its log and its snapshots on a disk of so many kilobytes, which is empty at each start. Needs root.
+    /// Gives each member a disk of `kb` kilobytes for its log and its snapshots, which is empty at each start. Needs root.
     #[must_use]
     pub fn small_disks(mut self, kb: u32) -> Self {
         self.small_disks = Some(kb);
@@ -246,8 +246,8 @@ impl Ensemble {
     pub fn write(&self, id: usize) -> PathBuf {
         let dir = self.member_dir(id);
         let own = self.member(id);
-        // Who is cut off is known by silence alone. On one host only a busy machine is silent, and that must cost
-        // no leader its role.
+        // A member that is cut off is detected only by its silence. On one host only a busy machine is silent, and that must
+        // cost no leader its role.
         let sync_limit = if self.net.is_some() { 10 } else { 120 };
         let mut lines = vec![
             format!("dataDir={}", dir.join("data").display()),
@@ -448,13 +448,13 @@ impl Ensemble {
         )
     }
 
-    /// Waits until the member is that; `None` is that it serves nobody.
+    /// Waits until the member has the wanted mode. `None` means that it serves no clients.
     #[track_caller]
     pub fn wait_mode(&self, id: usize, wanted: Option<&str>) {
         let begun = Instant::now();
         wait_until(&format!("member {id} to be {wanted:?}"), || {
             match self.mode_since(id, begun) {
-                // No answer in a short time is none yet.
+                // A short timeout does not prove that the member does not serve.
                 None if wanted.is_none() => self.mode(id).is_none(),
                 mode => mode.as_deref() == wanted,
             }

@@ -106,7 +106,7 @@ impl Load {
         load
     }
 
-    /// Waits until so many more writes were acknowledged.
+    /// Waits until `more` further writes are acknowledged.
     #[track_caller]
     pub fn wait_for(&self, more: u64) {
         self.progress.wait_for(more, || self.check_running());
@@ -250,7 +250,7 @@ impl Report {
         self.acknowledged.len()
     }
 
-    /// Everything acknowledged is there, nothing that nobody wrote, and the session's ephemeral.
+    /// Checks that all acknowledged writes and the session's ephemeral exist, and nothing that was never written.
     #[track_caller]
     pub fn check(&self, client: &mut ZkClient, server: &str) -> Result<(), Gone> {
         let path = format!("/load/w{}", self.writer);

@@ -21,7 +21,7 @@ use super::load::PAUSE;
 use super::{Gone, Ticket, ZkClient};
 use crate::proc::wait_until;
 
-/// Below it stand those who want the lock.
+/// Parent of the znodes of the clients that want the lock.
 pub(super) const LOCK: &str = "/load/lock";
 const EPHEMERAL_SEQUENTIAL: i32 = 3;
 /// Silence after which a client that waits pings, so that its session lives.
@@ -92,7 +92,7 @@ struct Locker {
     addrs: Vec<SocketAddr>,
     timeout: i32,
     ticket: Ticket,
-    /// who of all has the lock; 0 is nobody
+    /// the client that holds the lock; 0: no client
     holder: Arc<AtomicUsize>,
     /// it is this one
     holds: bool,

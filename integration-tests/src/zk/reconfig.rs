@@ -1,4 +1,4 @@
-//! Changes of who an ensemble is, while it runs (Java: `ZooKeeperAdmin.reconfigure`).
+//! Changes of a running ensemble's membership (Java: `ZooKeeperAdmin.reconfigure`).
 
 use proto::jute::Jute;
 use proto::zk::request::ReconfigRequest;

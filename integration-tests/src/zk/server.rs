@@ -177,7 +177,7 @@ impl ZkServer {
     }
 }
 
-/// A four-letter word's answer, empty when nobody answers.
+/// A four-letter word's answer, or an empty string if the server does not answer.
 pub fn four_letter(addr: SocketAddr, word: &str) -> String {
     ask(addr, word, TEST_TIMEOUT)
 }

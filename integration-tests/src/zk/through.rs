@@ -59,7 +59,8 @@ impl Ensemble {
         self.resume(id, &Ticket::default(), timeout)
     }
 
-    /// Goes on with a session at that member, once it has seen what the client has. 0 where it is unknown.
+    /// Resumes a session at that member, once it has seen what the client has. The session is 0 if the member does not know
+    /// it.
     #[track_caller]
     pub fn resume(&self, id: usize, ticket: &Ticket, timeout: i32) -> ZkClient {
         let mut resumed = Err(Gone);

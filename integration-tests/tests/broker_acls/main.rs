@@ -58,7 +58,7 @@ fn kafka_acls(arguments: &str) -> Finished {
     run(command, b"")
 }
 
-/// Lets everybody at 127.0.0.1 do everything: brokers without a name, and those who change ACLs.
+/// Allows every client at 127.0.0.1 everything: anonymous brokers, and the tools that change ACLs.
 fn allow_this_machine(zookeeper: &str) {
     let to = format!("--authorizer-properties zookeeper.connect={zookeeper}");
     let who = "--add --allow-principal User:ANONYMOUS --allow-host 127.0.0.1 --operation All";
@@ -454,7 +454,7 @@ fn certificates_give_clients_rights_of_their_own() {
     let allow = format!("--command-config {admin} {allow}");
     tool("kafka-acls", &server, &allow, "").success();
     tool("kafka-console-producer", &server, &write, "late\n").success();
-    // only who may read sees it, and a client without a certificate may do nothing
+    // only a user with the read permission sees it, and a client without a certificate may do nothing
     let read = |user: &str| {
         let read = format!("--consumer.config {user} --topic t --partition 0 --offset earliest");
         let read = format!("{read} --max-messages 1 --timeout-ms 10000");

@@ -399,7 +399,7 @@ fn one_does_not_come_back(side: &mut Side) {
     let answer = heartbeat(side, group, 1, &one);
     side.note("heartbeat of the late one", answer);
     joins(side, "the late one joins", 3, &quick(&one));
-    // nobody assigns anything: those who do not sync are taken out too
+    // no member sends an assignment: members that do not sync are removed too
     wait_until("the second to be gone", || {
         heartbeat(side, group, 2, &two) == ErrorCode::UNKNOWN_MEMBER_ID
     });

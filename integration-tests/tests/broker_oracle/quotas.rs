@@ -90,7 +90,7 @@ fn changes(side: &mut Side) {
     alter(side, "no name", false, &[("user", Some(""))], &one);
     alter(side, "unknown type", false, &[("group", Some("g"))], &one);
     alter(side, "mixed", false, &[user, ("ip", None)], &rate);
-    // too long for a name, so that nobody is asked for its address
+    // too long for a host name, so that no name server is asked
     let nowhere = "x".repeat(64);
     alter(side, "no address", false, &[("ip", Some(&nowhere))], &rate);
     alter(side, "unknown key", false, &[user], &[("x", Some(1.0))]);

@@ -79,7 +79,7 @@ fn several_brokers_share_out_partitions() {
         ("kafka-logs-1", 9093),
         ("kafka-logs-2", 9094),
     ] {
-        // Each serves what it leads, whoever is asked first.
+        // Each broker serves what it leads, whichever is the bootstrap server.
         let lines: String = (0..20).map(|n| format!("{port}-{n}\n")).collect();
         let produce =
             format!("kafka-console-producer.sh --broker-list localhost:{port} --topic Hello-Kafka");

@@ -109,7 +109,7 @@ fn as_far_as_one_node_goes() {
     assert!(created.ends_with("Created topic test.\n"), "{created}");
     lab.type_into(PRODUCE, "one\ntwo\n").success();
 
-    // A group has to wait for the third broker; who names the partition needs no group.
+    // A group has to wait for the third broker, but a consumer that names the partition needs no group.
     let read = lab
         .run(&format!("{CONSUME} --partition 0 --max-messages 2"))
         .success();

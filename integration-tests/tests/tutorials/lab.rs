@@ -106,7 +106,7 @@ impl Lab {
                 format!("{}:{path}", self.path("/opt/kafka/bin").display()),
             )
             .env("KAFKA_HOME", self.path("/opt/kafka"))
-            // 8080 may be somebody else's.
+            // Another program may use 8080.
             .env(
                 "SERVER_JVMFLAGS",
                 format!("-Dzookeeper.admin.serverPort={}", self.addr(8080).port()),
@@ -139,7 +139,7 @@ impl Lab {
         run(self.command(line), typed.as_bytes())
     }
 
-    /// Starts a line of the tutorial that goes on until `^C`.
+    /// Starts a line of the tutorial that runs until `^C`.
     #[track_caller]
     pub(crate) fn start(&self, line: &str) -> Process {
         self.start_command(line, self.command(line))
@@ -254,8 +254,7 @@ impl Lab {
     }
 }
 
-/// Returns the command, so that `^C` ends it: who runs tests in the background has it ignored, and
-/// programs inherit that.
+/// Wraps the command so that `^C` ends it. Tests that run in the background ignore SIGINT, and programs inherit that.
 fn interruptible(command: &Command) -> Command {
     let mut wrapper = Command::new("env");
     wrapper.arg("--default-signal=INT");

@@ -1,6 +1,6 @@
-//! The walkthroughs of five tutorials, each as far as one node goes: their commands run as they
-//! stand there (folders and ports mapped to a lab's own, see `lab`) against our services, with our
-//! tools and with Apache's, and their client programs as written anew under `scenarios/seeds`.
+//! The walkthroughs of five tutorials, each as far as one node goes. Their commands run unchanged (folders and ports mapped
+//! to a lab's own, see `lab`) against our services, with our tools and with Apache's. Their client programs are rewritten
+//! under `scenarios/seeds`.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

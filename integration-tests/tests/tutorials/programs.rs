@@ -128,7 +128,7 @@ fn simple_consumer_with_clients_of_0_9_and_3_9() {
         assert!(consumer.log().contains("Souscris au topic Hello-Kafka\n"));
         let offsets = received(&consumer);
         let first = offsets[0];
-        // One group in both rounds: the second goes on where the first has committed.
+        // One group in both rounds: the second resumes where the first has committed.
         assert!(first >= seen, "{offsets:?}");
         let expected: Vec<u64> = (first..first + offsets.len() as u64).collect();
         assert_eq!(offsets, expected, "{version}");

@@ -105,7 +105,7 @@ fn zookeeper_starts_once_and_reports_its_mode() {
 }
 
 #[test]
-fn netstat_shows_who_listens() {
+fn netstat_shows_the_listening_programs() {
     let lab = start_zookeeper();
     start_kafka(&lab);
     if lab.run("command -v netstat").status.code() != Some(0) {

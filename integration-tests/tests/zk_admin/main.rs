@@ -1,4 +1,4 @@
-//! The AdminServer's commands for administrators (`snapshot`, `restore`, `shed_connections`) beside Apache's server:
+//! The AdminServer's commands for administrators (`snapshot`, `restore`, `shed_connections`) compared with Apache's server:
 //! the same requests have the same statuses, headers and fields, and each serves what the other has given.
 #![allow(
     clippy::print_stdout,
@@ -207,7 +207,7 @@ fn each_restores_what_the_other_has_given() {
         assert_eq!(format!("0x{zxid:x}"), given.header("last_zxid"));
     }
     assert_eq!(keys(&answers[0]), keys(&answers[1]));
-    // Java 3.10.0 does not accept sessions of before any more; new ones see the other's tree.
+    // Java 3.10.0 no longer accepts earlier sessions; new ones see the other's tree.
     for (side, (name, given)) in sides.iter().zip([("ours", ours), ("java", java)]) {
         let again = side.snapshot(SNAPSHOT, &[ADMIN]);
         assert_eq!(
@@ -390,7 +390,7 @@ fn snapshots_and_restores_are_limited_as_java() {
     // An hour between restores; 3.6 seconds between snapshots.
     let lines = ["admin.rateLimiterIntervalInMS=3600000"];
     for side in [Side::java(java, &lines), Side::ours(&lines)] {
-        // Only who may run them is counted.
+        // Only authorized requests are counted.
         assert_eq!(side.snapshot(SNAPSHOT, &[]).status, 401);
         let mut statuses = Vec::new();
         wait_until("two snapshots within the interval", || {
@@ -429,7 +429,7 @@ fn invalid_snapshot_upload_changes_nothing() {
         flipped(0),
         flipped(good.len() / 2),
     ];
-    // a count of sessions that nobody has room for
+    // a count of sessions that fits in no memory
     let mut greedy = good[..16].to_vec();
     greedy.extend([0x7f, 0xff, 0xff, 0xff, 1, 2, 3]);
     bodies.push(greedy);

@@ -91,7 +91,7 @@ fn an_ensemble_takes_what_its_leader_restores() {
         let before = epoch(&ensemble, leader);
         let junk = restore(&admins[leader - 1], &given.body[..given.body.len() / 2]);
         assert_eq!((junk.status, epoch(&ensemble, leader)), (500, before));
-        // One that is away gets it when it comes back, though it lacks no more than what came later.
+        // A member that is away gets the snapshot when it returns, although it is missing only later transactions.
         if away {
             ensemble.kill(follower);
         }
@@ -265,8 +265,8 @@ fn without_a_quorum_nothing_is_given_or_taken() {
     assert_eq!(java.1, ours.1);
 }
 
-/// Behind followers, ours and Apache's, both kinds of observer name their master as the leader, and both
-/// kinds of master list them and count anew.
+/// Behind followers, ours and Apache's, both kinds of observer name their master as the leader, and both kinds of master
+/// list them and reset their counters.
 #[test]
 fn an_observer_names_the_follower_that_serves_it() {
     let java = java_or_skip!();

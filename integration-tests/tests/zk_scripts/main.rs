@@ -213,7 +213,7 @@ fn in_the_foreground_the_console_has_the_log() {
         "admin.enableServer=true\nadmin.serverPort={admin}"
     ));
     let mut command = at.command("zkServer.sh start-foreground");
-    // Nobody can make it, root included.
+    // No user can create this folder, not even root.
     command.env("ZOO_LOG_DIR", "/proc/none/logs");
     let mut server = Process::spawn("zkServer.sh", command, &at.path("console"));
     for line in [
@@ -238,7 +238,7 @@ fn zkserver_sh_names_what_it_cannot_write_or_read() {
     let at = Installed::new("");
     let conf = at.path("zookeeper/conf");
     let cfg = conf.join("zoo.cfg");
-    // A folder in a file can be made by nobody, root included.
+    // No user can create a folder in a file, not even root.
     let mut start = at.command("zkServer.sh start");
     start.env("ZOOPIDFILE", cfg.join("its.pid"));
     let finished = run(start, b"");

@@ -1,4 +1,4 @@
-//! The scripts beside systemd: its units, and the server that it has started.
+//! The scripts together with systemd: its units, and the server that it has started.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

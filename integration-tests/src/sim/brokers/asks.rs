@@ -33,7 +33,7 @@ pub(super) enum Ask {
         broker: i32,
         broker_epoch: i64,
     },
-    /// who leads this partition
+    /// the leader of this partition
     Leader(TopicPartition),
     Produce {
         partition: TopicPartition,

@@ -86,7 +86,7 @@ pub(super) struct Process {
     pub(super) channels: BTreeMap<i32, Channel>,
     pub(super) watched: Option<Watched>,
     appended: Arc<Mutex<Vec<(Appender, Appended)>>>,
-    /// who waits for the controller here
+    /// the senders of commands that wait for the controller here
     commands: BTreeMap<u64, Commander>,
     next_command: u64,
     pub(super) is_stopping: bool,

@@ -143,7 +143,7 @@ impl World {
             return;
         };
         (channel.conn, channel.is_connected, channel.is_asked) = (None, false, false);
-        // who forwards a port accepts for a broker that is not there, and hangs up
+        // a port forwarder accepts the connection for an absent broker, and then closes it
         let was_short = now - channel.connected_at < SECOND;
         let at = if was_short { now + BACKOFF } else { now + 1 };
         self.schedule(at, Event::Channel { node, life, id });
@@ -402,7 +402,7 @@ impl World {
         Ok(())
     }
 
-    /// Leaders are balanced by whoever is the controller.
+    /// Makes the current controller balance the leaders.
     pub(super) fn balance(&mut self) {
         let all: BTreeSet<usize> = (0..self.nodes.len()).collect();
         for node in all {

@@ -1,5 +1,5 @@
-//! Clients of simulated brokers: producers that wait for all in sync and such that do not, consumers, members of a group
-//! that commit offsets, and the operator who makes topics and moves replicas.
+//! Clients of simulated brokers: producers with and without acks=all, consumers, members of a group that commit offsets, and
+//! the operator who makes topics and moves replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -208,7 +208,7 @@ impl World {
         }
     }
 
-    /// Sends what this client wants next to whom it belongs to, or finds out who that is.
+    /// Sends this client's next request to the responsible broker, or looks that broker up.
     fn request(&mut self, at: usize) {
         let any = self.rng.below(self.nodes.len());
         let client = &mut self.clients[at];
@@ -319,9 +319,10 @@ impl World {
             ..
         } = &mut client.role
         {
-            *batch = None; // nobody knows whether it is there
+            *batch = None; // it may or may not have been appended
         }
-        // Whoever coordinates now is asked what it knows. Only after it has let the member in: one that is cut off cannot.
+        // The member asks the current coordinator what it knows. Only after it has let the member in: one that is cut off
+        // cannot.
         if let Role::Member { step, .. } = &mut client.role {
             if matches!(step, Step::Commit | Step::Live) {
                 *step = Step::Join;
@@ -394,7 +395,7 @@ impl World {
         let offset = match result {
             Ok(offset) => offset,
             Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::UNKNOWN_PRODUCER_ID) => {
-                // whoever goes on after that is another producer
+                // the client continues as a new producer
                 (*id, *sequence, *batch) = (*id + 1000, 0, None);
                 let partition = &partition;
                 self.see(&Seen::OutOfOrder { partition });
@@ -505,7 +506,7 @@ impl World {
         self.goes_on(at, reply.error, Step::Ask);
     }
 
-    /// A member does this next, unless it was told otherwise.
+    /// Sets a member's next step, unless the error demands another.
     fn goes_on(&mut self, at: usize, error: ErrorCode, next: Step) {
         let now = self.now;
         let client = &mut self.clients[at];

@@ -1,5 +1,5 @@
-//! The driver around a simulated broker's coordinators, that of groups and that of transactions: their logs, their clock,
-//! and who waits for which answer.
+//! The driver around a simulated broker's group and transaction coordinators: their logs, their clock, and the requests that
+//! wait for an answer.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ const LOOKS_AGAIN: u64 = 5 * MS;
 /// Differences between the two coordinators.
 pub(super) trait Simulated: Machine {
     const WHICH: Which;
-    /// told of one that has read its log
+    /// the event reported when the coordinator has read its log
     const LOADED: &'static str;
 
     fn of(process: &mut Process) -> &mut Coordinator<Self>;

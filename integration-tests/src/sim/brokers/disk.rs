@@ -309,7 +309,7 @@ impl World {
                 let _ = cut.and_then(|file| file.set_len(kept as u64));
             }
         }
-        // indexes and snapshots of producers are made anew
+        // indexes and producer snapshots are rebuilt
         for path in files
             .iter()
             .filter(|path| has(path, "index") || has(path, "snapshot"))

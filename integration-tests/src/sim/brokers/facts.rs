@@ -58,7 +58,7 @@ pub enum Seen<'a> {
         partition: &'a TopicPartition,
         records: &'a [(i64, Entry)],
     },
-    /// a producer was told that all in sync have its record
+    /// a producer's record was acknowledged by the whole ISR
     Acknowledged {
         partition: &'a TopicPartition,
         offset: i64,
@@ -76,11 +76,11 @@ pub enum Seen<'a> {
         before: Entry,
         now: Option<Entry>,
     },
-    /// a consumer was told that its log is another one
+    /// a consumer was notified that its log has diverged
     Diverges {
         partition: &'a TopicPartition,
     },
-    /// a producer was told that its next record is not the next
+    /// a producer's record was refused as out of order
     OutOfOrder {
         partition: &'a TopicPartition,
     },
@@ -120,7 +120,7 @@ pub enum Seen<'a> {
         offset: i64,
         is_done: bool,
     },
-    /// what a group is told that it has committed
+    /// the committed offset that a group has fetched
     Offset {
         offset: Option<i64>,
     },
@@ -129,7 +129,7 @@ pub enum Seen<'a> {
         number: u64,
         values: &'a [u64],
     },
-    /// a producer is told that its transaction is committed, or aborted
+    /// a producer is notified that its transaction is committed, or aborted
     Decided {
         number: u64,
         commit: bool,
@@ -180,7 +180,7 @@ pub enum Fate {
 /// A transaction, as its producer numbers it.
 #[derive(Debug, Default)]
 pub struct Transaction {
-    /// what its producer was told, and when
+    /// the outcome that its producer received, and when
     pub told: Option<(bool, u64)>,
     /// what it came to in each partition
     pub ends: BTreeMap<TopicPartition, bool>,

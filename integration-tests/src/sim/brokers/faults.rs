@@ -11,7 +11,7 @@ pub enum Kind {
     Kill,
     /// the same for the broker that is the controller
     KillController,
-    /// whoever leads next dies a moment later
+    /// the next leader dies a moment after its election
     KillNextLeader,
     /// files keep what was synced, and some of the rest
     PowerCut,
@@ -25,7 +25,7 @@ pub enum Kind {
     MuteController,
     /// a clean stop, as for an update
     Stop,
-    /// nothing gets from a broker to anybody or back
+    /// all traffic to and from a broker is blocked
     CutOff,
     /// the same one way
     OneWay,

@@ -1,5 +1,5 @@
-//! Connections: each keeps its order, breaks when an end dies, and holds back what a parted network does not let through.
-//! Who asks gives up after a while, as the broker's own clients do. What was sent before that arrives all the same.
+//! Connections: each keeps its order, breaks when an end dies, and holds back what a parted network does not let through. A
+//! sender gives up after a while, as the broker's own clients do. What was sent before that arrives all the same.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::world::{Event, World};
 /// The index of a broker, or one of those below.
 pub(super) type Place = usize;
 pub(super) const ZOOKEEPER: Place = usize::MAX - 1;
-/// Clients, who can reach everybody always.
+/// The place of the clients, which can always reach every node.
 pub(super) const CLIENTS: Place = usize::MAX;
 
 /// Longest wait for an answer.
@@ -77,7 +77,7 @@ pub(super) enum Message {
 pub(super) struct Conn {
     pub(super) client: Party,
     pub(super) server: Place,
-    /// of the server's process; 0 while there is none
+    /// of the server's process; 0 while none runs
     pub(super) life: u64,
     /// to the client, and to the server
     lanes: [Lane; 2],
@@ -121,7 +121,7 @@ impl World {
     /// Delivers held messages, in their order.
     pub(super) fn unblock(&mut self) {
         for ((conn, to_server), message) in self.cuts.release(self.now) {
-            // whoever stands still gets it later
+            // a paused process gets it later
             self.handle(Event::Arrive {
                 conn,
                 to_server,
@@ -172,7 +172,7 @@ impl World {
         self.schedule(self.now, Event::Dialled { conn, tried });
     }
 
-    /// The result of a try has come to whoever tried.
+    /// Delivers the result of a dial to the dialling side.
     pub(super) fn dialled(&mut self, conn: u64, tried: Tried) {
         let Some(known) = self.conns.get(&conn) else {
             return;
@@ -363,7 +363,7 @@ impl World {
         }
     }
 
-    /// A process has ended. `in_silence`: its machine has too, so nobody hears of it.
+    /// A process has ended. `in_silence`: its machine has too, so the peers are not notified.
     pub(super) fn drop_conns(&mut self, node: usize, in_silence: bool) {
         let all: Vec<u64> = self.conns.keys().copied().collect();
         for conn in all {

@@ -16,10 +16,10 @@ use super::scenarios::UNCLEAN;
 use super::world::{Event, World};
 use super::zookeeper::Change;
 
-/// So many records below what is committed are compared when a broker begins to lead.
+/// Number of records below the committed offset that are compared when a broker begins to lead.
 const TAIL: i64 = 8;
 
-/// A cluster without faults is whole again after so long.
+/// Time in which a cluster without faults has to recover.
 const HEALS_WITHIN: u64 = 12 * SECOND;
 
 impl World {
@@ -54,8 +54,8 @@ impl World {
         }
     }
 
-    /// Compares the last committed record with what is there on all that are in sync and run. Who has lost records in a power
-    /// cut is in sync until the cluster knows.
+    /// Compares the last committed record with what is there on all that are in sync and run. A broker that has lost records
+    /// in a power cut stays in the ISR until the cluster learns of it.
     fn look_in_sync(&mut self, partition: &TopicPartition) {
         let committed = self.facts.committed.get(partition);
         let last = committed.and_then(|all| Some((all.len() as i64 - 1, *all.last()?)));
@@ -261,7 +261,7 @@ impl World {
         }
     }
 
-    /// All faults end, and whoever is away comes back.
+    /// Ends all faults, and brings absent brokers back.
     pub(super) fn heal(&mut self) {
         self.log(|| "all faults end".to_owned());
         self.is_healing = true;

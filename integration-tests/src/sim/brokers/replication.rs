@@ -31,7 +31,7 @@ use super::world::{Event, World};
 const PARKED: u64 = 500 * MS;
 /// Of fetches: it names topics, not their ids.
 const FETCH_VERSION: i16 = 12;
-/// An answer that is on its way gets so much time when there are new partitions to fetch.
+/// Time that a pending answer gets to arrive when there are new partitions to fetch.
 const GRACE: u64 = 10 * MS;
 /// Between two tries to have an ISR changed.
 const ISR_BACKOFF: u64 = 500 * MS;
@@ -64,7 +64,7 @@ pub(super) struct IsrSender {
 }
 
 impl World {
-    /// A partition is led by this broker from now on; -1: by nobody who could be followed.
+    /// Follows `leader` for a partition from now on; -1: there is no leader to follow.
     pub(super) fn follow(
         &mut self,
         node: usize,

@@ -32,7 +32,7 @@ use service_common::zk_client::{ByHand, Credentials, ZkClient};
 
 /// A registration that is taken is waited for this long.
 const TAKEN_MS: u64 = 9000;
-/// After so long a controller that had to resign begins again.
+/// Delay after which a controller that had to resign is a candidate again.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 
 /// Input of the task.
@@ -386,7 +386,7 @@ impl Member {
                     elected.map(|elected| controllership = elected)
                 }
                 Input::Stand => Ok(()),
-                // nobody watches another controller's process while there is one here
+                // a broker that is controller itself watches no other controller's process
                 Input::ControllerDied(dead)
                     if matches!(controllership, Controllership::Elsewhere) =>
                 {

@@ -180,7 +180,7 @@ pub struct World {
     queue: Queue<Event>,
     pub(super) nodes: Vec<Node>,
     pub(super) clients: Vec<Client>,
-    /// who commits for the group: client and generation
+    /// the member that commits for the group: client and generation
     pub(super) committer: (usize, i32),
     operator: Task,
     operators_line: Shared,
@@ -200,7 +200,7 @@ pub struct World {
     /// times that messages take longer
     pub(super) slowness: u64,
     pub(super) is_healing: bool,
-    /// whoever begins to lead dies after so long
+    /// the next new leader dies after this time
     pub(super) next_leader_dies: Option<u64>,
     pub(super) facts: Facts,
     pub coverage: Coverage,
@@ -361,7 +361,7 @@ impl World {
 
     fn handle_own(&mut self, node: usize, life: u64, event: Event) {
         match event {
-            // whoever waited may be gone
+            // the waiting task may be gone
             Event::PauseOver { over, .. } => drop(over.send(())),
             Event::Stand { .. } => {
                 if let Some(process) = self.at(node) {

@@ -38,9 +38,9 @@ impl World {
         }
     }
 
-    /// A quota for one of the busy places. In the order of Java's `setquota`: a server counts when the
-    /// figures come, and anew what has limits when it reads its files, so that in another order those
-    /// that have just started know better (in Java, too).
+    /// A quota for one of the busy places. Follows the order of Java's `setquota`. A server counts a subtree when its stats
+    /// node is created, and recounts those with limits when it reads its files. In another order, restarted servers would
+    /// have better counts than the others (in Java, too).
     fn quota(&mut self) -> Operation {
         let top = *self.rng.pick(&["a", "b", "c"]);
         let path = format!("/zookeeper/quota/{top}");
@@ -127,7 +127,7 @@ impl World {
                 version: -1,
             };
         }
-        // All of them let everybody read and write.
+        // All of them let every client read and write.
         let acl = *self
             .rng
             .pick(&[Acls::Open, Acls::Open, Acls::NoAdmin, Acls::Duplicates]);

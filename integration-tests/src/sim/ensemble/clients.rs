@@ -491,7 +491,7 @@ impl World {
             let operation = self.operation(index);
             let closes = operation == Operation::Close;
             bytes.extend(self.request(index, operation));
-            // Sometimes there is something behind it, which nobody may carry out.
+            // Sometimes a request follows the close, which no server may carry out.
             if closes && self.rng.chance(50) {
                 break;
             }

@@ -87,7 +87,7 @@ pub struct Facts {
     pub proposals: BTreeMap<i64, Proposal>,
     /// the history that some server has delivered; ascending
     pub committed: Vec<i64>,
-    /// who has established itself in an epoch
+    /// the servers that have established themselves in each epoch
     pub leaders: BTreeMap<i64, BTreeSet<i64>>,
     /// end of the history that a leader begins its epoch with
     pub began: BTreeMap<i64, i64>,
@@ -215,7 +215,7 @@ impl Facts {
     pub fn shared(&self, one: i64, other: i64) -> Option<i64> {
         let mut at = one;
         while !self.holds(other, at) {
-            // The log of whoever got a snapshot may end before what that one took the place of.
+            // The log of a server that got a snapshot may end before the history that the snapshot replaced.
             if self.restores.contains_key(&at) {
                 return None;
             }
@@ -309,8 +309,8 @@ impl Facts {
         there.map(|(&node, _)| node).collect()
     }
 
-    /// Servers whose disks hold the history that ends at `zxid`. Who has lost its files has told its leader the
-    /// truth before, and has no vote until it is given them again: so it counts with what it had.
+    /// Servers whose disks hold the history that ends at `zxid`. A server that has lost its files counts with what it had:
+    /// its earlier acknowledgements were true, and it has no vote until it is refilled.
     pub fn holders(&self, zxid: i64) -> BTreeSet<i64> {
         let ends = self.durable.iter().chain(&self.lost);
         let held = ends.filter(|&(_, &end)| self.holds(end, zxid));

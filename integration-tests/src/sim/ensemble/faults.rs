@@ -29,7 +29,7 @@ kinds! {
     PowerCut = "power cut",
     /// at the n-th write, sync or rename from now
     PowerCutAtWrite = "power cut at a write",
-    /// the process ends at the n-th of them, and the machine goes on
+    /// the process ends at the n-th of them, and the machine keeps running
     KillAtWrite = "kill at a write",
     CrashAll = "power cut of all",
     BitFlip = "bit flip",
@@ -51,7 +51,7 @@ kinds! {
     Reconfigured = "restart with another configuration",
     /// by a client's `reconfig`
     Members = "members change",
-    /// the leader's machine is gone, and nobody is sent a word
+    /// the leader's machine is gone, and no peer is notified
     DarkLeader = "leader's machine dark",
     /// the leader dies, and a moment later a follower starts again
     RestartAfterLeader = "restart after the leader's death",
@@ -245,8 +245,8 @@ impl World {
         }
     }
 
-    /// A bit of an old log or a snapshot changes on the medium. Of the newest log nothing is touched: at
-    /// its end nobody can tell a changed bit from a write that did not get through.
+    /// A bit of an old log or a snapshot changes on the medium. The newest log is not touched: at its end a changed bit
+    /// cannot be distinguished from an incomplete write.
     fn flip(&mut self, index: usize, rng: &mut Rng) {
         if !self.may_be_damaged(index) {
             return;

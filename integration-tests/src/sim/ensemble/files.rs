@@ -113,7 +113,7 @@ impl World {
         let result = live.worker.carry_out(files, &mut later, &mut done);
         self.look_at_configs(index, &logged);
         if result.is_ok() && !done.is_empty() {
-            // Nobody counts on damaged files, which lie there until there is something better.
+            // Nothing relies on damaged files, which stay until they are replaced.
             let server = &self.servers[index];
             let unsynced = server.disk.unsynced().filter(|_| !server.refills);
             let durable = unsynced.map_or(Ok(()), |path| {

@@ -18,7 +18,7 @@ pub const SERVES_WITHIN: u64 = 3 * SECOND;
 pub const SERVES_SOON: &str = "ServesSoon";
 
 const LOOKS_EVERY: u64 = 100 * MS;
-/// A connection that nobody answers ends after so long.
+/// Timeout of an unanswered connection attempt.
 const UNANSWERED_DIAL: u64 = 5 * SECOND;
 
 /// Faults that leave a quorum healthy.
@@ -42,7 +42,7 @@ pub enum Dial {
     Fails,
     /// a firewall drops the packets
     Unanswered,
-    /// something between the two accepts it and then finds nobody
+    /// a proxy accepts it and then finds no listener
     Ends,
     /// looking up the name takes its time
     Slow(u64),
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// A machine loses its power, and nobody is sent a word.
+    /// Cuts a machine's power without notifying its peers.
     fn go_dark(&mut self, index: usize) {
         self.down(index, false);
         let server = &mut self.servers[index];

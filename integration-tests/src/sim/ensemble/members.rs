@@ -74,8 +74,8 @@ impl World {
         let Some(change) = self.choose_change(rng) else {
             return;
         };
-        // A machine that left, and comes back with another list over its files, may know of a change that
-        // the others have not put in force yet: nobody does that while the ensemble does not run.
+        // A machine that left, and comes back with another list over its files, may know of a change that the others have
+        // not put in force yet. No operator does that while the ensemble is down.
         if self.leader().is_none() {
             return;
         }
@@ -154,7 +154,7 @@ impl World {
         }
     }
 
-    /// Another weight for one server; all members are given anew, as groups demand.
+    /// Changes the weight of one server. All members are listed again, as groups require.
     fn weigh(&self, mut config: QuorumConfig, rng: &mut Rng) -> Option<Change> {
         let voters: Vec<i64> = config.servers.iter().map(|server| server.id).collect();
         // The first server keeps its weight, so that some group has any.
@@ -205,13 +205,13 @@ impl World {
             .is_some_and(|at| self.now < at + ANSWERED_WITHIN)
     }
 
-    /// A client asks for it, as soon as one is connected. An operator who has a damaged server makes one
-    /// change at a time, and only of the configuration that there is: two that replace a member each
-    /// could together leave two, and the damaged one among them.
+    /// A client asks for it, as soon as one is connected. With a damaged server, the operator makes one change at a time,
+    /// and only to the current configuration. Two changes that each replace a member could together leave two, the damaged
+    /// one among them.
     pub(super) fn ask(&mut self, operation: Operation, config: i64, tries: u32) {
         let damaged = self.servers.iter().any(|server| server.damaged);
         let changed = config != self.facts.config_of(self.facts.last_committed());
-        // It may have been damaged since somebody thought of the change.
+        // The server may have been damaged since the change was chosen.
         let needs_damaged = match &operation {
             Operation::Reconfig {
                 members: Some(text),
@@ -246,7 +246,7 @@ impl World {
         self.send_request(client, operation);
     }
 
-    /// A reconfiguration is committed: who has come, who has gone.
+    /// Handles the servers that a committed reconfiguration has added or removed.
     pub(super) fn members_changed(&mut self, before: &View, leader: i64) {
         let now = self.facts.active().clone();
         self.log(|| format!("members: {}", String::from_utf8_lossy(now.text())));

@@ -269,7 +269,7 @@ impl Model {
                 let Some(znode) = last.filter(|znode| znode.owner == CONTAINER_OWNER) else {
                     continue;
                 };
-                // A snapshot that was restored may be of before its first child.
+                // A restored snapshot may predate its first child.
                 let since = znode.czxid.max(self.restored);
                 let had = self.first_change(&path, since, i64::MAX, &[Change::Children]);
                 if had.is_some() && self.children(&path, i64::MAX).is_empty() {

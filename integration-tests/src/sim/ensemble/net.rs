@@ -415,8 +415,8 @@ mod tests {
         }
     }
 
-    /// A follower is paused while the network holds back what its leader has sent, and goes on after
-    /// the network does: a link keeps its order.
+    /// A follower is paused while the network holds back what its leader has sent, and resumes after the network does: a
+    /// link keeps its order.
     #[test]
     fn partitioned_packets_stay_ahead_of_paused_ones() {
         let mut plan = Plan::calm(1);

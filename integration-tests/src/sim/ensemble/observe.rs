@@ -20,7 +20,7 @@ use super::plan::{MS, SECOND};
 use super::triggers::Point;
 use super::world::{Event, World};
 
-/// An ensemble without faults has a leader again after so long.
+/// Time in which an ensemble without faults has to elect a leader.
 pub(super) const HEALS_WITHIN: u64 = 10 * SECOND;
 
 impl World {
@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    /// When all faults are long over, nobody's session expires who is connected.
+    /// Checks that no connected client's session expires long after the last fault.
     fn look_at_expiry(&mut self, session: i64) {
         if self.now > self.plan.heal_at + HEALS_WITHIN {
             let connected = self
@@ -107,8 +107,8 @@ impl World {
         self.led_since = self.now;
         self.facts.leaders.entry(epoch).or_default().insert(node);
         self.facts.began.entry(epoch).or_insert(zxid);
-        // As in Java: who had written a configuration to its file, and lost its transaction with the power,
-        // needs a quorum of both to lead, and NEWLEADER puts it in force.
+        // As in Java, a server may have written a configuration to its file and lost the transaction in a power cut. It
+        // needs a quorum of both configurations to lead, and NEWLEADER puts the new one in force.
         let active = self.servers[index].status().map(|s| s.active.version());
         let ends_with = self.facts.config_of(zxid);
         let known =

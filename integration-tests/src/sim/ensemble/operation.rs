@@ -8,7 +8,7 @@ use crate::zk::oracle::{Acls, Request};
 
 use super::history::WatchKind;
 
-/// Nodes with a TTL are there for so long at least.
+/// Minimum lifetime of nodes with a TTL.
 pub const TTL_MS: i64 = 1500;
 
 /// One request of the workload.

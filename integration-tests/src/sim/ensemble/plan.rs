@@ -45,13 +45,13 @@ pub struct Plan {
     pub quotas: bool,
     /// `zookeeper.closeSessionTxn.enabled=false`: sessions are closed as 3.5 logs it
     pub old_closings: bool,
-    /// an epoch ends after so many transactions
+    /// the number of transactions after which an epoch ends
     pub zxids_per_epoch: u32,
     /// old snapshots and logs are removed after each snapshot
     pub purges: bool,
     /// a quorum is healthy at any time, and has to serve soon
     pub liveness: bool,
-    /// connections to a quorum port are accepted and end where nobody listens (docker-proxy, stunnel)
+    /// connections to a quorum port without a listener are accepted and then closed (docker-proxy, stunnel)
     pub proxies: bool,
     /// no fault later than this
     pub heal_at: u64,

@@ -1,4 +1,4 @@
-//! A server's port for learners, and strangers who have it: another program on its machine that takes connections and
+//! A server's port for learners, and strangers that hold it: another program on its machine that accepts connections and
 //! sends nothing, or closes them.
 
 use zk_server::peer::PeerInput;
@@ -100,7 +100,7 @@ impl World {
         (port == Port::Quorum).then_some(stranger)
     }
 
-    /// Nobody who speaks the protocol is at the other end.
+    /// Connects a link to a stranger that does not speak the protocol.
     pub(super) fn met(&mut self, number: u64, stranger: Stranger) {
         self.coverage.happened("stranger at a quorum port");
         if let Some(link) = self.links.get_mut(&number) {

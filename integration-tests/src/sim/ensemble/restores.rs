@@ -80,7 +80,7 @@ impl World {
 }
 
 impl Facts {
-    /// A write, or a restore, was acknowledged to somebody.
+    /// Records that a write, or a restore, was acknowledged to a client.
     pub fn acknowledge(&mut self, zxid: i64) {
         self.acknowledged = self.acknowledged.max(zxid);
         let last = self.acknowledged_in.entry(zxid >> 32).or_default();

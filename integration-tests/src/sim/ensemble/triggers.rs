@@ -60,7 +60,7 @@ pub struct Trigger {
     pub point: Point,
     /// the first time is 1
     pub nth: u32,
-    /// so much later
+    /// the delay
     pub after_us: u64,
     pub action: Action,
 }

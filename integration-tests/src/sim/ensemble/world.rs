@@ -164,7 +164,7 @@ pub struct World {
     pub(super) notes: Vec<Vec<Lane>>,
     /// when the last thing gets from one server to another, by whatever way
     pub(super) last_any: Vec<Vec<u64>>,
-    /// the network takes so many times as long
+    /// the factor by which the network is slower
     pub(super) slowness: u64,
     /// percent of election messages that are lost
     pub(super) election_loss: usize,

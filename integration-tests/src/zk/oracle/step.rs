@@ -10,8 +10,7 @@ use proto::zk::request as rq;
 /// One action. `slot` is a place for a session and its connection.
 #[derive(Debug, Clone)]
 pub enum Step {
-    /// Connects the slot. Whatever connection it had stays open beside the new one until the
-    /// server closes it.
+    /// Connects the slot. Its previous connection stays open until the server closes it.
     Connect { slot: usize, how: Connect },
     /// Sends requests in one write and reads as many replies.
     Requests { slot: usize, burst: Vec<Request> },
@@ -72,7 +71,7 @@ pub struct Request {
 pub enum Acls {
     Open,
     ReadOnly,
-    /// `auth:`, whoever the creator is
+    /// `auth:`, the identities of the creator
     Creator,
     Alice,
     /// Alice does all, Bob reads.

@@ -1,5 +1,5 @@
-//! ClientsContinue: where no leader is elected outside the ISR, nobody is told that something is missing: neither a consumer
-//! whose offset is gone, nor a producer whose last batch is.
+//! ClientsContinue: if no leader is elected outside the ISR, no client gets an error about missing data. No consumer's
+//! offset is gone, and no producer's last batch.
 
 use super::{Facts, Seen, UNCLEAN, Verdict};
 

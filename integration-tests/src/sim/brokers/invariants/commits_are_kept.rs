@@ -1,4 +1,4 @@
-//! CommitsAreKept: a group is told the offset that it has committed last, whoever its coordinator is (KAFKA-5600, KAFKA-8069).
+//! CommitsAreKept: a group gets back its last committed offset from any coordinator (KAFKA-5600, KAFKA-8069).
 
 use super::{Facts, Seen, Verdict};
 

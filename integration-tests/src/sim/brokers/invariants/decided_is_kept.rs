@@ -1,4 +1,4 @@
-//! DecidedIsKept: what was committed in a transaction is there, whoever has died since.
+//! DecidedIsKept: what was committed in a transaction is there, whichever brokers have died since.
 
 use broker::names::TopicPartition;
 

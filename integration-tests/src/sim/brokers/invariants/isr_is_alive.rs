@@ -1,4 +1,4 @@
-//! IsrIsAlive: nobody joins the ISR who has handed over all it led because it stops (KAFKA-14140).
+//! IsrIsAlive: a broker that has handed over its leaderships to stop does not join the ISR (KAFKA-14140).
 
 use super::{Facts, Seen, Verdict};
 

@@ -1,4 +1,4 @@
-//! LeaderHasAll: whoever leads has all that is committed.
+//! LeaderHasAll: every leader has all committed records.
 
 use super::{Entry, Facts, Seen, UNCLEAN, Verdict};
 

@@ -1,4 +1,4 @@
-//! StableMovesOn: no transaction holds consumers up for long, whoever has died (KIP-664, KIP-890).
+//! StableMovesOn: no transaction holds consumers up for long, whichever process has died (KIP-664, KIP-890).
 
 use super::{Facts, Seen, Verdict};
 use crate::sim::brokers::plan::SECOND;

@@ -1,5 +1,5 @@
-//! TransactionsAreWhole: a transaction is committed in all its partitions or in none, as its producer was told, and ends with
-//! its own records alone (KIP-98, KIP-890).
+//! TransactionsAreWhole: a transaction is committed in all its partitions or in none, as reported to its producer, and ends
+//! with its own records alone (KIP-98, KIP-890).
 
 use super::{Facts, Seen, Verdict};
 

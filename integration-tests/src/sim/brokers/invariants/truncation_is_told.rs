@@ -1,4 +1,4 @@
-//! TruncationIsTold: a consumer reads one history, or is told that its log was cut (KIP-320).
+//! TruncationIsTold: a consumer reads one history, or is notified that its log was truncated (KIP-320).
 
 use super::{Facts, Seen, Verdict};
 

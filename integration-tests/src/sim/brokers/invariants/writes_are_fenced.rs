@@ -17,7 +17,8 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     if *session == facts.controller_session && state.controller_epoch <= facts.controller_epoch {
         return Verdict::Holds;
     }
-    // whoever may have lost records leads no more, and leaves the ISR to others that are in it, or were before it was alone
+    // a broker that may have lost records stops leading, and leaves the ISR to its other members, or to those from before it
+    // was alone
     let withdraws = |before: &LeaderAndIsr| {
         let leader_stays = state.leader == -1 || state.leader == before.leader;
         let gone = before.isr.iter().filter(|id| !state.isr.contains(id));

@@ -47,7 +47,7 @@ pub(super) fn check(
         }
     }
     let right = match operation {
-        // Who may be a member is looked at elsewhere.
+        // Membership is checked elsewhere.
         Operation::Reconfig { .. } => return Ok(()),
         Operation::Multi { parts } => before.all(parts),
         operation => before.one(operation),

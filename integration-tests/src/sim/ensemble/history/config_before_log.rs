@@ -2,8 +2,8 @@
 
 use super::{CONFIG_BEFORE_LOG, Judgement, broken};
 
-/// A reconfiguration is logged by a server whose files know the one of `known`: whoever starts again must
-/// know that its quorum counts.
+/// Judges a reconfiguration that a server logs while its files have the version `known`. After a restart the server must
+/// know that the new quorum counts.
 pub fn config_logged(server: i64, zxid: i64, known: i64) -> Judgement {
     if known >= zxid {
         return (CONFIG_BEFORE_LOG, Ok(()));

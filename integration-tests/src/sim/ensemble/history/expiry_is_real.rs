@@ -6,9 +6,8 @@ use crate::sim::ensemble::facts::Facts;
 /// A server of this epoch has answered that a session is over.
 pub fn expired(facts: &Facts, session: i64, epoch: i64) -> Judgement {
     let lives = facts.model.session_lives(session, i64::MAX);
-    // A leader that others have replaced, and does not know it yet, cannot know the sessions of the new
-    // one; its answer costs the client a session, and nobody a lock that he holds. A restore since may have
-    // brought the session back.
+    // A leader that has been replaced, and does not know it yet, cannot know the new leader's sessions. Its answer costs the
+    // client a session, but no client loses a lock that it holds. A restore since may have brought the session back.
     let began = facts.model.session_began(session).max(facts.restored);
     let later = began >> 32 > epoch;
     if !lives || later || facts.closing.contains(&session) {

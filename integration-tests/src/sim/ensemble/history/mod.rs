@@ -108,7 +108,7 @@ pub struct Armed {
 pub struct Pending {
     pub xid: i32,
     pub operation: Operation,
-    /// the last write that was acknowledged to anybody when it was sent
+    /// the last write that was acknowledged to any client when it was sent
     pub floor: i64,
 }
 

@@ -10,7 +10,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
         Seen::Established { node, epoch, zxid } => return established(facts, node, epoch, zxid),
         _ => return Verdict::Silent,
     };
-    // Older ones were checked when they were delivered first; what nobody has proposed is Integrity's.
+    // Older ones were checked at their first delivery. Integrity checks for transactions that were never proposed.
     let Ok(path) = facts.beyond(to) else {
         return Verdict::Silent;
     };

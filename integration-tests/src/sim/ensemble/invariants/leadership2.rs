@@ -1,4 +1,4 @@
-//! Leadership2: whoever broadcasts in an epoch is its established leader, and the only one.
+//! Leadership2: a server that broadcasts in an epoch is its established leader, and the only one.
 
 use super::{Facts, Seen, Verdict};
 

@@ -25,8 +25,8 @@ fn proposal(prev: i64, leader: i64) -> Proposal {
     }
 }
 
-/// Server 1 leads epoch 1 and has proposed four transactions: 2 has logged three of them, which are
-/// committed, 3 has logged two. Somebody has proposed another third one, in epoch 2.
+/// Server 1 leads epoch 1 and has proposed four transactions: 2 has logged three of them, which are committed, 3 has logged
+/// two. A different third transaction was proposed in epoch 2.
 fn facts() -> Facts {
     let mut facts = Facts {
         committed: vec![z(1, 1), z(1, 2), z(1, 3)],
@@ -176,7 +176,7 @@ fn every_invariant_has_its_file() {
     }
 }
 
-/// A configuration that only files knew counts beside the one of the history.
+/// A configuration that only files knew counts in addition to that of the history.
 #[test]
 fn a_leader_that_serves_has_a_quorum_of_both_configurations_in_its_epoch() {
     let seen = Seen::Established {

@@ -20,7 +20,7 @@ pub(super) fn edges() -> Vec<Step> {
     steps
 }
 
-/// Requests as long as they may be. Their data is written, although the reply to who reads it is longer.
+/// Requests as long as they may be. Their data is written, although the reply to a read of it is longer.
 fn largest() -> Vec<Step> {
     /// The default of `jute.maxbuffer`, without the header.
     const MAX_LENGTH: usize = 0xfffff - 8;

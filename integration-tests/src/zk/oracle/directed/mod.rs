@@ -1,6 +1,5 @@
-//! Scripted steps: each operation with each way in which it can end, so that a run covers them
-//! whatever the random steps are. Slots: 0 nobody in particular, 1 Alice, 2 the watcher, 3 super, 4 comes
-//! and goes.
+//! Scripted steps: each operation with each way in which it can end, so that a run covers them whatever the random steps
+//! are. Slots: 0 an anonymous client, 1 Alice, 2 the watcher, 3 super, 4 comes and goes.
 
 use proto::zk::OpCode::*;
 
@@ -55,8 +54,8 @@ pub fn all() -> Vec<Step> {
     steps
 }
 
-/// Only what clients send: an ensemble of Apache's answers nobody any more once a follower has passed on
-/// a `reconfig` that is cut short.
+/// Only what real clients send: an ensemble of Apache's stops answering once a follower has forwarded a truncated
+/// `reconfig`.
 pub fn well_formed() -> Vec<Step> {
     let mut steps = sessions();
     steps.extend(nodes::nodes());

@@ -58,7 +58,7 @@ pub(super) fn acls() -> Vec<Step> {
             ));
         }
     }
-    // Who may delete is the parent's business.
+    // The parent's ACL decides which client may delete.
     steps.extend(each(
         ALICE,
         vec![

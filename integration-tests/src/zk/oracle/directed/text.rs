@@ -9,8 +9,7 @@ use crate::zk::oracle::step::{Acls, Connect, Request as R, Step};
 /// Stands in a request where the wrong bytes go.
 const HERE: &str = "???";
 
-/// A wrong byte; one that lacks its second; a longer form than needed; half of a surrogate pair; three
-/// of four.
+/// An invalid byte; a sequence without its second byte; an overlong form; half of a surrogate pair; three bytes of four.
 const WRONG: [&[u8; 3]; 5] = [
     b"a\xffb",
     b"\xc3(\xe9",

@@ -10,7 +10,7 @@ esac
 LOG_DIR=${LOG_DIR:-$kafka_home/logs}
 export LOG_DIR
 
-# Prints the path of one of our programs: beside an installation's scripts, or as cargo built it.
+# Prints the path of one of our programs: next to an installation's scripts, or as cargo built it.
 kafka_binary() {
   local dir
   for dir in "$kafka_home/libs" "$kafka_home/lib" "$kafka_home"/target/{release,quickstart,debug}; do
@@ -82,7 +82,7 @@ pids_of() {
   done
 }
 
-# Prints the ids of the processes that other users run from here, who hide what pids_of looks at.
+# Prints the ids of the processes that other users run from here, which pids_of may not inspect.
 foreign_pids() {
   local line command program
   program=$(readlink -f "$1")
@@ -94,8 +94,8 @@ foreign_pids() {
   done
 }
 
-# Ends every process of program $1, called $2 in the message when there is none. What follows are the script's arguments:
-# whoever names one server must not end them all.
+# Ends every process of program $1, called $2 in the message if none runs. The script's arguments follow: a user who names
+# one server must not end them all.
 stop_server() {
   local pids
   case ${3:-} in

@@ -7,7 +7,7 @@ root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 data=${QUICKSTART_DIR:-$root/quickstart-data}
 zk_port=${QUICKSTART_ZK_PORT:-2181}
 kafka_port=${QUICKSTART_KAFKA_PORT:-9092}
-# Not what install.sh ships: that is optimized for longer than anybody waits for a first look.
+# Not the build that install.sh ships, whose optimization takes too long for a first look.
 programs=$root/target/quickstart
 
 case ${1:-} in
@@ -35,7 +35,7 @@ running() {
   local pid exe
   pid=$(cat "$data/$1.pid" 2> /dev/null) && [ -n "$pid" ] || return 1
   exe=$(readlink "/proc/$pid/exe" 2> /dev/null) || return 1
-  # One that was built anew meanwhile shows as deleted.
+  # A program that was rebuilt meanwhile shows as deleted.
   [ "${exe% (deleted)}" = "$programs/$1" ]
 }
 
@@ -57,7 +57,7 @@ fi
 
 need_rust
 
-# Whoever answers there would be taken for ours, and get the topic.
+# Another server on that port would be taken for ours, and get the topic.
 free_port() { # name port
   running "$1" && return
   (: < "/dev/tcp/127.0.0.1/$2") 2> /dev/null || return 0
@@ -121,7 +121,7 @@ launch() { # name command...: detached, its id in $data/name.pid
 wait_for() { # name command...: until the command works, or the process has ended
   local name=$1 notice
   shift
-  # One try may take as long as all: the line for who waits is printed beside it.
+  # A single attempt may take the whole time, so the notice is printed from the background.
   { sleep 2 > /dev/null 2>&1 && echo "Waiting for $name to answer ..."; } &
   notice=$!
   for _ in $(seq 600); do

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# Sourced by quickstart.sh, test.sh and others, never run: what a fresh Debian machine lacks is installed with apt where the
+# Sourced by quickstart.sh, test.sh and others, never run: what is missing on a fresh Debian is installed with apt where the
 # user is root or has sudo, and named with the exact command otherwise.
 
-# Whether this user may install packages; asks for the password of sudo where somebody is there to type it.
+# Whether this user may install packages. Asks for the password of sudo if the input is a terminal.
 may_install() {
   [ "$(id -u)" = 0 ] && return
   command -v sudo > /dev/null || return
@@ -36,10 +36,10 @@ install_packages() {
 # Whether the version $1 is at least $2.
 at_least() { [ "$(printf '%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; }
 
-# The version of rustc, empty where there is none.
+# The version of rustc, or nothing if it is not installed.
 rust_version() { { rustc --version 2> /dev/null || true; } | cut -d' ' -f2; }
 
-# Debian 12 ships newer compilers beside its old default, under other package names.
+# Debian 12 ships newer compilers in addition to its old default, under other package names.
 rust_package() { # rustc, cargo, rustfmt or clippy
   local codename
   codename=$(. /etc/os-release 2> /dev/null; echo "${VERSION_CODENAME:-}")

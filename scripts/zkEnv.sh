@@ -53,7 +53,7 @@ USER=${USER:-$(id -un)}
 HOSTNAME=${HOSTNAME:-$(uname -n)}
 export SERVER_JVMFLAGS CLIENT_JVMFLAGS JVMFLAGS
 
-# Prints the path of one of our programs: beside an installation's scripts, or as cargo built it.
+# Prints the path of one of our programs: next to an installation's scripts, or as cargo built it.
 zoo_binary() {
   local dir
   for dir in "$ZOOBINDIR/../lib" "$ZOOBINDIR/../libs" "$ZOOBINDIR" "$ZOOBINDIR"/../target/{release,quickstart,debug}; do

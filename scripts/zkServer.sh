@@ -109,7 +109,8 @@ config_of() {
   esac
 }
 
-# Whether process $1 runs and serves our data, whoever's it is. The number of an old pid file may be another server's by now.
+# Whether process $1 runs and serves our data, whichever user owns it. The number of an old pid file may be another server's
+# by now.
 is_server() {
   case $1 in '' | *[!0-9]*) return 1 ;; esac
   [ -d "/proc/$1" ] || return 1
@@ -145,7 +146,8 @@ find_other() {
   done
 }
 
-# Prints the service of systemd whose main process is $1. What a service such as cron has merely started is none.
+# Prints the service of systemd whose main process is $1. A process that a service such as cron has merely started does not
+# count.
 service_of() {
   local unit
   unit=$(sed -n 's|.*/\([^/]*\)\.service.*|\1|p' "/proc/$1/cgroup" 2> /dev/null | head -n 1)
@@ -218,7 +220,7 @@ ask() {
   fi
 }
 
-# Whether somebody answers there.
+# Whether a server answers on the client port.
 answers() {
   ask > /dev/null
 }
@@ -237,7 +239,7 @@ start() {
     [ -z "$service" ] || echo "systemd has started it: see systemctl status $service" >&2
     exit 1
   fi
-  # Before anything runs that nobody could stop.
+  # Checked first, so that no server starts that could not be stopped.
   if ! { mkdir -p "$(dirname "$pid_file")" && : >> "$pid_file"; } 2> /dev/null; then
     no_pid
   fi
@@ -246,8 +248,8 @@ start() {
     echo "cannot write $out: $(remedy_for "$ZOO_LOG_DIR"), or set ZOO_LOG_DIR" >&2
     exit 1
   fi
-  # It serves, it has ended, or it is still reading its files after five seconds. Who answers before it runs
-  # has its port, and proves nothing afterwards: it will end and log that.
+  # Waits until the server serves, has ended, or is still reading its files after five seconds. An answer before the start
+  # comes from another program on its port, so later answers prove nothing: the server will end and log that.
   local pid tries limit=50 is_taken= since=$SECONDS
   find_client_port > /dev/null
   if answers; then
@@ -342,7 +344,7 @@ status() {
   [ -z "$service" ] || echo "Process $other is a service of systemd: systemctl status $service" >&2
   if [ -z "$mode" ]; then
     echo "Error contacting service. It is probably not running."
-    # A member without a quorum, or somebody else's port.
+    # A member without a quorum, or another program's port.
     [ -z "$answer" ] || echo "But it answers: $answer; see the newest lines in $ZOO_LOG_DIR" >&2
     exit 1
   fi
@@ -364,7 +366,7 @@ case $command in
     fi
     ;;
   print-cmd)
-    # Whoever runs it need not have the environment that this script has.
+    # The caller of the printed command may not have this script's environment.
     read -r -d '' -a flags <<< "$SERVER_JVMFLAGS $JVMFLAGS"
     printf '"%s"' "$program"
     printf ' "%s"' "${options[@]}" "${flags[@]}"

@@ -2,7 +2,7 @@
 # Sourced by package.sh and test.sh, never run: a compiler, Rust's standard library and a linker for another machine,
 # unpacked below $tools. Nothing is installed, so the system's packages stay as they are, and an ordinary user can do it.
 
-# shellcheck disable=SC2154 # who sources this sets root
+# shellcheck disable=SC2154 # the sourcing script sets root
 tools=$root/target/packages/tools
 # The C library of Debian 11.
 libc=2.31
@@ -81,7 +81,7 @@ CONF
   # A source that is away may be one that is not needed.
   APT_CONFIG=$work/apt.conf apt-get update -q=2 || true
   package=$(rust_package rustc)
-  # Of what it depends on, what this machine lacks comes along.
+  # Dependencies that are missing on this machine are downloaded too.
   APT_CONFIG=$work/apt.conf apt-get install -y -q=2 --download-only --reinstall --no-install-recommends \
     "$package" "libstd-rust${package#rustc}-dev" "libstd-rust${package#rustc}-dev:$1" > "$work/log" || {
     cat "$work/log" >&2

@@ -1,4 +1,4 @@
-//! Output of `broker --check` for secured listeners.
+//! Output of `--check` for secured listeners and ports.
 
 use std::process::Command;
 
@@ -38,4 +38,46 @@ fn check_names_certificates_users_and_open_listeners() {
     for part in ["geheim", "connect to pi1", "SASL_SSL accepts any client"] {
         assert!(!printed.contains(part), "{part}\n{printed}");
     }
+}
+
+#[test]
+fn check_names_users_and_open_ports_of_zookeeper() {
+    let dir = tempfile::tempdir().unwrap();
+    let (jaas, file) = (dir.path().join("jaas"), dir.path().join("zoo.cfg"));
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    let users = format!(
+        "Server {{ {module} user_alice=\"geheim\"; }};\nQuorumServer {{ {module} user_zk=\"geheim\"; }};\n\
+         QuorumLearner {{ {module} username=\"zk\" password=\"geheim\"; }};\n"
+    );
+    std::fs::write(&jaas, users).unwrap();
+    std::fs::write(dir.path().join("myid"), "1").unwrap();
+    let check = |lines: &str| {
+        let members = (1..=3).map(|id| format!("server.{id}=127.0.0.{id}:2888:3888\n"));
+        let text = format!(
+            "dataDir={}\nclientPort=2181\ntickTime=2000\ninitLimit=5\nsyncLimit=2\n{}{lines}\
+             authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n",
+            dir.path().display(),
+            members.collect::<String>()
+        );
+        std::fs::write(&file, text).unwrap();
+        let mut check = Command::new(binary("zk-server"));
+        check.arg(format!(
+            "-Djava.security.auth.login.config={}",
+            jaas.display()
+        ));
+        check.arg("--check").arg(&file);
+        run(check, b"").success()
+    };
+    let open = check("");
+    let closed = check(
+        "sessionRequireClientSASLAuth=true\nquorum.auth.enableSasl=true\n\
+         quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true\n",
+    );
+    for part in ["port 2181 accepts any client", "accept any server"] {
+        assert!(
+            open.contains(part) && !closed.contains(part),
+            "{open}{closed}"
+        );
+    }
+    assert!(closed.contains("users: alice") && !closed.contains("geheim"));
 }

@@ -9,6 +9,7 @@
 )]
 
 mod cleanup;
+mod open_ports;
 mod snapshot;
 mod txnlog;
 mod why;
@@ -187,6 +188,9 @@ fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
     if let Err(error) = check_certificates(config) {
         print_error(&error);
         return ExitCode::from(UNEXPECTED);
+    }
+    for line in open_ports::describe(config) {
+        println!("{line}");
     }
     for note in &config.notes {
         println!("note: {note}");

@@ -56,7 +56,6 @@ pub struct QuorumTls {
 /// The settings of the keys that begin with `ssl.` or `ssl.quorum.`.
 fn tls_settings(set: &mut Settings, prefix: &str) -> Result<TlsSettings, ConfigError> {
     let key = |name: &str| format!("{prefix}{name}");
-    let (tls12, tls13) = protocols(set, &key("enabledProtocols"))?;
     let client_auth = match set.text(&key("clientAuth")).to_lowercase().as_str() {
         "" | "need" => ClientAuth::Need,
         "want" => ClientAuth::Want,
@@ -68,6 +67,17 @@ fn tls_settings(set: &mut Settings, prefix: &str) -> Result<TlsSettings, ConfigE
             )));
         }
     };
+    settings_with(set, prefix, client_auth)
+}
+
+/// The stores, protocols and cipher suites of the keys that begin with `prefix`.
+pub(super) fn settings_with(
+    set: &mut Settings,
+    prefix: &str,
+    client_auth: ClientAuth,
+) -> Result<TlsSettings, ConfigError> {
+    let key = |name: &str| format!("{prefix}{name}");
+    let (tls12, tls13) = protocols(set, &key("enabledProtocols"))?;
     let ciphers = set.text(&key("ciphersuites"));
     let ciphers = ciphers.split(',').map(|name| trim(name).to_owned());
     Ok(TlsSettings {

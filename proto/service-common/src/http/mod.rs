@@ -1,4 +1,4 @@
-//! A small HTTP/1.1 server for metrics and administration: one handler, GET and POST, idle connections
+//! A small HTTP/1.1 server for metrics and administration: one handler, GET and POST, TLS, idle connections
 //! closed. Bodies go piece by piece in both directions where they are long, else they are bounded. Not
 //! meant for anything that must scale.
 #![allow(
@@ -7,7 +7,7 @@
 )]
 
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,11 +23,20 @@ use tokio::net::TcpListener;
 
 mod body;
 mod connection_slots;
+mod socket;
 
 pub use body::{Content, RequestBody};
+pub use socket::Https;
 
 use body::Outgoing;
 use connection_slots::{ConnectionSlots, Visit};
+use socket::Socket;
+
+/// Value of `Strict-Transport-Security`, as Apache's servers send it.
+const ONLY_HTTPS: &str = "max-age=86400; includeSubDomains";
+
+/// Headers that proxies add.
+const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
 /// Request of a client.
 #[derive(Debug)]
@@ -40,8 +49,31 @@ pub struct Request {
     pub accept: Option<String>,
     pub authorization: Option<String>,
     pub forwarded_for: Option<String>,
+    /// a proxy has added one of its headers
+    pub is_forwarded: bool,
+    /// the header `Host`
+    pub host: Option<String>,
+    /// subject of the client's certificate
+    pub subject: Option<String>,
     pub body: RequestBody,
     pub peer: SocketAddr,
+}
+
+impl Request {
+    /// Whether `Host` is `localhost` or a loopback address. No other site can have such a name.
+    pub fn is_for_localhost(&self) -> bool {
+        self.host.as_deref().is_some_and(is_localhost)
+    }
+}
+
+fn is_localhost(host: &str) -> bool {
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        _ => host,
+    };
+    let address = name.trim_start_matches('[').trim_end_matches(']');
+    name.eq_ignore_ascii_case("localhost")
+        || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 #[derive(Debug)]
@@ -90,12 +122,29 @@ pub struct Limits {
 /// Connections at a time when file descriptors are short.
 const CROWDED: usize = 2;
 
-/// Serves until the future is dropped.
+/// Serves plain text until the future is dropped.
 pub async fn serve<H, F>(listener: TcpListener, limits: Limits, handler: H)
 where
     H: Fn(Request) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
+    serve_with_tls(listener, None, limits, handler).await;
+}
+
+/// Serves until the future is dropped, with TLS if `https` is given.
+pub async fn serve_with_tls<H, F>(
+    listener: TcpListener,
+    https: Option<Https>,
+    limits: Limits,
+    handler: H,
+) where
+    H: Fn(Request) -> F + Send + Sync + 'static,
+    F: Future<Output = Response> + Send + 'static,
+{
+    if let Some(https) = &https {
+        https.acceptor.live().watch();
+    }
+    let https = Arc::new(https);
     let handler = Arc::new(handler);
     let slots = Arc::new(ConnectionSlots::default());
     loop {
@@ -113,13 +162,28 @@ where
         let most = if crowded { CROWDED } else { usize::MAX };
         let place = slots.enter(limits.connections.min(most)).await;
         let (handler, holder) = (handler.clone(), place.holder.clone());
+        let https = https.clone();
         tokio::spawn(async move {
+            let accepted = tokio::select! {
+                socket = Socket::accept(stream, peer, (*https).as_ref(), limits.idle) => socket,
+                () = holder.leave.notified() => None,
+            };
+            let Some(mut socket) = accepted else {
+                return;
+            };
+            let (is_tls, subject) = (socket.is_tls(), socket.subject.take());
             let service = service_fn(|request| {
-                let (handler, place) = (&handler, &place);
+                let (handler, place, subject) = (&handler, &place, subject.clone());
                 async move {
                     let visit = place.visit();
-                    let request = read(request, peer, limits, &visit);
-                    let response = handler(request).await;
+                    let request = read(request, peer, subject, limits, &visit);
+                    // A browser would apply the header to all ports of localhost.
+                    let is_strict = is_tls && !request.is_for_localhost();
+                    let mut response = handler(request).await;
+                    if is_strict {
+                        let header = ("strict-transport-security", ONLY_HTTPS.to_owned());
+                        response.headers.push(header);
+                    }
                     Ok::<_, std::convert::Infallible>(render(response, visit, limits))
                 }
             });
@@ -129,7 +193,7 @@ where
                 .max_buf_size(64 << 10)
                 // One that has closed its side (`nc -N`) waits for the answer.
                 .half_close(true)
-                .serve_connection(TokioIo::new(stream), service);
+                .serve_connection(TokioIo::new(socket), service);
             tokio::select! {
                 ended = connection => if let Err(error) = ended {
                     tracing::debug!("HTTP connection of {peer}: {error}");
@@ -146,6 +210,7 @@ where
 fn read(
     request: hyper::Request<Incoming>,
     peer: SocketAddr,
+    subject: Option<String>,
     limits: Limits,
     visit: &Visit,
 ) -> Request {
@@ -160,6 +225,11 @@ fn read(
         accept: header(hyper::header::ACCEPT),
         authorization: header(hyper::header::AUTHORIZATION),
         forwarded_for: header(HeaderName::from_static("x-forwarded-for")),
+        is_forwarded: PROXY_HEADERS
+            .iter()
+            .any(|name| parts.headers.contains_key(*name)),
+        host: header(hyper::header::HOST),
+        subject,
         method: parts.method,
         body: RequestBody::new(body, limits.idle, visit.presence()),
         peer,
@@ -217,6 +287,18 @@ pub fn decode(text: &str) -> String {
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Encodes text as a value of a query.
+pub fn encode(text: &str) -> String {
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
+            true => encoded.push(char::from(byte)),
+            false => encoded.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    encoded
 }
 
 #[cfg(test)]

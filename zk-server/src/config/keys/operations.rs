@@ -5,7 +5,9 @@ use crate::config::key::Kind::{Bool, Int, Long, Text};
 
 const NO_JVM: &str = "there is no JVM here whose pauses could be watched";
 const JMX: &str = "there is no JMX here";
-const ADMIN_TLS: &str = "TLS on the AdminServer is not served yet: take the line out";
+const ADMIN_TLS: &str = "admin_server_serves_https";
+const METRICS_TLS: &str = "metrics_are_served_over_https";
+const STORE_TYPE: &str = "the content of the file shows its format";
 
 pub(super) const KEYS: &[Key] = &[
     Key::prop(
@@ -57,6 +59,14 @@ pub(super) const KEYS: &[Key] = &[
     )
     .held_by("the_admin_server_follows_its_keys"),
     Key::prop(
+        "admin.status",
+        Text,
+        "local",
+        "none",
+        "clients that get the status page: local, all or off",
+    )
+    .held_by("page_of_zk_server_guards_access_and_znodes"),
+    Key::prop(
         "admin.httpVersion",
         Int,
         "11",
@@ -71,7 +81,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "TLS and plain text on the AdminServer's port",
     )
-    .refused(&["false"], ADMIN_TLS),
+    .held_by(ADMIN_TLS),
     Key::prop(
         "admin.forceHttps",
         Bool,
@@ -79,15 +89,15 @@ pub(super) const KEYS: &[Key] = &[
         "3.7.1",
         "TLS only on the AdminServer's port",
     )
-    .refused(&["false"], ADMIN_TLS),
+    .held_by(ADMIN_TLS),
     Key::prop(
         "admin.needClientAuth",
         Bool,
         "false",
         "3.9",
-        "the AdminServer asks for client certificates",
+        "clients of the AdminServer with TLS must show a certificate",
     )
-    .refused(&["false"], ADMIN_TLS),
+    .held_by(ADMIN_TLS),
     Key::prop(
         "admin.snapshot.enabled",
         Bool,
@@ -143,10 +153,87 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "port of the metrics endpoint with TLS",
     )
-    .refused(
-        &["-1"],
-        "metrics with TLS are not served yet: take the line out, and set metricsProvider.httpPort",
-    ),
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.keyStore.location",
+        Text,
+        "",
+        "3.10",
+        "file with the private key and certificate of the metrics endpoint",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.keyStore.password",
+        Text,
+        "",
+        "3.10",
+        "its password",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.keyStore.type",
+        Text,
+        "",
+        "3.10",
+        "its format",
+    )
+    .noted(STORE_TYPE),
+    Key::cfg(
+        "metricsProvider.ssl.trustStore.location",
+        Text,
+        "",
+        "3.10",
+        "file with the certificates by which clients of the metrics endpoint are trusted",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.trustStore.password",
+        Text,
+        "",
+        "3.10",
+        "its password",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.trustStore.type",
+        Text,
+        "",
+        "3.10",
+        "its format",
+    )
+    .noted(STORE_TYPE),
+    Key::cfg(
+        "metricsProvider.ssl.need.client.auth",
+        Bool,
+        "true",
+        "3.10",
+        "clients must show a certificate",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.want.client.auth",
+        Bool,
+        "true",
+        "3.10",
+        "clients that need no certificate are asked for one",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.enabledProtocols",
+        Text,
+        "",
+        "3.10",
+        "TLSv1.2, TLSv1.3 or both, with a comma; both when unset",
+    )
+    .held_by(METRICS_TLS),
+    Key::cfg(
+        "metricsProvider.ssl.ciphersuites",
+        Text,
+        "",
+        "3.10",
+        "cipher suites, with commas; all that are safe when unset",
+    )
+    .held_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.exportJvmInfo",
         Bool,

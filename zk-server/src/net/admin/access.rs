@@ -41,7 +41,13 @@ pub(super) fn check(request: &Request, net: &Net) -> Result<(), Refused> {
     let checked = net.core.with(|server| {
         let providers = &server.settings().providers;
         // The scheme of ensembles proves nobody.
-        let ids: Vec<Identity> = match providers.authenticate(scheme, auth, &address) {
+        let proof = match &request.subject {
+            Some(subject) if scheme == "x509" && providers.x509 => {
+                Proof::Proved(providers.of_certificate(subject))
+            }
+            _ => providers.authenticate(scheme, auth, &address),
+        };
+        let ids: Vec<Identity> = match proof {
             Proof::Proved(ids) => ids,
             _ => return Err(NOT_AUTHENTICATED),
         };

@@ -99,6 +99,7 @@ pub struct Figures {
     rejected: u64,
     sessionless_expired: u64,
     dropped: u64,
+    insecure_admin: u64,
     /// TLS handshakes: under way, failed, and closed because there were too many
     handshakes: [u64; 3],
     open_files: u64,
@@ -144,6 +145,7 @@ impl Figures {
             rejected: net.admission.rejected.get(),
             sessionless_expired: net.counters.sessionless_expired.get(),
             dropped: net.counters.dropped.get(),
+            insecure_admin: net.counters.insecure_admin.get(),
             handshakes: net.secure.as_ref().map_or([0; 3], |secure| {
                 let under_way = secure.handshakes() as u64;
                 [under_way, secure.failed.get(), secure.exceeded.get()]
@@ -281,6 +283,7 @@ impl Figures {
     fn counter(&self, name: &str) -> u64 {
         let stats = &self.core.stats;
         match name {
+            "insecure_admin_count" => self.insecure_admin,
             "unsuccessful_handshake" => self.handshakes[1],
             "tls_handshake_exceeded" => self.handshakes[2],
             "throttled_ops" => stats.throttled_ops,

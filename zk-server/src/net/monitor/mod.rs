@@ -6,6 +6,7 @@ mod figures;
 mod member;
 mod names;
 mod namespaces;
+mod serve;
 
 use std::path::Path;
 
@@ -22,6 +23,7 @@ use crate::zab::leader::ProposalSizes;
 use super::Net;
 pub use figures::Figures;
 pub use member::{Member, zab_name};
+pub use serve::serve;
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {

@@ -3,8 +3,7 @@
 //! that a standalone server does not have stay at zero, as they do in Java. So do, on every server, those
 //! of events that do not happen here:
 //!
-//! - with TLS: `insecure_admin_count`, `cnxn_closed_without_zk_server_running` (both count only where a port
-//!   takes TLS), `non_mtls_*`
+//! - with TLS: `cnxn_closed_without_zk_server_running` (it counts only where a port takes TLS), `non_mtls_*`
 //! - with Netty, a JVM or cached replies: `netty_*`, `jvm_*`, `response_packet_*`
 //! - `*dead_watcher*`: watches end with their connection, none is left to be cleaned up later
 //! - `requests_not_forwarded_to_commit_processor`, `skip_learner_request_to_next_processor_count`: there is no

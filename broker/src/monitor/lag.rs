@@ -131,7 +131,10 @@ impl LagReader {
                         return own_ends(&broker, partitions).await;
                     }
                     match connections.to(&broker, leader).await {
-                        Ok(connection) => ask(&connection, partitions).await,
+                        Ok(connection) => {
+                            let found = list_offsets(&connection, partitions, LATEST).await;
+                            found.into_iter().map(|(at, (end, _))| (at, end)).collect()
+                        }
                         Err(_) => Vec::new(),
                     }
                 };
@@ -190,16 +193,18 @@ async fn own_ends(broker: &Broker, partitions: Vec<TopicPartition>) -> Vec<(Topi
     ends.collect()
 }
 
-async fn ask(
+/// Asks a leader for the offset at `timestamp` of each partition, with the timestamp of that record.
+pub(super) async fn list_offsets(
     connection: &Connection,
     partitions: Vec<TopicPartition>,
-) -> Vec<(TopicPartition, i64)> {
+    timestamp: i64,
+) -> Vec<(TopicPartition, (i64, i64))> {
     let mut topics: BTreeMap<Arc<str>, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for at in partitions {
         let of_topic = topics.entry(at.topic).or_default();
         of_topic.push(ListOffsetsPartition {
             partition_index: at.partition,
-            timestamp: LATEST,
+            timestamp,
             ..ListOffsetsPartition::default()
         });
     }
@@ -230,7 +235,10 @@ async fn ask(
             };
             // version 0 answers with a list
             let first = found.old_style_offsets.first();
-            (at, first.copied().unwrap_or(found.offset))
+            (
+                at,
+                (first.copied().unwrap_or(found.offset), found.timestamp),
+            )
         }));
     }
     ends

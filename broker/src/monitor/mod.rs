@@ -1,8 +1,9 @@
 //! Export of metrics for Prometheus: `export` puts counters, and what their owners have at that moment, under the
 //! names that Kafka's MBeans have behind the JMX exporter; `serve` is the HTTP endpoint. `lag` asks
-//! leaders for the lag of consumer groups. `overview` is for SIGQUIT.
+//! leaders for the lag of consumer groups. `overview` is for SIGQUIT. `status` is the status page.
 
 mod export;
 mod lag;
 pub(crate) mod overview;
 pub(crate) mod serve;
+mod status;

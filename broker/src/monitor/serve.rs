@@ -1,4 +1,4 @@
-//! The HTTP endpoint for Prometheus, where `metrics.http.port` is set. Its failure to bind never
+//! The HTTP endpoint for Prometheus and the status page, where `metrics.http.port` is set. Its failure to bind never
 //! stops the broker.
 #![allow(clippy::disallowed_methods, reason = "starts the endpoint's task")]
 
@@ -10,9 +10,10 @@ use tracing::{info, warn};
 
 use super::export;
 use super::lag::LagReader;
+use super::status::StatusPage;
 use crate::service::Broker;
 
-/// Serves `/metrics` from now on, until the runtime ends.
+/// Serves `/metrics` and the status page from now on, until the runtime ends.
 pub(crate) async fn start(broker: &Arc<Broker>) {
     let config = broker.config();
     let Some(port) = config.metrics_http_port else {
@@ -42,12 +43,23 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     };
     let broker = broker.clone();
     let lags = Arc::new(LagReader::default());
+    let page = Arc::new(StatusPage::new(&broker, port));
+    let watched = page.clone();
+    tokio::spawn(async move { watched.watch_brokers().await });
     tokio::spawn(serve(listener, limits, move |request| {
-        answer(broker.clone(), lags.clone(), request)
+        answer(broker.clone(), lags.clone(), page.clone(), request)
     }));
 }
 
-async fn answer(broker: Arc<Broker>, lags: Arc<LagReader>, request: Request) -> Response {
+async fn answer(
+    broker: Arc<Broker>,
+    lags: Arc<LagReader>,
+    page: Arc<StatusPage>,
+    request: Request,
+) -> Response {
+    if let Some(route) = page.route(&request) {
+        return page.answer(route).await;
+    }
     if request.path != "/metrics" {
         return Response::not_found();
     }

@@ -1,45 +1,82 @@
-//! The AdminServer: commands over HTTP with JSON answers (Java: `JettyAdminServer`, `Commands`). Its
-//! failure to start never stops the server.
+//! The AdminServer: commands over HTTP with JSON answers (Java: `JettyAdminServer`, `Commands`). It also
+//! serves the status page. Its failure to start never stops the server.
 
 mod access;
 mod commands;
 mod member;
 mod shed;
 mod snapshots;
+mod status;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
 use serde_json::{Map, Value, json};
-use service_common::http::{Limits, Request, Response};
+use service_common::http::{Https, Limits, Request, Response};
+use service_common::tls::Acceptor;
 use tokio::net::TcpListener;
 
 use super::Net;
+use crate::config::Admin;
 use commands::Run;
+use status::StatusPage;
 
-/// Binds the port; an error names the process that holds it, if that can be known.
-pub async fn bind(address: &str, port: u16) -> Result<TcpListener, String> {
+/// The AdminServer's port, bound and not served yet.
+#[derive(Debug)]
+pub struct Port {
+    listener: TcpListener,
+    acceptor: Option<Acceptor>,
+}
+
+impl Port {
+    pub fn number(&self) -> Option<u16> {
+        Some(self.listener.local_addr().ok()?.port())
+    }
+}
+
+/// Reads the stores and binds the port. The error names the cause and the remedy.
+pub async fn bind(admin: &Admin) -> Result<Port, String> {
+    let acceptor = admin.tls.as_ref().map(|tls| tls.acceptor()).transpose()?;
+    let (address, port) = (&admin.address, admin.port);
     match service_common::listen::on(address, port).await {
-        Ok(listener) => Ok(listener),
+        Ok(listener) => Ok(Port { listener, acceptor }),
         Err(error) => {
             let holder = service_common::port_holder::of_port(port)
                 .map_or_else(String::new, |who| format!(", which {who} holds"));
-            Err(format!("cannot bind {address}:{port}{holder}: {error}"))
+            Err(format!(
+                "cannot bind {address}:{port}{holder}: {error}. Change admin.serverPort, or set \
+                 admin.enableServer=false in zoo.cfg"
+            ))
         }
     }
 }
 
 /// Serves until it is dropped.
-pub async fn serve(listener: TcpListener, net: Arc<Net>) {
+pub async fn serve(port: Port, net: Arc<Net>) {
+    let admin = &net.config.admin;
     let limits = Limits {
-        idle: Duration::from_millis(net.config.admin.idle_timeout_ms.max(1)),
+        idle: Duration::from_millis(admin.idle_timeout_ms.max(1)),
         connections: 64,
         crowded_from: net.descriptors.crowded_from(),
     };
-    service_common::http::serve(listener, limits, move |request| {
-        let net = net.clone();
-        async move { answer(request, &net).await }
+    let is_unified = admin.tls.as_ref().is_some_and(|tls| tls.is_unified);
+    let https = port.acceptor.map(|acceptor| Https {
+        acceptor,
+        plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
+    });
+    let page = Arc::new(StatusPage::new(&net));
+    service_common::http::serve_with_tls(port.listener, https, limits, move |request| {
+        let (net, page) = (net.clone(), page.clone());
+        async move {
+            // The list of commands keeps its path, also where `admin.commandURL` is `/`.
+            let base = net.config.admin.command_url.trim_end_matches('/');
+            let is_list = request.path.trim_end_matches('/') == base;
+            match page.route(&request).filter(|_| !is_list) {
+                Some(route) => page.answer(route, &net).await,
+                None => answer(request, &net).await,
+            }
+        }
     })
     .await;
 }

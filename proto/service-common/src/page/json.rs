@@ -1,0 +1,69 @@
+//! A page as JSON. The name of a column or a fact becomes a field: `In sync` is `in_sync`.
+
+use serde_json::{Map, Value, json};
+
+use super::model::{Cell, Finding, Page, Table};
+use super::site::Site;
+
+const FORMAT_VERSION: u32 = 1;
+
+pub(super) fn page(site: &Site, page: &Page, now_ms: i64) -> String {
+    let verdict = page.verdict();
+    let facts = page.facts.iter();
+    let facts: Map<_, _> = facts.map(|(name, cell)| field(name, cell)).collect();
+    let tables = page.tables.iter();
+    let tables: Map<_, _> = tables.map(|one| (one.id.to_owned(), table(one))).collect();
+    let value = json!({
+        "version": FORMAT_VERSION,
+        "service": site.service,
+        "server": site.server,
+        "host": site.host,
+        "time_ms": now_ms,
+        "level": verdict.map(|(level, _)| level.name()),
+        "verdict": verdict.map(|(_, sentence)| sentence),
+        "findings": Value::Array(page.findings.iter().map(finding).collect()),
+        "notes": page.notes,
+        "facts": Value::Object(facts),
+        "data": page.data,
+        "tables": Value::Object(tables),
+    });
+    format!("{value:#}\n")
+}
+
+fn finding(finding: &Finding) -> Value {
+    json!({
+        "id": finding.id,
+        "level": finding.level.name(),
+        "about": finding.about,
+        "sentence": finding.sentence,
+        "command": finding.command,
+        "since_ms": finding.since_ms,
+        "noticed_ms": finding.noticed_ms,
+        "why": finding.why,
+    })
+}
+
+fn table(table: &Table) -> Value {
+    let rows = table.rows.iter().map(|row| {
+        let fields = table.columns.iter().zip(row);
+        Value::Object(fields.map(|(name, cell)| field(name, cell)).collect())
+    });
+    json!({ "total": table.total, "skipped": table.skipped, "rows": Value::Array(rows.collect()) })
+}
+
+fn field(name: &str, cell: &Cell) -> (String, Value) {
+    let value = match cell {
+        Cell::Unknown => Value::Null,
+        Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.as_str().into(),
+        Cell::Number(number) | Cell::Time(number) => (*number).into(),
+        Cell::Bytes(bytes) => (*bytes).into(),
+        Cell::State(_, word) => (*word).into(),
+        Cell::Replicas(replicas) => {
+            let each = replicas.iter();
+            each.map(|(id, is_in_sync)| json!({ "broker": id, "in_sync": is_in_sync }))
+                .collect()
+        }
+        Cell::Disk { free, total } => json!({ "free": free, "total": total }),
+    };
+    (name.to_lowercase().replace(' ', "_"), value)
+}

@@ -1,0 +1,40 @@
+//! One computation for all viewers. Its result is freed when it expires, so an idle service holds no memory for it.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reads the clock, and starts the task that frees a result"
+)]
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Mutex;
+
+#[derive(Debug)]
+pub struct Shared<T> {
+    lifetime: Duration,
+    last: Mutex<Option<(Instant, Weak<T>)>>,
+}
+
+impl<T: Send + Sync + 'static> Shared<T> {
+    pub fn new(lifetime: Duration) -> Self {
+        let last = Mutex::default();
+        Self { lifetime, last }
+    }
+
+    /// Returns the last result, or that of `compute` if the last one has expired.
+    pub async fn get(&self, compute: impl Future<Output = T>) -> Arc<T> {
+        let mut last = self.last.lock().await;
+        let fresh = last.as_ref().filter(|(at, _)| at.elapsed() < self.lifetime);
+        if let Some(result) = fresh.and_then(|(_, result)| result.upgrade()) {
+            return result;
+        }
+        let result = Arc::new(compute.await);
+        *last = Some((Instant::now(), Arc::downgrade(&result)));
+        let (kept, lifetime) = (result.clone(), self.lifetime);
+        tokio::spawn(async move {
+            tokio::time::sleep(lifetime).await;
+            drop(kept);
+        });
+        result
+    }
+}

@@ -1,0 +1,117 @@
+//! Numbers, sizes, times and users' names as the page prints them.
+
+use crate::local_time::LocalTime;
+
+/// Replaces control characters, and those that are invisible or reorder text, with escapes such as `\u{202e}`.
+pub(super) fn visible(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        let is_hidden = c.is_control()
+            || matches!(c, '\u{ad}' | '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}')
+            || matches!(c, '\u{2060}'..='\u{2069}' | '\u{feff}');
+        match is_hidden {
+            true => shown.extend(c.escape_unicode()),
+            false => shown.push(c),
+        }
+    }
+    shown
+}
+
+/// `1,234,567`
+pub(super) fn grouped(number: i64) -> String {
+    let digits = number.unsigned_abs().to_string();
+    let mut text = String::from(if number < 0 { "-" } else { "" });
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at) % 3 == 0 {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// `1 broker`, `3 brokers`
+pub fn counted(count: usize, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    let count = grouped(i64::try_from(count).unwrap_or(i64::MAX));
+    format!("{count} {noun}{plural}")
+}
+
+/// `512 B`, `1.5 MiB`, `27 GiB`
+pub fn size(bytes: u64) -> String {
+    let units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    let power = bytes.max(1).ilog2() / 10;
+    let tenths = (u128::from(bytes) * 10) >> (power * 10);
+    let unit = units[power as usize];
+    match power > 0 && tenths < 100 {
+        true => format!("{}.{} {unit}", tenths / 10, tenths % 10),
+        false => format!("{} {unit}", tenths / 10),
+    }
+}
+
+/// The local time of day, with the date unless it is today's.
+pub(super) fn clock(ms: i64, now_ms: i64) -> String {
+    let (at, now) = (LocalTime::at(ms), LocalTime::at(now_ms));
+    let time = format!("{:02}:{:02}:{:02}", at.hour, at.minute, at.second);
+    match (at.year, at.month, at.day) == (now.year, now.month, now.day) {
+        true => time,
+        false => format!("{}-{:02}-{:02} {time}", at.year, at.month, at.day),
+    }
+}
+
+/// `3 min ago`
+pub(super) fn age(ms: i64, now_ms: i64) -> String {
+    let seconds = now_ms.abs_diff(ms) / 1000;
+    let span = match seconds {
+        ..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds / 60),
+        7200..172_800 => format!("{} h", seconds / 3600),
+        _ => format!("{} days", seconds / 86_400),
+    };
+    match ms > now_ms && seconds > 0 {
+        true => format!("in {span}"),
+        false => format!("{span} ago"),
+    }
+}
+
+/// Whether a host name is safe in a command. One from a znode can be any text.
+fn is_plain(host: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-_:".contains(c);
+    host.starts_with(|c: char| c.is_ascii_alphanumeric()) && host.chars().all(is_allowed)
+}
+
+/// A command for the machine with this name.
+pub(super) fn on_host(host: Option<&str>, command: &str) -> String {
+    match host {
+        Some(host) if is_plain(host) && host != "localhost" && !host.starts_with("127.") => {
+            format!("ssh {host} {command}")
+        }
+        _ => command.to_owned(),
+    }
+}
+
+/// The command that shows whether a machine is on the network.
+pub(super) fn ping(host: &str) -> String {
+    format!("ping -c 3 {}", if is_plain(host) { host } else { "HOST" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_sizes_are_short() {
+        let numbers = [0, 999, 1000, -1_234_567].map(grouped);
+        assert_eq!(numbers, ["0", "999", "1,000", "-1,234,567"]);
+        let sizes = [0, 1023, 1536, 27 << 30, u64::MAX].map(size);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "27 GiB", "15 EiB"]);
+    }
+
+    #[test]
+    fn only_plain_host_names_get_into_commands() {
+        assert_eq!(on_host(Some("pi-node13"), "df"), "ssh pi-node13 df");
+        for host in ["a;reboot", "-oProxyCommand=x", "$(x)", "", "localhost"] {
+            assert_eq!(on_host(Some(host), "df"), "df");
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The status page of zk-server: the ensemble, the znodes that `world` may read, and a Kafka cluster among them.
+
+mod kafka;
+mod servers;
+mod tree;
+mod znodes;
+
+use std::time::Duration;
+
+use service_common::http::{Request, Response};
+use service_common::page::{
+    Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble, size,
+};
+
+use crate::net::Net;
+use kafka::Kafka;
+use servers::Servers;
+use tree::PublicTree;
+
+const MENU: &[(&str, &str)] = &[
+    ("Overview", "?"),
+    ("Znodes", "?znode=/"),
+    ("Largest", "?largest"),
+];
+
+/// Viewers share the state of the cluster for this time.
+const CLUSTER_LIFETIME: Duration = Duration::from_secs(1);
+/// Viewers share a walk through all znodes for this time.
+const LARGEST_LIFETIME: Duration = Duration::from_secs(10);
+/// A certificate that expires within this many days is a finding.
+const CERTIFICATE_WARNING_DAYS: i64 = 30;
+
+const NO_KAFKA: &str = "This server has no znodes of Kafka that `world` may read.";
+
+pub(super) struct StatusPage {
+    site: Site,
+    servers: Shared<Servers>,
+    kafka: Shared<Option<Kafka>>,
+    largest: Shared<Option<znodes::Largest>>,
+}
+
+impl StatusPage {
+    pub(super) fn new(net: &Net) -> Self {
+        let config = &net.config;
+        let name = match config.server_id.filter(|_| config.members.distributed) {
+            Some(id) => format!("server {id}"),
+            None => "server".to_owned(),
+        };
+        let access = ("admin.status", config.admin.status);
+        Self {
+            site: Site::new(
+                ("ZooKeeper", name),
+                MENU,
+                access,
+                net.admin_port.unwrap_or(0),
+            ),
+            servers: Shared::new(CLUSTER_LIFETIME),
+            kafka: Shared::new(CLUSTER_LIFETIME),
+            largest: Shared::new(LARGEST_LIFETIME),
+        }
+    }
+
+    /// Returns `None` for a request that is not for the page.
+    pub(super) fn route(&self, request: &Request) -> Option<Route> {
+        self.site.route(request)
+    }
+
+    pub(super) async fn answer(&self, route: Route, net: &Net) -> Response {
+        match route {
+            Route::Done(response) => response,
+            Route::Page(query) => self.site.respond(&query, self.page(&query, net).await),
+        }
+    }
+
+    async fn page(&self, query: &Query, net: &Net) -> Page {
+        match &query.subject {
+            Subject::Overview => self.overview(query, net).await,
+            Subject::Znode(path) => znodes::page(query, net, path).await,
+            Subject::Largest => {
+                let largest = self
+                    .largest
+                    .get(PublicTree::read(net, znodes::Largest::of))
+                    .await;
+                znodes::largest_page(query, net, (*largest).as_ref())
+            }
+            Subject::Broker(id) => match &*self.kafka(net).await {
+                Some(kafka) => kafka.cluster.broker_page(query, id),
+                None => Page::missing(format!("Broker {id}"), NO_KAFKA),
+            },
+            Subject::Topic(name) => match &*self.kafka(net).await {
+                Some(kafka) => kafka.cluster.topic_page(query, name, &|_| [None; 3]),
+                None => Page::missing(format!("Topic {name}"), NO_KAFKA),
+            },
+            Subject::Group(name) => Page::missing(
+                format!("Group {name}"),
+                "Groups are on the status page of a broker.",
+            ),
+            Subject::Session(id) => Page::titled(format!("Session {id}")),
+        }
+    }
+
+    async fn kafka(&self, net: &Net) -> std::sync::Arc<Option<Kafka>> {
+        let read = async { PublicTree::read(net, Kafka::find).await.flatten() };
+        self.kafka.get(read).await
+    }
+
+    async fn overview(&self, query: &Query, net: &Net) -> Page {
+        let servers = self.servers.get(Servers::ask(net)).await;
+        let kafka = self.kafka(net).await;
+        let mut page = Page::default();
+        let mut summary = servers.summary();
+        page.findings = servers.findings();
+        page.add(ensemble::table(query, &servers.all));
+        add_own_state(net, &mut page);
+        if let Some(Kafka { chroot, cluster }) = &*kafka {
+            summary = format!("{summary} {}", cluster.summary());
+            cluster.add_brokers(query, &mut page);
+            page.add(cluster.trouble_table(query));
+            page.add(cluster.topic_table(query));
+            if !chroot.is_empty() {
+                page.facts.push(("Kafka in", znodes::link(chroot, chroot)));
+            }
+        }
+        page.summary = Some(summary);
+        page
+    }
+}
+
+/// Adds the facts and findings about this server alone.
+fn add_own_state(net: &Net, page: &mut Page) {
+    let counts = net.core.with(|server| {
+        let znodes = server.database().tree().node_count();
+        [znodes, server.session_count(), server.watch_count()].map(Cell::count)
+    });
+    page.facts.extend(
+        ["Znodes", "Sessions", "Watches"]
+            .into_iter()
+            .zip(counts.into_iter().flatten()),
+    );
+    let syncs = net.log.figures().fsync_ms.clone();
+    if syncs.count() > 0 {
+        page.facts
+            .push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
+    }
+    let (free, is_full) = net.log.disk_space();
+    if free > 0 || is_full {
+        page.facts.push(("Disk free", Cell::Bytes(free)));
+    }
+    if is_full {
+        let sentence = format!("The disk of this server is full: {} are free.", size(free));
+        let finding = Finding::new(Level::Error, "disk-full", "", sentence);
+        page.findings.push(finding.command("df -h".to_owned()));
+    }
+    let days = net.secure.as_ref().and_then(|secure| secure.days_left());
+    if let Some(days) = days.filter(|days| *days < CERTIFICATE_WARNING_DAYS) {
+        let (level, sentence) = match days {
+            ..0 => (
+                Level::Error,
+                "The certificate of this server has expired.".to_owned(),
+            ),
+            _ => (
+                Level::Warning,
+                format!(
+                    "The certificate of this server expires within {} days.",
+                    days + 1
+                ),
+            ),
+        };
+        let finding = Finding::new(level, "certificate", "", sentence);
+        page.findings
+            .push(finding.command("zkServer.sh --check".to_owned()));
+    }
+}

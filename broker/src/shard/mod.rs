@@ -62,4 +62,5 @@ pub use recovery::Recovery;
 pub use settings::LogManagerSettings;
 pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
 pub use sim::SimShard;
+pub(crate) use space::min_free_bytes;
 pub use throttle::{Throttle, Throttles, Window};

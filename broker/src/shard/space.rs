@@ -25,6 +25,11 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Retention runs so often where a directory is full.
 pub(super) const RETAIN_EVERY: Duration = Duration::from_secs(10);
 
+/// Free bytes below which a volume of `total` bytes is full. `configured` is `log.dir.min.free.bytes`.
+pub(crate) fn min_free_bytes(configured: Option<u64>, total: u64) -> u64 {
+    configured.unwrap_or(LEAST_FREE_BYTES.min(total / LEAST_FREE_PART))
+}
+
 /// The directories that are full.
 #[derive(Debug, Default)]
 pub(super) struct FullDirs {
@@ -134,9 +139,7 @@ impl SpaceWatch {
             let Ok((total, free)) = file::space(dir) else {
                 continue;
             };
-            let least = self
-                .least
-                .unwrap_or(LEAST_FREE_BYTES.min(total / LEAST_FREE_PART));
+            let least = min_free_bytes(self.least, total);
             let room = self.rooms.entry(dir.to_owned()).or_default();
             let was_full = room.is_full;
             room.look(free, least, now);

@@ -21,6 +21,7 @@ const OWN: &[&str] = &[
     "zookeeper.connect",
     "metrics.http.host",
     "metrics.http.port",
+    "metrics.http.status",
     "broker.id.former",
     "log.dir.min.free.bytes",
     "log.flush.before.ack",

@@ -12,6 +12,7 @@ pub mod local_time;
 pub mod logging;
 pub mod metrics;
 pub mod names;
+pub mod page;
 pub mod pause;
 pub mod port_holder;
 pub mod process;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use proto::config_lint::is_for_a_shell;
 use proto::properties::{Place, Properties};
 use proto::text::trim;
+use service_common::page::Audience;
 
 use crate::auth::digest::Algorithm;
 
@@ -15,6 +16,7 @@ use super::access::{Access, ThrottleSettings, access, connection_throttle};
 use super::ensemble::{Ensemble, MemberFiles, Members, ensemble, members};
 use super::error::ConfigError;
 use super::flags::JvmFlags;
+use super::https::{AdminTls, MetricsPorts, admin_tls, metrics_ports};
 use super::path_stats::{PathStats, path_stats};
 use super::quorum::QuorumConfig;
 use super::resolve::Settings;
@@ -182,6 +184,9 @@ pub struct Admin {
     pub restore: bool,
     /// `admin.rateLimiterIntervalInMS`
     pub rate_interval_ms: u64,
+    /// `admin.status`
+    pub status: Audience,
+    pub tls: Option<AdminTls>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -189,7 +194,7 @@ pub struct Metrics {
     /// whether the values are exported on a port
     pub prometheus: bool,
     pub host: String,
-    pub port: u16,
+    pub ports: MetricsPorts,
     pub export_process: bool,
     /// `NullMetricsProvider`: mntr shows no counters
     pub off: bool,
@@ -258,6 +263,7 @@ impl Config {
             notes: Vec::new(),
             warnings: Vec::new(),
         };
+        config.admin.tls = admin_tls(set, &config.quorum_tls.settings);
         config.notes = set.notes().to_vec();
         config.warnings = set.warnings().to_vec();
         Ok(config)
@@ -572,7 +578,13 @@ fn admin(set: &mut Settings) -> Result<Admin, ConfigError> {
     if !command_url.starts_with('/') {
         command_url.insert(0, '/');
     }
+    let status = Audience::parse(&set.text("admin.status")).ok_or_else(|| {
+        let place = set.at("admin.status");
+        ConfigError::invalid(format!("{place}: write local, all or off."))
+    })?;
     Ok(Admin {
+        status,
+        tls: None,
         enabled: set.text("admin.enableServer") != "false",
         address: set.text("admin.serverAddress"),
         port: port_number(set, "admin.serverPort")?,
@@ -602,7 +614,7 @@ fn metrics(set: &mut Settings) -> Result<Metrics, ConfigError> {
     Ok(Metrics {
         prometheus,
         host: set.text("metricsProvider.httpHost"),
-        port: port_number(set, "metricsProvider.httpPort")?,
+        ports: metrics_ports(set)?,
         export_process: set.bool("metricsProvider.exportJvmInfo"),
         off,
     })

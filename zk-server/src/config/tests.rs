@@ -48,7 +48,8 @@ fn other_value(key: &Key) -> String {
     match (key.name, key.kind) {
         ("DigestAuthenticationProvider.digestAlg", _) => "SHA-256".to_owned(),
         ("ssl.clientAuth" | "ssl.quorum.clientAuth", _) => "none".to_owned(),
-        ("ssl.enabledProtocols" | "ssl.quorum.enabledProtocols", _) => "TLSv1.2".to_owned(),
+        (name, _) if name.ends_with(".enabledProtocols") => "TLSv1.2".to_owned(),
+        ("admin.status", _) => "all".to_owned(),
         ("forceSync", _) => "no".to_owned(),
         ("version", _) => "1f".to_owned(),
         ("maxSessionTimeout", _) => "70000".to_owned(),
@@ -80,7 +81,7 @@ fn is_independent(key: &Key) -> bool {
     let together = "server.* group* weight* dynamicConfigFile peerType enforce.auth.enabled \
         sessionRequireClientSASLAuth java.security.auth.login.config sasl.serverconfig \
         secureClientPort secureClientPortAddress client.portUnification \
-        ssl.quorum.hostnameVerification standaloneEnabled";
+        ssl.quorum.hostnameVerification standaloneEnabled metricsProvider.ssl.want.client.auth";
     let is_password =
         key.name.to_lowercase().contains(".password") || key.name.ends_with("superPassword");
     let is_among = together.split(' ').any(|name| name == key.name);

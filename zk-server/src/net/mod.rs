@@ -116,12 +116,15 @@ pub struct Startup {
 pub struct NetCounters {
     pub sessionless_expired: Counter,
     pub dropped: Counter,
+    /// connections without TLS to an HTTP port that serves both
+    pub insecure_admin: Arc<Counter>,
 }
 
 impl NetCounters {
     pub fn reset(&self) {
         self.sessionless_expired.reset();
         self.dropped.reset();
+        self.insecure_admin.reset();
     }
 }
 

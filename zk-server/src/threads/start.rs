@@ -119,9 +119,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
         bound,
         secure_bound,
         secure,
-        admin_port: admin
-            .as_ref()
-            .and_then(|listener| Some(listener.local_addr().ok()?.port())),
+        admin_port: admin.as_ref().and_then(admin::Port::number),
         startup,
         open_files,
         descriptors,
@@ -176,7 +174,7 @@ async fn run(
     net: &Arc<Net>,
     clock: Clock,
     (client, secure_client): (Option<TcpListener>, Option<TcpListener>),
-    admin: Option<tokio::net::TcpListener>,
+    admin: Option<admin::Port>,
 ) {
     let timer = net.core.clone();
     timer.feed(Input::Tick);
@@ -200,7 +198,7 @@ async fn run(
         tokio::spawn(admin::serve(listener, net.clone()));
     }
     if net.config.metrics.prometheus {
-        serve_metrics(net).await;
+        monitor::serve(net).await;
     }
     let files = &net.config.files;
     tracing::info!("autopurge.snapRetainCount set to {}", files.retain);
@@ -279,13 +277,13 @@ impl Running {
 }
 
 /// A side port: whatever happens to it, the server goes on.
-async fn bind_admin(config: &Config) -> Option<tokio::net::TcpListener> {
+async fn bind_admin(config: &Config) -> Option<admin::Port> {
     let admin = &config.admin;
     if !admin.enabled {
         tracing::info!("The AdminServer is off (admin.enableServer=false)");
         return None;
     }
-    match admin::bind(&admin.address, admin.port).await {
+    match admin::bind(admin).await {
         Ok(listener) => {
             tracing::info!(
                 "Started AdminServer on address {}, port {} and command URL {}",
@@ -296,56 +294,10 @@ async fn bind_admin(config: &Config) -> Option<tokio::net::TcpListener> {
             Some(listener)
         }
         Err(error) => {
-            tracing::warn!(
-                target: STARTUP,
-                "The server runs without AdminServer: {error}. Change admin.serverPort, or set \
-                 admin.enableServer=false in zoo.cfg"
-            );
+            tracing::warn!(target: STARTUP, "The server runs without AdminServer: {error}");
             None
         }
     }
-}
-
-/// Prometheus' port; a failure to bind is reported and the server goes on.
-async fn serve_metrics(net: &Arc<Net>) {
-    let metrics = &net.config.metrics;
-    let (host, port) = (metrics.host.clone(), metrics.port);
-    let listener = match service_common::listen::on(&host, port).await {
-        Ok(listener) => listener,
-        Err(error) => {
-            let who = service_common::port_holder::of_port(port)
-                .map_or_else(String::new, |who| format!(", held by {who}"));
-            tracing::warn!(
-                target: STARTUP,
-                "The server runs without metrics for Prometheus: cannot bind {host}:{port}{who}: \
-                 {error}. Change metricsProvider.httpPort in zoo.cfg"
-            );
-            return;
-        }
-    };
-    tracing::info!(
-        "Starting /metrics HTTP endpoint at host: {host}, port: {port}, exportJvmInfo: {}",
-        metrics.export_process
-    );
-    let limits = service_common::http::Limits {
-        idle: Duration::from_secs(30),
-        connections: 32,
-        crowded_from: net.descriptors.crowded_from(),
-    };
-    let net = net.clone();
-    tokio::spawn(service_common::http::serve(
-        listener,
-        limits,
-        move |request| {
-            let net = net.clone();
-            async move {
-                if request.path != "/metrics" {
-                    return service_common::http::Response::not_found();
-                }
-                service_common::http::Response::metrics(&request, monitor::exported(&net))
-            }
-        },
-    ));
 }
 
 /// `autopurge.purgeInterval`

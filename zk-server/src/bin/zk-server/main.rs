@@ -209,6 +209,20 @@ fn check_certificates(config: &Config) -> Result<(), String> {
     if let Some(servers) = PeerTls::new(config)? {
         print_certificates(&servers.certificates());
     }
+    let (admin, metrics) = (&config.admin, &config.metrics);
+    let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
+    let of_metrics = metrics.ports.secure.filter(|_| metrics.prometheus);
+    let of_metrics = of_metrics.map(|_| metrics.ports.acceptor());
+    for acceptor in of_admin
+        .map(|tls| tls.acceptor())
+        .into_iter()
+        .chain(of_metrics)
+    {
+        match acceptor {
+            Ok(acceptor) => print_certificates(&acceptor.live().certificates()),
+            Err(why) => println!("warning: {why}. The server runs without that port."),
+        }
+    }
     let Some(secure) = Secure::new(config)? else {
         return Ok(());
     };

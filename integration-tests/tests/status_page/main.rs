@@ -17,7 +17,7 @@ use proto::kafka::messages::offset_commit::{
 use proto::records::{BatchBuilder, BatchOptions};
 use proto::zk::OpCode;
 use proto::zk::acl::{Acl, Id, perms};
-use proto::zk::request::CreateRequest;
+use proto::zk::request::{CreateRequest, DeleteRequest};
 use serde_json::{Value, json};
 
 const RECORD_MS: i64 = 1_700_000_000_000;
@@ -214,7 +214,26 @@ fn page_of_zk_server_guards_access_and_znodes() {
             "{query}"
         );
     }
-    // WHY-ZK
+
+    for path in ["/many/007", "/private/hidden-name"] {
+        client.must(OpCode::Delete, &DeleteRequest { path, version: -1 });
+    }
+    let why = |query: &str| http_get(addr, &format!("/why?{query}"), &[]);
+    let deleted = "/many/007 was deleted by a request of session 0x";
+    assert!(
+        why("znode=/many/007").json()["events"][1]["sentence"]
+            .as_str()
+            .unwrap()
+            .starts_with(deleted)
+    );
+    assert!(html(addr, "/?znode=/many/007").contains(deleted));
+    assert!(!html(addr, "/?znode=/private/hidden-name").contains("was deleted"));
+    assert_eq!(why("znode=/private/hidden-name").status, 403);
+    assert_eq!(why("session=zz").status, 400);
+    assert_eq!(
+        column(&status(addr, ""), "events", "event"),
+        ["The process started."]
+    );
     drop(server);
 
     let config = config.line("admin.status=all").line("admin.commandURL=/");
@@ -320,7 +339,7 @@ fn browser_shows_killed_leaders() {
     producer.await_leaders("orders");
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(RECORD_MS, None, Some(b"x"), std::iter::empty());
-    let batch = bytes::Bytes::from(batch.finish().unwrap());
+    let batch = bytes::Bytes::from(batch.build().unwrap());
     for _ in 0..4 {
         wait_until("the record", || {
             producer.append("orders", batch.clone()).error_code == ErrorCode::NONE
@@ -404,7 +423,20 @@ fn browser_shows_killed_leaders() {
             "1 partition without a leader: single-0."
         );
     }
-    // WHY-BROWSER
+    let why = |page, id, part: &str| {
+        wait_finding(page, id, |one| {
+            one["why"].as_str().is_some_and(|why| why.contains(part))
+        });
+    };
+    why(
+        zk_page,
+        "server-down",
+        &format!("lost its leader, server {leader}:"),
+    );
+    why(zk_page, "broker-down", "/kafka/brokers/ids/2");
+    why(broker_page, "broker-down", "The cluster lost a broker");
+    why(broker_page, "no-leader", "No broker leads single-0");
+    assert!(html(broker_page, "/?topic=orders").contains("Broker 1 took the leadership of"));
 
     // A paused server is silent, as an unplugged machine is.
     let third = 6 - leader - follower;

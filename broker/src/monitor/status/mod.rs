@@ -3,27 +3,31 @@
 
 mod cluster;
 mod groups;
+mod reasons;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use proto::zk::client::ConnectString;
+use service_common::history::Question;
 use service_common::http::{Request, Response};
 use service_common::page::ensemble::{self, Server, State};
+use service_common::page::events::{self, Answers};
 use service_common::page::kafka::{BrokerState, Cluster};
 use service_common::page::{
     Audience, Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject,
 };
 
 use crate::names::TopicPartition;
-use crate::service::{Broker, Connections};
+use crate::service::{Broker, Connections, why};
 use cluster::{Asker, Memberships};
 
 const MENU: &[(&str, &str)] = &[
     ("Overview", "?"),
     ("Topics", "?table=topics&page=1"),
     ("Groups", "?table=groups&page=1"),
+    ("Events", "?table=events&page=1"),
 ];
 
 /// Viewers share the state of the cluster for this time.
@@ -43,6 +47,7 @@ pub(super) struct StatusPage {
     cluster: Shared<Cluster>,
     groups: Shared<groups::Groups>,
     zookeeper: Shared<Vec<Server>>,
+    answers: Answers,
 }
 
 impl StatusPage {
@@ -60,6 +65,7 @@ impl StatusPage {
             cluster: Shared::new(LIFETIME),
             groups: Shared::new(LIFETIME),
             zookeeper: Shared::new(LIFETIME),
+            answers: Answers::default(),
         }
     }
 
@@ -76,7 +82,12 @@ impl StatusPage {
     pub(super) async fn answer(&self, route: Route) -> Response {
         match route {
             Route::Done(response) => response,
-            Route::Page(query) => self.site.respond(&query, self.page(&query).await),
+            Route::Why(question) => Site::why(&why::answer(&self.asker.broker, &question).await),
+            Route::Page(query) => {
+                let mut page = self.page(&query).await;
+                self.add_history(&query, &mut page).await;
+                self.site.respond(&query, page)
+            }
         }
     }
 
@@ -93,6 +104,19 @@ impl StatusPage {
                 Page::missing("ZooKeeper".to_owned(), note)
             }
         }
+    }
+
+    async fn add_history(&self, query: &Query, page: &mut Page) {
+        let broker = &self.asker.broker;
+        reasons::explain(&mut page.findings, broker, &self.answers).await;
+        let question = match &query.subject {
+            Subject::Topic(name) => Question::Topic(name.clone(), None),
+            Subject::Group(name) => Question::Group(name.clone()),
+            Subject::Overview => return events::add_recent(query, page, &events::recent()),
+            _ => return,
+        };
+        let answer = reasons::answer(broker, &self.answers, &question).await;
+        events::add_answer(query, page, &answer);
     }
 
     async fn cluster(&self) -> Arc<Cluster> {

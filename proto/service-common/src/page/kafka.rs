@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use super::model::{Cell, Finding, Level, Page, Table};
 use super::query::{Query, Subject};
 use super::text::{counted, on_host, ping, size};
+use crate::history::Question;
 
 /// Partitions that a finding names.
 const NAMED_PARTITIONS: usize = 3;
@@ -568,9 +569,13 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
             counted(count, "partition"),
             named.join(", ")
         );
-        let since_ms = all.filter_map(|(_, one, _)| one.changed_ms).min();
+        let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
+        let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);
+        let since_ms = oldest.and_then(|(_, one, _)| one.changed_ms);
         let mut finding = Finding::new(kind.level(), id, "", sentence).since(since_ms);
         finding.href = href.map(str::to_owned);
+        finding.question =
+            oldest.map(|(topic, one, _)| Question::Topic((*topic).to_owned(), Some(one.index)));
         findings.push(finding);
     }
     findings

@@ -10,9 +10,11 @@
 //! | `text` | numbers, sizes, times and names as text |
 //! | `shared` | one computation for all viewers |
 //! | [`ensemble`] | ZooKeeper's servers |
+//! | [`events`] | the history |
 //! | [`kafka`] | brokers, topics and partitions |
 
 pub mod ensemble;
+pub mod events;
 mod html;
 mod json;
 pub mod kafka;

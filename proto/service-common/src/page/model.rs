@@ -1,6 +1,7 @@
 //! The content of one page: findings, facts and tables. HTML and JSON are both made from it.
 
 use super::query::{Query, Subject};
+use crate::history::Question;
 
 /// Rows of a table on one page.
 const PAGE_ROWS: usize = 100;
@@ -42,6 +43,8 @@ pub struct Finding {
     pub since_ms: Option<i64>,
     /// the first time that the page showed it
     pub(super) noticed_ms: Option<i64>,
+    /// the question to the history that explains it
+    pub question: Option<Question>,
     pub why: Option<String>,
     pub href: Option<String>,
 }
@@ -56,6 +59,7 @@ impl Finding {
             command: None,
             since_ms: None,
             noticed_ms: None,
+            question: None,
             why: None,
             href: None,
         }

@@ -4,15 +4,19 @@
     reason = "reads the clock, and starts the task that frees a result"
 )]
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 
+/// Results that are kept at a time.
+const MAX_RESULTS: usize = 64;
+
 #[derive(Debug)]
 pub struct Shared<T> {
     lifetime: Duration,
-    last: Mutex<Option<(Instant, Weak<T>)>>,
+    last: Mutex<BTreeMap<String, (Instant, Weak<T>)>>,
 }
 
 impl<T: Send + Sync + 'static> Shared<T> {
@@ -23,13 +27,21 @@ impl<T: Send + Sync + 'static> Shared<T> {
 
     /// Returns the last result, or that of `compute` if the last one has expired.
     pub async fn get(&self, compute: impl Future<Output = T>) -> Arc<T> {
+        self.get_keyed(String::new(), compute).await
+    }
+
+    /// As [`Self::get`], with one result for each key.
+    pub(super) async fn get_keyed(&self, key: String, compute: impl Future<Output = T>) -> Arc<T> {
         let mut last = self.last.lock().await;
-        let fresh = last.as_ref().filter(|(at, _)| at.elapsed() < self.lifetime);
-        if let Some(result) = fresh.and_then(|(_, result)| result.upgrade()) {
+        last.retain(|_, (at, _)| at.elapsed() < self.lifetime);
+        if let Some(result) = last.get(&key).and_then(|(_, result)| result.upgrade()) {
             return result;
         }
         let result = Arc::new(compute.await);
-        *last = Some((Instant::now(), Arc::downgrade(&result)));
+        if last.len() >= MAX_RESULTS {
+            return result;
+        }
+        last.insert(key, (Instant::now(), Arc::downgrade(&result)));
         let (kept, lifetime) = (result.clone(), self.lifetime);
         tokio::spawn(async move {
             tokio::time::sleep(lifetime).await;

@@ -11,15 +11,17 @@ use hyper::Method;
 use super::model::Page;
 use super::query::{Query, Subject};
 use super::{html, json};
+use crate::history::{Answer, Question};
 use crate::http::{Request, Response};
 
-const PATHS: [&str; 6] = [
+const PATHS: [&str; 7] = [
     "/",
     "/status",
     "/status.json",
     "/status.css",
     "/status.js",
     "/status.svg",
+    "/why",
 ];
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -56,6 +58,8 @@ pub enum Route {
     Done(Response),
     /// the service fills in a page, for [`Site::respond`]
     Page(Query),
+    /// the service answers a question, for [`Site::why`]
+    Why(Question),
 }
 
 /// The status page of one server.
@@ -127,6 +131,10 @@ impl Site {
                 let level = request.query.first().map_or("", |(name, _)| name.as_str());
                 done(Response::new(200, "image/svg+xml", html::icon(level)))
             }
+            "/why" => match Question::parse(&request.query) {
+                Ok(question) => Some(Route::Why(question)),
+                Err(mistake) => done(Response::new(400, TEXT, mistake + "\n")),
+            },
             _ => {
                 let is_json = path == "/status.json";
                 Some(Route::Page(Query::parse(&request.query, is_json)))
@@ -143,6 +151,14 @@ impl Site {
              ssh -L {port}:localhost:{port} {host}\n\nand open localhost:{port}. With {key}=all it opens for every \
              client that reaches this port.\n"
         )
+    }
+
+    pub fn why(answer: &Answer) -> Response {
+        guarded(Response::new(200, "application/json", answer.to_json()))
+    }
+
+    pub fn forbidden(sentence: &'static str) -> Response {
+        guarded(Response::new(403, TEXT, sentence))
     }
 
     pub fn respond(&self, query: &Query, mut page: Page) -> Response {

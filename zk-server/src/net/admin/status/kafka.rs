@@ -11,10 +11,15 @@ use crate::tree::nodes::{NodeId, ROOT};
 /// Children of the root that are searched for a cluster.
 const MAX_CHROOTS: usize = 100;
 
+/// Host and port by broker. The znode of a broker that is down is gone.
+pub(super) type Addresses = BTreeMap<i32, (String, i32)>;
+
 pub(super) struct Kafka {
     /// empty: the root
     pub(super) chroot: String,
     pub(super) cluster: Cluster,
+    /// the last transaction in which a broker registered or left
+    pub(super) brokers_zxid: i64,
 }
 
 impl Kafka {
@@ -25,9 +30,24 @@ impl Kafka {
         let mut tops = std::iter::once(ROOT).chain(chroots.into_iter().map(|(_, id)| id));
         tops.find_map(|top| {
             let cluster = cluster(tree, top)?;
-            let chroot = tree.path_of(top);
-            Some(Self { chroot, cluster })
+            let ids = tree.node(tree.below(top, "brokers/ids")?)?;
+            Some(Self {
+                chroot: tree.path_of(top),
+                cluster,
+                brokers_zxid: ids.stat().pzxid,
+            })
         })
+    }
+
+    /// Gives the brokers that are down their addresses from `known`, and keeps those of the others there.
+    pub(super) fn exchange_addresses(&mut self, known: &mut Addresses) {
+        known.retain(|id, _| self.cluster.brokers.contains_key(id));
+        for (id, broker) in &mut self.cluster.brokers {
+            match &broker.address {
+                Some(address) => drop(known.insert(*id, address.clone())),
+                None => broker.address = known.get(id).cloned(),
+            }
+        }
     }
 }
 

@@ -1,19 +1,23 @@
 //! The status page of zk-server: the ensemble, the znodes that `world` may read, and a Kafka cluster among them.
 
 mod kafka;
+mod reasons;
 mod servers;
 mod tree;
 mod znodes;
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use service_common::http::{Request, Response};
+use service_common::page::ensemble::State;
+use service_common::page::events::{self, Answers};
 use service_common::page::{
     Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble, size,
 };
 
 use crate::net::Net;
-use kafka::Kafka;
+use kafka::{Addresses, Kafka};
 use servers::Servers;
 use tree::PublicTree;
 
@@ -21,6 +25,7 @@ const MENU: &[(&str, &str)] = &[
     ("Overview", "?"),
     ("Znodes", "?znode=/"),
     ("Largest", "?largest"),
+    ("Events", "?table=events&page=1"),
 ];
 
 /// Viewers share the state of the cluster for this time.
@@ -37,6 +42,8 @@ pub(super) struct StatusPage {
     servers: Shared<Servers>,
     kafka: Shared<Option<Kafka>>,
     largest: Shared<Option<znodes::Largest>>,
+    answers: Answers,
+    broker_addresses: Mutex<Addresses>,
 }
 
 impl StatusPage {
@@ -57,6 +64,8 @@ impl StatusPage {
             servers: Shared::new(CLUSTER_LIFETIME),
             kafka: Shared::new(CLUSTER_LIFETIME),
             largest: Shared::new(LARGEST_LIFETIME),
+            answers: Answers::default(),
+            broker_addresses: Mutex::default(),
         }
     }
 
@@ -68,6 +77,7 @@ impl StatusPage {
     pub(super) async fn answer(&self, route: Route, net: &Net) -> Response {
         match route {
             Route::Done(response) => response,
+            Route::Why(question) => reasons::respond(net, &question).await,
             Route::Page(query) => self.site.respond(&query, self.page(&query, net).await),
         }
     }
@@ -75,7 +85,15 @@ impl StatusPage {
     async fn page(&self, query: &Query, net: &Net) -> Page {
         match &query.subject {
             Subject::Overview => self.overview(query, net).await,
-            Subject::Znode(path) => znodes::page(query, net, path).await,
+            Subject::Znode(path) => {
+                let mut page = znodes::page(query, net, path).await;
+                // The search reads the transaction log.
+                if page.is_missing || query.table.as_deref() == Some("history") {
+                    reasons::add_history(query, &mut page, net, &self.answers, ("znode", path))
+                        .await;
+                }
+                page
+            }
             Subject::Largest => {
                 let largest = self
                     .largest
@@ -84,7 +102,11 @@ impl StatusPage {
                 znodes::largest_page(query, net, (*largest).as_ref())
             }
             Subject::Broker(id) => match &*self.kafka(net).await {
-                Some(kafka) => kafka.cluster.broker_page(query, id),
+                Some(kafka) => {
+                    let mut page = kafka.cluster.broker_page(query, id);
+                    self.explain_brokers(&mut page, net, kafka).await;
+                    page
+                }
                 None => Page::missing(format!("Broker {id}"), NO_KAFKA),
             },
             Subject::Topic(name) => match &*self.kafka(net).await {
@@ -95,13 +117,30 @@ impl StatusPage {
                 format!("Group {name}"),
                 "Groups are on the status page of a broker.",
             ),
-            Subject::Session(id) => Page::titled(format!("Session {id}")),
+            Subject::Session(id) => {
+                let mut page = Page::titled(format!("Session {id}"));
+                reasons::add_history(query, &mut page, net, &self.answers, ("session", id)).await;
+                page
+            }
         }
     }
 
-    async fn kafka(&self, net: &Net) -> std::sync::Arc<Option<Kafka>> {
-        let read = async { PublicTree::read(net, Kafka::find).await.flatten() };
+    async fn kafka(&self, net: &Net) -> Arc<Option<Kafka>> {
+        let read = async {
+            let mut kafka = PublicTree::read(net, Kafka::find).await??;
+            let known = self.broker_addresses.lock();
+            kafka.exchange_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
+            Some(kafka)
+        };
         self.kafka.get(read).await
+    }
+
+    async fn explain_brokers(&self, page: &mut Page, net: &Net, kafka: &Kafka) {
+        for finding in &mut page.findings {
+            if finding.id == "broker-down" {
+                reasons::explain_broker(finding, net, &self.answers, kafka).await;
+            }
+        }
     }
 
     async fn overview(&self, query: &Query, net: &Net) -> Page {
@@ -110,17 +149,34 @@ impl StatusPage {
         let mut page = Page::default();
         let mut summary = servers.summary();
         page.findings = servers.findings();
+        let recent = events::recent();
+        let is_leader = servers
+            .all
+            .iter()
+            .any(|one| one.id == net.config.server_id && one.state == State::Leader);
+        for finding in page
+            .findings
+            .iter_mut()
+            .filter(|finding| finding.id == "server-down")
+        {
+            reasons::explain_server(finding, &recent, is_leader);
+        }
         page.add(ensemble::table(query, &servers.all));
         add_own_state(net, &mut page);
-        if let Some(Kafka { chroot, cluster }) = &*kafka {
+        if let Some(kafka) = &*kafka {
+            let Kafka {
+                chroot, cluster, ..
+            } = kafka;
             summary = format!("{summary} {}", cluster.summary());
             cluster.add_brokers(query, &mut page);
+            self.explain_brokers(&mut page, net, kafka).await;
             page.add(cluster.trouble_table(query));
             page.add(cluster.topic_table(query));
             if !chroot.is_empty() {
                 page.facts.push(("Kafka in", znodes::link(chroot, chroot)));
             }
         }
+        events::add_recent(query, &mut page, &recent);
         page.summary = Some(summary);
         page
     }

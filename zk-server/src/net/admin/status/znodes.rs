@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::sync::Arc;
 
 use proto::zk::acl::Acl;
 use proto::zk::stat::Stat;
@@ -10,6 +11,7 @@ use service_common::page::{Cell, Page, Query, Subject, Table, size};
 use super::tree::{PublicTree, needs_login};
 use crate::auth::acl::permissions;
 use crate::net::Net;
+use crate::tree::acls::AclList;
 use crate::tree::ephemeral::EphemeralType;
 use crate::tree::nodes::{NodeId, ROOT};
 
@@ -43,7 +45,7 @@ struct Found {
     id: NodeId,
     stat: Stat,
     kind: EphemeralType,
-    acl: std::sync::Arc<crate::tree::acls::AclList>,
+    acl: Arc<AclList>,
 }
 
 pub(super) async fn page(query: &Query, net: &Net, path: &str) -> Page {
@@ -112,6 +114,9 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         let href = Subject::Session(session.clone()).href();
         page.facts.push(("Session", Cell::Link(session, href)));
     }
+    let history = format!("{}&table=history", Subject::Znode(path.to_owned()).href());
+    page.facts
+        .push(("History", Cell::Link("Show".to_owned(), history)));
     match node.data().unwrap_or_default() {
         [] => {}
         _ if SECRET_PATHS.iter().any(|part| path.contains(part)) => {

@@ -167,7 +167,7 @@ async fn describe(
         Some(name) => request.groups.push(name),
         None => {
             let listed = connection.call(&ListGroupsRequest::default()).await.ok()?;
-            is_whole = !listed.error_code.is_some() && listed.groups.len() <= MAX_GROUPS;
+            is_whole = listed.error_code.is_none() && listed.groups.len() <= MAX_GROUPS;
             request.groups.extend(
                 listed
                     .groups

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::zk::client::ConnectString;
-use service_common::history::Question;
+use service_common::history::{Answer, Question};
 use service_common::http::{Request, Response};
 use service_common::page::ensemble::{self, Server, State};
 use service_common::page::events::{self, Answers};
@@ -115,7 +115,11 @@ impl StatusPage {
             Subject::Overview => return events::add_recent(query, page, &events::recent()),
             _ => return,
         };
-        let answer = reasons::answer(broker, &self.answers, &question).await;
+        let mut answer = Answer::clone(&*reasons::answer(broker, &self.answers, &question).await);
+        // The tables have the leaders and replicas already.
+        answer
+            .notes
+            .retain(|note| !note.contains(" is led by ") && !note.starts_with("Topic "));
         events::add_answer(query, page, &answer);
     }
 
@@ -152,8 +156,8 @@ impl StatusPage {
                 .iter()
                 .filter_map(|server| server.finding(&servers, "")),
         );
-        page.add(cluster.trouble_table(query));
         page.add(ensemble::table(query, &servers));
+        page.add(cluster.trouble_table(query));
         groups.add_to(query, &mut page, None);
         page.add(cluster.topic_table(query));
         page

@@ -79,6 +79,8 @@ pub struct Server {
     pub znodes: Option<i64>,
     /// beginning of a bad state, in milliseconds since 1970
     pub since_ms: Option<i64>,
+    /// its last message in an election
+    pub heard_ms: Option<i64>,
 }
 
 impl Server {
@@ -137,13 +139,17 @@ impl Server {
                 let problem = "runs, but is not in sync with a leader".to_owned();
                 ("server-not-serving", problem, "zkDoctor.sh")
             }
+            State::Leader if self.is_silent => {
+                let problem = "leads, but does not answer".to_owned();
+                ("server-silent", problem, "")
+            }
             _ if behind >= MAX_BEHIND_TXNS => {
                 let problem = format!("is {} transactions behind", grouped(behind));
                 ("server-behind", problem, "iostat -x 1")
             }
             _ => return None,
         };
-        let command = match self.state == State::Down && self.is_silent {
+        let command = match self.is_silent {
             true => ping(&self.host),
             false => on_host(Some(&self.host), command),
         };
@@ -220,7 +226,10 @@ pub fn table(query: &Query, servers: &[Server]) -> Table {
                 .id
                 .map_or(Cell::Unknown, |id| Cell::Text(id.to_string())),
             Cell::Text(machine),
-            server.state.cell(),
+            match server.state {
+                State::Down if server.is_silent => Cell::State(Level::Error, "unreachable"),
+                state => state.cell(),
+            },
             Cell::number(server.behind(servers)),
             Cell::number(server.connections),
             Cell::number(server.znodes),

@@ -80,7 +80,7 @@ pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
     let row = |at: usize| vec![Cell::text(&answer.notes[at])];
     page.add(Table::new(
         query,
-        ("present", "Present state"),
+        ("notes", "Notes"),
         &["Note"],
         answer.notes.len(),
         &row,

@@ -91,6 +91,7 @@ fn content(page: &Page, now_ms: i64) -> Markup {
                     }
                 }
                 h1 { (visible(&page.title)) }
+                @if let Some(href) = &page.history_href { a href=(href) { "History" } }
             }
         }
         @if let Some((level, sentence)) = page.verdict() {
@@ -159,10 +160,17 @@ fn table(table: &Table, now_ms: i64) -> Markup {
     let class = |column: usize| {
         let is_number = |cell: &Cell| matches!(cell, Cell::Number(_) | Cell::Bytes(_));
         let is_sentence = |cell: &Cell| matches!(cell, Cell::Text(text) if text.len() > 40);
+        let is_wide = |cell: &Cell| match cell {
+            Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.len() > 10,
+            Cell::State(_, word) => word.len() > 10,
+            _ => matches!(cell, Cell::Time(_) | Cell::Disk { .. } | Cell::Replicas(_)),
+        };
         if cells(column).any(is_number) {
             Some("number")
+        } else if cells(column).any(is_sentence) {
+            Some("long")
         } else {
-            cells(column).any(is_sentence).then_some("long")
+            cells(column).any(is_wide).then_some("wide")
         }
     };
     let columns = (0..table.columns.len()).filter(is_shown);

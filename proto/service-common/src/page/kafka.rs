@@ -193,14 +193,14 @@ impl Cluster {
         }
     }
 
-    /// All partitions, the worst first.
+    /// All partitions: the worst first, and of these the internal ones last.
     fn rated(&self) -> Vec<Rated<'_>> {
         let mut all = Vec::new();
         for (name, topic) in &self.topics {
             let partitions = topic.partitions.iter();
             all.extend(partitions.map(|one| (name.as_str(), one, topic.health(one))));
         }
-        all.sort_by_key(|(.., health)| Reverse(*health));
+        all.sort_by_key(|(topic, _, health)| (Reverse(*health), topic.starts_with("__")));
         all
     }
 
@@ -553,10 +553,7 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
         if count == 0 {
             continue;
         }
-        // Topics of users before internal ones.
-        let (internal, others): (Vec<&Rated<'_>>, Vec<_>) =
-            all.clone().partition(|(topic, ..)| topic.starts_with("__"));
-        let named = others.iter().chain(&internal).take(NAMED_PARTITIONS);
+        let named = all.clone().take(NAMED_PARTITIONS);
         let named: Vec<String> = named
             .map(|(topic, one, _)| format!("{topic}-{}", one.index))
             .collect();

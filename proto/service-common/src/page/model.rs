@@ -202,6 +202,8 @@ pub struct Page {
     pub title: String,
     /// text and target of the links to the pages above this one
     pub parents: Vec<(String, String)>,
+    /// the link to the history, where the page does not include it
+    pub history_href: Option<String>,
     /// the verdict if there is no finding
     pub summary: Option<String>,
     pub findings: Vec<Finding>,

@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use service_common::http::{Request, Response};
-use service_common::page::ensemble::State;
 use service_common::page::events::{self, Answers};
 use service_common::page::{
     Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble, size,
@@ -150,16 +149,12 @@ impl StatusPage {
         let mut summary = servers.summary();
         page.findings = servers.findings();
         let recent = events::recent();
-        let is_leader = servers
-            .all
-            .iter()
-            .any(|one| one.id == net.config.server_id && one.state == State::Leader);
         for finding in page
             .findings
             .iter_mut()
             .filter(|finding| finding.id == "server-down")
         {
-            reasons::explain_server(finding, &recent, is_leader);
+            reasons::explain_server(finding, &recent, &servers.all);
         }
         page.add(ensemble::table(query, &servers.all));
         add_own_state(net, &mut page);

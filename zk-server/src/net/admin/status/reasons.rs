@@ -2,6 +2,7 @@
 
 use service_common::history::{Entry, Kind, Question};
 use service_common::http::Response;
+use service_common::page::ensemble::Server;
 use service_common::page::events::{self, Answers};
 use service_common::page::{Finding, Page, Query, Site};
 
@@ -61,7 +62,7 @@ pub(super) async fn add_history(
 }
 
 /// Adds to the finding about a server that is down the event in which this server lost it.
-pub(super) fn explain_server(finding: &mut Finding, recent: &[Entry], is_leader: bool) {
+pub(super) fn explain_server(finding: &mut Finding, recent: &[Entry], servers: &[Server]) {
     let id = &finding.about;
     let losses = [
         format!("lost its learner, server {id} "),
@@ -74,8 +75,10 @@ pub(super) fn explain_server(finding: &mut Finding, recent: &[Entry], is_leader:
         .iter()
         .rev()
         .take_while(|entry| entry.kind != Kind::Start);
-    // Only a leader records each loss. A follower may have the event of an earlier one.
-    let is_current = |entry: &&Entry| is_leader || events::is_near(entry, finding.since_ms);
+    // A server that has voted since the event was back in between.
+    let server = servers.iter().find(|server| server.id == id.parse().ok());
+    let heard_ms = server.and_then(|server| server.heard_ms);
+    let is_current = |entry: &&Entry| heard_ms.is_none_or(|heard_ms| heard_ms <= entry.at_ms);
     if let Some(entry) = since_start.find(is_loss).filter(is_current) {
         finding.since_ms = Some(entry.at_ms);
         finding.why = Some(entry.sentence.clone());

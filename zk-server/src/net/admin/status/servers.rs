@@ -177,15 +177,17 @@ fn correct(net: &Net, all: &mut [Server]) {
         has_observer_masters: net.config.ensemble.observer_port.is_some(),
     };
     let now = net.core.now();
+    let wall_ms = |mono_us: u64| {
+        now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
+    };
     for server in all.iter_mut().filter(|server| server.id != Some(peer.id)) {
         let contact = contacts
             .iter()
             .find(|contact| Some(contact.server) == server.id);
         server.state = connections.state_of(server, contact);
-        if let Some((since_us, _)) = contact.and_then(|contact| contact.failing.as_ref()) {
-            let ago_ms = i64::try_from(now.mono_us.saturating_sub(*since_us) / 1000).unwrap_or(0);
-            server.since_ms = Some(now.wall_ms - ago_ms);
-        }
+        server.is_silent &= server.state == State::Down || connections.reaches_client_ports;
+        server.since_ms = contact.and_then(|one| Some(wall_ms(one.failing.as_ref()?.0)));
+        server.heard_ms = contact.and_then(|one| one.last_message_at).map(wall_ms);
     }
 }
 

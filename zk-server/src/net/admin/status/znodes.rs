@@ -115,8 +115,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         page.facts.push(("Session", Cell::Link(session, href)));
     }
     let history = format!("{}&table=history", Subject::Znode(path.to_owned()).href());
-    page.facts
-        .push(("History", Cell::Link("Show".to_owned(), history)));
+    page.history_href = Some(history);
     match node.data().unwrap_or_default() {
         [] => {}
         _ if SECRET_PATHS.iter().any(|part| path.contains(part)) => {

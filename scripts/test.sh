@@ -223,6 +223,8 @@ prerequisites() {
   # Apache's scripts look with ps whether their server lives
   command -v ps > /dev/null || packages+=(procps)
   command -v prometheus > /dev/null || packages+=(prometheus)
+  command -v chromedriver > /dev/null || packages+=(chromium chromium-driver)
+  command -v curl > /dev/null || packages+=(curl)
   command -v ip > /dev/null || packages+=(iproute2)
   command -v xz > /dev/null || packages+=(xz-utils)
   command -v openssl > /dev/null || packages+=(openssl)

@@ -2,6 +2,7 @@
 #
 # The servers export metrics with
 #   metrics.http.port=7071                    in server.properties
+#   metrics.http.host=0.0.0.0                 there too, unless Prometheus runs on that machine
 #   metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
 #                                             in zoo.cfg
 # The alerts want these names of the jobs.

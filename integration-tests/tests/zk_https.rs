@@ -174,6 +174,11 @@ fn admin_server_serves_https() {
     let server = config.start_ours();
     assert_eq!(lab.status("https", RUOK, &[]), 200);
     assert_eq!(lab.status("http", RUOK, &[]), 0);
+    let file = lab.curl("https", "/commands/initial_configuration", &[]);
+    assert!(
+        file.contains("keyStore.password=(hidden)") && !file.contains("changeit"),
+        "{file}"
+    );
     assert_eq!(lab.status("https", "/", &[]), 403);
     assert_eq!(lab.status("https", "/", &["-H", "Host: localhost"]), 200);
 

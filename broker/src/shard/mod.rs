@@ -63,5 +63,6 @@ pub use recovery::Recovery;
 pub use settings::LogManagerSettings;
 pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
 pub use sim::SimShard;
+pub(crate) use space::min_free_bytes;
 pub use subscription::{Found, Round, Slot, Subscription};
 pub use throttle::{Throttle, Throttles, Window};

@@ -6,10 +6,11 @@ pub mod assign;
 pub mod clock;
 pub mod config;
 pub mod flags;
-pub mod java_regex;
 pub mod join_bounded;
 pub mod log_files;
 pub mod names;
 pub mod quota;
 pub mod security;
 pub mod zk;
+
+pub use service_common::java_regex;

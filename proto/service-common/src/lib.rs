@@ -4,6 +4,7 @@ pub mod complaints;
 pub mod console;
 pub mod folders;
 pub mod http;
+pub mod java_regex;
 pub mod jps;
 pub mod kafka_client;
 pub mod limits;

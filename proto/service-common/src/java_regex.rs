@@ -1,4 +1,4 @@
-//! Regular expressions as users of Kafka write them, for Java (`java.util.regex.Pattern`): with what may or may not
+//! Regular expressions as users write them, for Java (`java.util.regex.Pattern`): with what may or may not
 //! follow (`(?!__).*`), quoted parts (`\Q...\E`) and POSIX classes (`\p{Alnum}`).
 
 use fancy_regex::{Captures, Regex};
@@ -51,8 +51,16 @@ impl JavaRegex {
     /// `String.replaceAll`: in the replacement `$1` is a group, and `\\` takes the meaning from what follows. `$` with a
     /// number that no group has stays.
     pub fn replace_all(&self, text: &str, replacement: &str) -> String {
+        self.replace(text, replacement, usize::MAX)
+    }
+
+    /// Replaces the first `count` matches.
+    pub fn replace(&self, text: &str, replacement: &str, count: usize) -> String {
         let (mut out, mut copied, mut from) = (String::new(), 0, 0);
-        while let Ok(Some(groups)) = self.0.captures_from_pos(text, from) {
+        for _ in 0..count {
+            let Ok(Some(groups)) = self.0.captures_from_pos(text, from) else {
+                break;
+            };
             let Some(all) = groups.get(0) else {
                 break;
             };

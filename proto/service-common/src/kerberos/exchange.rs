@@ -1,0 +1,231 @@
+//! SASL GSSAPI (RFC 4752) without a security layer (Java: `GssKrb5Client`, `GssKrb5Server`).
+//!
+//! 1. The client sends its ticket.
+//! 2. The server proves that it has the key, if the client asks for that. The client answers with an empty token.
+//! 3. The server signs the security layers that it offers. The client signs its choice.
+//!
+//! Only the first step of each side waits, for a KDC or for files. It runs on a thread of its own.
+
+use std::fmt;
+
+use proto::zk::client::Exchange;
+use tokio::sync::{Semaphore, oneshot};
+
+use super::gss::{self, Context, Credential, Name};
+use super::{Account, KerberosError, Service};
+
+/// Size of the largest ticket of Active Directory.
+pub const MAX_TOKEN_BYTES: usize = 64 << 10;
+/// The bit of "no security layer", and a buffer size of 0.
+const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
+
+/// Threads that ask a KDC. With one, the logins that wait for it find its tickets in the cache.
+static CLIENT_THREADS: Semaphore = Semaphore::const_new(1);
+/// Threads that check tickets.
+static SERVER_THREADS: Semaphore = Semaphore::const_new(4);
+
+/// Runs `work` on a new thread. A thread of the runtime's pool would delay the end of the process.
+async fn off_thread<T: Send + 'static>(
+    threads: &'static Semaphore,
+    work: impl FnOnce() -> Result<T, KerberosError> + Send + 'static,
+) -> Result<T, KerberosError> {
+    let failed = |why: String| KerberosError {
+        why: format!("no thread for Kerberos: {why}"),
+        is_transient: true,
+    };
+    let permit = threads.acquire().await;
+    let (sender, result) = oneshot::channel();
+    let thread = std::thread::Builder::new().name("kerberos".to_owned());
+    let spawned = thread.spawn(move || {
+        // The caller may have given up.
+        let _ = sender.send(work());
+        drop(permit);
+    });
+    spawned.map_err(|error| failed(error.to_string()))?;
+    result.await.map_err(|error| failed(error.to_string()))?
+}
+
+/// A client's side of a login.
+pub struct ClientExchange {
+    context: Context,
+    credential: Credential,
+    server: Name,
+    /// text of `server`
+    principal: String,
+    step: ClientStep,
+}
+
+enum ClientStep {
+    HasTicket(Vec<u8>),
+    AwaitsProof,
+    AwaitsOffer,
+    Complete,
+}
+
+impl fmt::Debug for ClientExchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "login at {}", self.principal)
+    }
+}
+
+impl ClientExchange {
+    /// Gets a ticket for the service, from the cache or from a KDC.
+    pub async fn begin(account: Account, service: Service) -> Result<Self, KerberosError> {
+        off_thread(&CLIENT_THREADS, move || {
+            let principal = service.principal();
+            account.with_tickets(|credential| {
+                let (mut context, server) = (Context::new(), Name::new(&principal)?);
+                let (ticket, _) = context
+                    .initiate(&credential, &server, &[])
+                    .map_err(|error| error.during(&format!("no ticket for {principal}")))?;
+                Ok(Self {
+                    context,
+                    credential,
+                    server,
+                    principal: principal.clone(),
+                    step: ClientStep::HasTicket(ticket),
+                })
+            })
+        })
+        .await
+    }
+
+    /// Whether the client has made its last token.
+    pub fn is_complete(&self) -> bool {
+        matches!(self.step, ClientStep::Complete)
+    }
+
+    fn check_proof(&mut self, proof: &[u8]) -> Result<Vec<u8>, KerberosError> {
+        if proof.is_empty() || proof.starts_with(b"realm=") {
+            return Err(KerberosError::new(
+                "it has no Kerberos, or refuses the ticket",
+            ));
+        }
+        match self
+            .context
+            .initiate(&self.credential, &self.server, proof)?
+        {
+            (token, true) => Ok(token),
+            (_, false) => Err(KerberosError::new("its proof is incomplete")),
+        }
+    }
+
+    fn choose_layer(&mut self, offer: &[u8]) -> Result<Vec<u8>, KerberosError> {
+        match self.context.verify(offer)?[..] {
+            [layers, _, _, _] if layers & NO_LAYER[0] != 0 => self.context.wrap(&NO_LAYER),
+            _ => Err(KerberosError::new("it demands a security layer of SASL")),
+        }
+    }
+}
+
+impl Exchange for ClientExchange {
+    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        let (response, next) = match &mut self.step {
+            ClientStep::HasTicket(ticket) => (Ok(std::mem::take(ticket)), ClientStep::AwaitsProof),
+            ClientStep::AwaitsProof => (self.check_proof(token), ClientStep::AwaitsOffer),
+            ClientStep::AwaitsOffer => (self.choose_layer(token), ClientStep::Complete),
+            ClientStep::Complete => return Ok(None),
+        };
+        let response = response.map_err(|why| format!("the server {}: {why}", self.principal))?;
+        self.step = next;
+        Ok(Some(response))
+    }
+
+    fn refusal(&self) -> String {
+        format!(
+            "the server refuses the ticket for {}: its log has the reason",
+            self.principal
+        )
+    }
+}
+
+/// A client that has logged in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Client {
+    pub principal: String,
+    /// the identity that it asks for; empty for its own
+    pub authzid: String,
+    /// of this server, for the rule `DEFAULT`; empty if `krb5.conf` has none
+    pub default_realm: String,
+}
+
+/// A server's side of a login, after it has accepted the ticket.
+pub struct ServerExchange {
+    context: Context,
+    client: Client,
+    has_offered: bool,
+}
+
+impl fmt::Debug for ServerExchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "login of {}", self.client.principal)
+    }
+}
+
+/// Result of a client's token.
+#[derive(Debug)]
+pub enum ServerStep {
+    /// The client gets this token, and the exchange takes its response.
+    Challenge(Box<ServerExchange>, Vec<u8>),
+    Complete(Client),
+}
+
+impl ServerExchange {
+    /// Checks a client's first token with the keytab.
+    pub async fn begin(account: Account, ticket: Vec<u8>) -> Result<ServerStep, KerberosError> {
+        if ticket.is_empty() {
+            let why = "it sent no ticket, and this server has only Kerberos";
+            return Err(KerberosError::new(why));
+        }
+        check_size(&ticket)?;
+        off_thread(&SERVER_THREADS, move || {
+            let (context, principal, proof) = Context::accept(&account.keys()?, &ticket)
+                .map_err(|error| error.during("its ticket is refused"))?;
+            let exchange = Box::new(Self {
+                context,
+                client: Client {
+                    principal,
+                    authzid: String::new(),
+                    default_realm: gss::realm(None).unwrap_or_default(),
+                },
+                has_offered: false,
+            });
+            match proof.is_empty() {
+                true => exchange.step(&[]),
+                false => Ok(ServerStep::Challenge(exchange, proof)),
+            }
+        })
+        .await
+    }
+
+    /// The principal of the ticket. The client has not logged in before [`ServerStep::Complete`].
+    pub fn principal(&self) -> &str {
+        &self.client.principal
+    }
+
+    /// Takes a later token of the client. Does not wait.
+    pub fn step(mut self: Box<Self>, token: &[u8]) -> Result<ServerStep, KerberosError> {
+        check_size(token)?;
+        if !self.has_offered {
+            self.has_offered = true;
+            let offer = self.context.wrap(&NO_LAYER)?;
+            return Ok(ServerStep::Challenge(self, offer));
+        }
+        let choice = self.context.verify(token);
+        let choice = choice.map_err(|error| error.during("its last token is refused"))?;
+        let [1, _, _, _, authzid @ ..] = &choice[..] else {
+            return Err(KerberosError::new("it demands a security layer of SASL"));
+        };
+        self.client.authzid = String::from_utf8_lossy(authzid).into_owned();
+        Ok(ServerStep::Complete(self.client))
+    }
+}
+
+fn check_size(token: &[u8]) -> Result<(), KerberosError> {
+    match token.len() {
+        ..=MAX_TOKEN_BYTES => Ok(()),
+        _ => Err(KerberosError::new(format!(
+            "its token has more than {MAX_TOKEN_BYTES} bytes"
+        ))),
+    }
+}

@@ -4,6 +4,7 @@ pub mod bench;
 pub mod broker;
 pub mod certificates;
 pub mod disk;
+pub mod kdc;
 pub mod machine;
 pub mod netns;
 pub mod peers;

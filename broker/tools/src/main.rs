@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    service_common::kerberos::use_config_of(&["KAFKA_OPTS"]);
     service_common::console::end_with_the_reader();
     let mut args = service_common::console::arguments().into_iter();
     let Some(tool) = args.next() else {

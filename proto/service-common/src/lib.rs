@@ -7,6 +7,7 @@ pub mod http;
 pub mod java_regex;
 pub mod jps;
 pub mod kafka_client;
+pub mod kerberos;
 pub mod limits;
 pub mod listen;
 pub mod local_time;

@@ -28,6 +28,6 @@ pub use load::{load, load_arguments, value};
 pub use path_stats::PathStats;
 pub use quorum::{QuorumConfig, QuorumServer, Role, addresses_twice, is_wildcard};
 pub use resolve::{Settings, Value};
-pub use sasl::{JaasText, QuorumAuth};
+pub use sasl::{JaasText, PeerLogin, QuorumAuth};
 pub use settings::{Admin, ClientPort, Config, Core, Files, FourLetter, Limits, Metrics, Sources};
 pub use tls::{ClientTls, QuorumTls};

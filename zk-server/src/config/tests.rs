@@ -80,11 +80,12 @@ fn is_independent(key: &Key) -> bool {
     let together = "server.* group* weight* dynamicConfigFile peerType enforce.auth.enabled \
         sessionRequireClientSASLAuth java.security.auth.login.config sasl.serverconfig \
         secureClientPort secureClientPortAddress client.portUnification \
-        ssl.quorum.hostnameVerification standaloneEnabled";
+        ssl.quorum.hostnameVerification standaloneEnabled security.auth_to_local";
     let is_password =
         key.name.to_lowercase().contains(".password") || key.name.ends_with("superPassword");
     let is_among = together.split(' ').any(|name| name == key.name);
-    !is_among && !is_password && !key.name.starts_with("quorum.auth.")
+    let needs_jaas = key.name.starts_with("quorum.auth.") || key.name.starts_with("kerberos.");
+    !is_among && !is_password && !needs_jaas
 }
 
 #[test]

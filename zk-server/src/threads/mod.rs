@@ -18,6 +18,7 @@ mod disk_watchdog;
 pub mod ensemble;
 mod events;
 mod jobs;
+mod kerberos;
 pub mod log;
 #[cfg(test)]
 mod log_tests;

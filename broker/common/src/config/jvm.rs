@@ -37,8 +37,14 @@ const INSTEAD: &[(&str, &str)] = &[
     ),
 ];
 
-/// The option that counts here as well.
-const JAAS_FILE: &str = "-Djava.security.auth.login.config=";
+/// Beginnings of the options that count here as well.
+const APPLIED: [&str; 5] = [
+    "-Djava.security.auth.login.config=",
+    "-Djava.security.krb5.conf=",
+    "-Dzookeeper.sasl.client",
+    "-Dzookeeper.server.principal=",
+    "-Dzookeeper.server.realm=",
+];
 
 /// A note for each variable that is set to options without a meaning here.
 pub fn notes(variables: impl IntoIterator<Item = (&'static str, String)>) -> Vec<String> {
@@ -47,7 +53,8 @@ pub fn notes(variables: impl IntoIterator<Item = (&'static str, String)>) -> Vec
         // docker --env-file leaves quotes around a value
         let options = options.split_whitespace();
         let options = options.map(|option| option.trim_matches(['"', '\'']));
-        let is_ignored = |option: &&str| !option.is_empty() && !option.starts_with(JAAS_FILE);
+        let is_applied = |option: &str| APPLIED.iter().any(|begin| option.starts_with(begin));
+        let is_ignored = |option: &&str| !option.is_empty() && !is_applied(option);
         let options: Vec<&str> = options.filter(is_ignored).collect();
         if options.is_empty() {
             continue;

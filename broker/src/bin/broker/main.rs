@@ -15,6 +15,7 @@ use service_common::logging::{self, Console, LogConfig, Pattern};
 use service_common::thread_dump::ThreadDump;
 
 fn main() -> ExitCode {
+    service_common::kerberos::use_config_of(&["KAFKA_OPTS"]);
     let arguments = match parse(service_common::console::arguments()) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),

@@ -19,6 +19,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use service_common::jps;
+use service_common::kerberos;
 use service_common::logging::{self, LogConfig, Pattern, STARTUP};
 use service_common::signals::StopSignals;
 use service_common::thread_dump::ThreadDump;
@@ -72,6 +73,9 @@ fn server_main() -> ExitCode {
         if let Some(options) = service_common::console::variable(name) {
             flags.add(name, &options);
         }
+    }
+    if let Some((path, _)) = flags.get(kerberos::CONFIG_PROPERTY) {
+        kerberos::use_config(path);
     }
     match arguments.first().map(String::as_str) {
         Some("--version") => {
@@ -181,7 +185,7 @@ fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
     for warning in start::folder_warnings(config) {
         println!("warning: {warning}.");
     }
-    if let Err(error) = check_certificates(config) {
+    if let Err(error) = check_certificates(config).and_then(|()| start::check_keytabs(config)) {
         print_error(&error);
         return ExitCode::from(UNEXPECTED);
     }

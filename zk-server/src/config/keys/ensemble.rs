@@ -183,7 +183,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "principal of the servers",
     )
-    .noted("it only counts with Kerberos, which is not served"),
+    .held_by("servers_log_in_with_kerberos"),
     Key::cfg(
         "quorum.cnxn.threads.size",
         Int,

@@ -287,6 +287,7 @@ impl ZkWorld {
                 Output::Pause { .. } | Output::Resume { .. } => {}
                 Output::Choke { conn } => choked.push(conn),
                 Output::Append { zxid, record } => self.work.push_back(Work::Append(zxid, record)),
+                Output::CheckTicket(_) => panic!("the world has no Kerberos"),
                 Output::RollLog => self.work.push_back(Work::Roll),
                 Output::Quorum(message) => panic!("a server alone told a quorum: {message:?}"),
                 Output::Snapshot { image } => self.work.push_back(Work::Snapshot(image)),

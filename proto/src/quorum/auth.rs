@@ -8,7 +8,8 @@ use crate::jute::Jute;
 const MAGIC: u64 = 0x5f24_3501_3501_edcc;
 /// Magic number, status and length of the token.
 const HEAD: usize = 16;
-const MAX_TOKEN_BYTES: usize = 8 << 10;
+/// Size of the largest Kerberos ticket of Active Directory.
+const MAX_TOKEN_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthStatus {

@@ -1,10 +1,11 @@
-//! Logins of clients by SASL with DIGEST-MD5 (Java: `ZooKeeperSaslServer`, `SaslServerCallbackHandler`).
+//! Logins of clients by SASL with DIGEST-MD5 or Kerberos (Java: `ZooKeeperSaslServer`, `SaslServerCallbackHandler`).
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use proto::sasl::digest_md5::{DigestServer, Service};
 use proto::sasl::{SaslError, nonce};
+use service_common::kerberos::{Account, Client, Principal, Rules};
 use sha2::{Digest, Sha256};
 
 use crate::ids::ConnId;
@@ -16,6 +17,8 @@ use super::Identity;
 pub struct SaslLogins {
     /// passwords of the users in the JAAS section; none without a section
     pub users: Option<BTreeMap<String, String>>,
+    /// none unless the JAAS section asks for Kerberos
+    pub kerberos: Option<KerberosLogins>,
     /// `superUser`, `superUser.*`
     pub super_users: Vec<String>,
     /// `allowSaslFailedClients`: a client stays connected after a failed login
@@ -24,11 +27,41 @@ pub struct SaslLogins {
     pub secret: [u8; 32],
 }
 
+/// Settings of logins with Kerberos.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KerberosLogins {
+    pub account: Account,
+    /// `security.auth_to_local`
+    pub rules: Rules,
+    /// `kerberos.removeHostFromPrincipal`
+    pub removes_host: bool,
+    /// `kerberos.removeRealmFromPrincipal`
+    pub removes_realm: bool,
+}
+
+impl KerberosLogins {
+    /// The id of a client in ACLs. A principal without a rule stays whole; Java takes the name that the client asks for.
+    fn user_of(&self, client: &Client) -> Option<String> {
+        let principal = Principal::parse(&client.principal)?;
+        let Ok(mut user) = self.rules.short_name(principal, &client.default_realm) else {
+            return Some(client.principal.clone());
+        };
+        if let Some(host) = principal.host.filter(|_| !self.removes_host) {
+            user = format!("{user}/{host}");
+        }
+        if let Some(realm) = principal.realm.filter(|_| !self.removes_realm) {
+            user = format!("{user}@{realm}");
+        }
+        Some(user)
+    }
+}
+
 /// Without passwords.
 impl fmt::Debug for SaslLogins {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SaslLogins")
             .field("users", &self.users.as_ref().map(BTreeMap::len))
+            .field("kerberos", &self.kerberos)
             .field("super_users", &self.super_users)
             .field("keeps_failed", &self.keeps_failed)
             .finish_non_exhaustive()
@@ -39,7 +72,9 @@ impl fmt::Debug for SaslLogins {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LoginStep {
     New,
-    /// the client has the nonce
+    /// the driver checks the client's ticket
+    Checking,
+    /// the client has a challenge
     Challenged,
     /// with or without success: there is no second login
     Ended,
@@ -54,6 +89,32 @@ pub struct LoginFailure {
 }
 
 impl SaslLogins {
+    /// Whether clients can log in.
+    pub fn is_on(&self) -> bool {
+        self.users.is_some() || self.kerberos.is_some()
+    }
+
+    fn identities(&self, user: &str) -> Vec<Identity> {
+        let mut ids = vec![Identity::new("sasl", user)];
+        if self.super_users.iter().any(|name| name == user) {
+            ids.push(Identity::new("super", ""));
+        }
+        ids
+    }
+
+    /// The identities of a client that has logged in with Kerberos.
+    pub fn identities_of(&self, client: &Client) -> Result<Vec<Identity>, LoginFailure> {
+        let user = self
+            .kerberos
+            .as_ref()
+            .and_then(|kerberos| kerberos.user_of(client));
+        user.map(|user| self.identities(&user))
+            .ok_or_else(|| LoginFailure {
+                user: Some(client.principal.clone()),
+                why: "the principal is neither name@REALM nor name/host@REALM".to_owned(),
+            })
+    }
+
     /// The nonce follows from the connection's number, so nothing has to be kept for it.
     fn exchange(&self, conn: ConnId) -> (DigestServer, Vec<u8>) {
         let hash = Sha256::new()
@@ -87,20 +148,13 @@ impl SaslLogins {
         let message = login
             .check(password.map(String::as_str))
             .map_err(|why| failure(Some(user.clone()), why))?;
-        let mut ids = vec![Identity::new("sasl", &user)];
-        if self.super_users.contains(&user) {
-            ids.push(Identity::new("super", ""));
-        }
-        Ok((ids, message))
+        Ok((self.identities(&user), message))
     }
 }
 
 /// Whether an ACL may have this id (Java: `KerberosName`): with an `@` it is `name@REALM` or `name/host@REALM`.
 pub fn is_valid(id: &str) -> bool {
-    let Some((name, realm)) = id.split_once('@') else {
-        return true;
-    };
-    !realm.contains(['@', '/']) && name.matches('/').count() <= 1
+    Principal::parse(id).is_some()
 }
 
 #[cfg(test)]

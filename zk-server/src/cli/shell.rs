@@ -72,6 +72,7 @@ enum Flow {
 /// Runs the program with its arguments and ends the process: as with Java, a session that was not
 /// closed stays at the server until it expires.
 pub fn run(args: &[String]) -> ! {
+    service_common::kerberos::use_config_of(&["CLIENT_JVMFLAGS", "JVMFLAGS"]);
     match args.first().map(|arg| arg.trim_start_matches(HYPHENS)) {
         Some("h" | "help") if args[0].starts_with(HYPHENS) => {
             print_usage();
@@ -109,14 +110,6 @@ fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
         message,
         code: INVALID_INVOCATION,
     })?;
-    let login = settings.login.login().map_err(|message| Failure {
-        message,
-        code: INVALID_INVOCATION,
-    })?;
-    // Java's client continues without a login, too.
-    if let (None, Some(missing)) = (&login, settings.login.missing_section()) {
-        err!("{missing}");
-    }
     let timeout: i32 = arguments.timeout.parse().map_err(|_| {
         let text = &arguments.timeout;
         Failure::new(format!("-timeout {text} is not a number of milliseconds"))
@@ -131,7 +124,17 @@ fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
     config.read_only = arguments.read_only;
     config.expire_when_silent = true;
     config.tls = tls.map(Arc::new);
-    config.login = login;
+    settings
+        .login
+        .apply(&mut config)
+        .map_err(|message| Failure {
+            message,
+            code: INVALID_INVOCATION,
+        })?;
+    // Java's client continues without a login, too.
+    if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section()) {
+        err!("{missing}");
+    }
     config.max_frame = settings.max_buffer.unwrap_or(config.max_frame);
 
     out!("Connecting to {}", arguments.server);

@@ -144,13 +144,13 @@ fn known_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
 
 /// Clients can log in, and the scheme is known.
 fn sasl_can_be_proved(set: &Settings, access: &Access) -> Result<(), ConfigError> {
-    let missing = match (access.sasl, &access.logins.users) {
+    let missing = match (access.sasl, access.logins.is_on()) {
         (false, _) => format!("add the line authProvider.1={PACKAGE}SASLAuthenticationProvider"),
-        (true, None) => {
+        (true, false) => {
             "name a JAAS file with the users by -Djava.security.auth.login.config=FILE in SERVER_JVMFLAGS"
                 .to_owned()
         }
-        (true, Some(_)) => return Ok(()),
+        (true, true) => return Ok(()),
     };
     let key = match set.bool("sessionRequireClientSASLAuth") {
         true => "sessionRequireClientSASLAuth",

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use proto::jaas::{JaasFile, LoginModule};
 use proto::text::is_word;
 use proto::zk::client::Login;
+use service_common::kerberos::{Account, Rules, Service};
 
-use crate::auth::sasl::SaslLogins;
+use crate::auth::sasl::{KerberosLogins, SaslLogins};
 
 use super::error::ConfigError;
 use super::resolve::Settings;
@@ -42,15 +43,13 @@ pub(super) fn login_module(
     let Some([module, ..]) = parsed.section(section) else {
         return Ok(None);
     };
-    if module.class.ends_with("Krb5LoginModule") {
-        return Err(ConfigError::invalid(format!(
-            "{file}: the section {section} asks for Kerberos, which is not served: write users with \
-             org.apache.zookeeper.server.auth.DigestLoginModule, or keep Java for it."
-        )));
+    if Account::is_module(module) {
+        return Ok(Some(module.clone()));
     }
     if !DIGEST_MODULES.contains(&module.class.as_str()) {
         return Err(ConfigError::invalid(format!(
-            "{file}: the section {section} has an unknown login module: write {}.",
+            "{file}: the section {section} has an unknown login module: write {} or \
+             com.sun.security.auth.module.Krb5LoginModule.",
             DIGEST_MODULES[0]
         )));
     }
@@ -67,6 +66,32 @@ pub(super) fn login_module(
     Ok(Some(module.clone()))
 }
 
+/// The account with which a section checks tickets, if it asks for Kerberos.
+fn server_account(
+    section: &str,
+    module: Option<&LoginModule>,
+    set: &Settings,
+) -> Result<Option<Account>, ConfigError> {
+    let module = module.filter(|module| Account::is_module(module));
+    let account = module.map(Account::of_server).transpose();
+    account.map_err(|why| {
+        ConfigError::invalid(format!("{}: the section {section} {why}.", set.at(KEY)))
+    })
+}
+
+fn kerberos_logins(set: &Settings, account: Account) -> Result<KerberosLogins, ConfigError> {
+    const RULES: &str = "security.auth_to_local";
+    let rules = Rules::of_zookeeper(&set.text(RULES))
+        .map_err(|why| ConfigError::invalid(format!("{}: {why}.", set.at(RULES))))?;
+    // Java takes these two only in lower case.
+    Ok(KerberosLogins {
+        account,
+        rules,
+        removes_host: set.text("kerberos.removeHostFromPrincipal") == "true",
+        removes_realm: set.text("kerberos.removeRealmFromPrincipal") == "true",
+    })
+}
+
 /// Users that may log in as clients.
 pub(super) fn sasl_logins(
     set: &mut Settings,
@@ -80,7 +105,11 @@ pub(super) fn sasl_logins(
             set.at(KEY)
         ));
     }
-    let users = module.map(|module| {
+    let kerberos = match server_account(&section, module.as_ref(), set)? {
+        Some(account) => Some(kerberos_logins(set, account)?),
+        None => None,
+    };
+    let users = module.filter(|_| kerberos.is_none()).map(|module| {
         let users = module.users();
         let mut users: BTreeMap<String, String> = users
             .map(|(user, password)| (user.to_owned(), password.to_owned()))
@@ -96,10 +125,22 @@ pub(super) fn sasl_logins(
     super_users.retain(|user| !user.is_empty());
     Ok(SaslLogins {
         users,
+        kerberos,
         super_users,
         keeps_failed: set.bool("allowSaslFailedClients"),
         secret: [0; 32],
     })
+}
+
+/// A server's login at others.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PeerLogin {
+    Password(Login),
+    Kerberos {
+        account: Account,
+        /// `quorum.auth.kerberos.servicePrincipal`; its host can be `_HOST`
+        service: Service,
+    },
 }
 
 /// Logins of servers at each other (Java: `QuorumAuth`).
@@ -107,8 +148,12 @@ pub(super) fn sasl_logins(
 pub struct QuorumAuth {
     /// Passwords of the users as which servers may come.
     pub users: BTreeMap<String, String>,
+    /// Servers log in with Kerberos, and this account checks their tickets.
+    pub kerberos: Option<Account>,
+    /// `kerberos.canonicalizeHostNames`: principals have the name of a server's address
+    pub canonicalizes_hosts: bool,
     /// `quorum.auth.learnerRequireSasl`: this server logs in at others
-    pub login: Option<Login>,
+    pub login: Option<PeerLogin>,
     /// `quorum.auth.serverRequireSasl`: a server without a login is closed
     pub is_required: bool,
 }
@@ -118,6 +163,8 @@ impl fmt::Debug for QuorumAuth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("QuorumAuth")
             .field("users", &self.users.len())
+            .field("kerberos", &self.kerberos)
+            .field("canonicalizes_hosts", &self.canonicalizes_hosts)
             .field("login", &self.login)
             .field("is_required", &self.is_required)
             .finish()
@@ -155,10 +202,17 @@ pub(super) fn quorum_auth(
             ))),
         }
     };
-    let (_, server) = module("quorum.auth.server.saslLoginContext")?;
+    let (server_section, server) = module("quorum.auth.server.saslLoginContext")?;
     let (section, learner) = module("quorum.auth.learner.saslLoginContext")?;
+    let login = match Account::is_module(&learner) {
+        true => Account::of_client(&learner).map(|account| PeerLogin::Kerberos {
+            account,
+            service: Service::parse(&set.text("quorum.auth.kerberos.servicePrincipal")),
+        }),
+        false => Login::of_module(&learner).map(PeerLogin::Password),
+    };
     let login = match set.bool(LEARNER) {
-        true => Some(Login::of_module(&learner).map_err(|why| {
+        true => Some(login.map_err(|why| {
             ConfigError::invalid(format!("{}: the section {section} {why}.", set.at(LEARNER)))
         })?),
         false => None,
@@ -168,6 +222,8 @@ pub(super) fn quorum_auth(
         users: users
             .map(|(user, password)| (user.to_owned(), password.to_owned()))
             .collect(),
+        kerberos: server_account(&server_section, Some(&server), set)?,
+        canonicalizes_hosts: set.bool("kerberos.canonicalizeHostNames"),
         login,
         is_required: set.bool(SERVER),
     })))

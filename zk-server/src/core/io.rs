@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use service_common::kerberos::{KerberosError, ServerStep};
 
 use crate::auth::Identity;
 use crate::ids::{ConnId, LinkId, Zxid};
@@ -114,12 +115,27 @@ pub enum ToQuorum {
     Abandon { reason: String },
 }
 
+/// The first token of a login with Kerberos.
+#[derive(Debug)]
+pub struct Ticket {
+    pub conn: ConnId,
+    /// of the `sasl` request
+    pub xid: i32,
+    pub token: Vec<u8>,
+}
+
 #[derive(Debug)]
 pub enum Input {
     /// A client connected; nothing was read yet.
     Connected { conn: ConnId, peer: SocketAddr },
     /// The client has shown a certificate with this subject, and owns it.
     Certified { conn: ConnId, subject: String },
+    /// The answer to `Output::CheckTicket`.
+    TicketChecked {
+        conn: ConnId,
+        xid: i32,
+        result: Box<Result<ServerStep, KerberosError>>,
+    },
     /// Whole frames, each with its 4-byte length, as one socket read brought them.
     Frames { conn: ConnId, frames: Bytes },
     /// The bytes that the connection was choked for have left.
@@ -160,6 +176,8 @@ pub enum Output {
     Choke {
         conn: ConnId,
     },
+    /// Check this ticket with the keytab, and answer with `Input::TicketChecked`.
+    CheckTicket(Box<Ticket>),
     /// Log this: `TxnHeader`, transaction and digest, as Java's `SyncRequestProcessor` would. Appends
     /// come in zxid order; the log reports `Input::Logged` when it has synced.
     Append {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::zk::OpCode;
+use service_common::kerberos::ServerExchange;
 
 use crate::image::Image;
 use crate::session::{SessionAges, SessionTracker, id};
@@ -61,6 +62,8 @@ pub struct Server {
     pub(crate) watches: Watches,
     pub(crate) conns: Conns,
     by_id: HashMap<ConnId, u32>,
+    /// logins with Kerberos that wait for the client
+    pub(crate) exchanges: HashMap<ConnId, Box<ServerExchange>>,
     pub(crate) by_session: HashMap<i64, u32>,
     pub(crate) proposals: Proposals,
     /// the last zxid given to a write
@@ -206,6 +209,7 @@ impl Server {
             watches: Watches::default(),
             conns: Conns::default(),
             by_id: HashMap::new(),
+            exchanges: HashMap::new(),
             by_session: HashMap::new(),
             proposals: Proposals::default(),
             last_assigned,
@@ -275,6 +279,9 @@ impl Server {
                     // The first ones of a connection have room.
                     conn.add_identities(ids);
                 }
+            }
+            Input::TicketChecked { conn, xid, result } => {
+                self.ticket_checked(conn, xid, *result, out)
             }
             Input::Frames { conn, frames } => self.frames(conn, &frames, out),
             Input::Disconnected { conn } => {
@@ -476,6 +483,7 @@ impl Server {
             return;
         };
         self.by_id.remove(&conn.id);
+        self.exchanges.remove(&conn.id);
         self.waiting -= usize::from(conn.waits);
         if conn.choked {
             self.stuck -= conn.queue.len();

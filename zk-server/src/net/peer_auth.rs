@@ -1,16 +1,21 @@
-//! Logins of servers at each other by SASL with DIGEST-MD5, on the election and quorum ports (Java:
+//! Logins of servers at each other by SASL with DIGEST-MD5 or Kerberos, on the election and quorum ports (Java:
 //! `SaslQuorumAuthLearner`, `SaslQuorumAuthServer`).
 
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use proto::quorum::{AuthPacket, AuthStatus, is_sasl};
 use proto::sasl::digest_md5::{DigestClient, DigestServer, Service};
 use proto::sasl::nonce;
+use proto::zk::client::{Exchange, Login};
+use service_common::kerberos::{
+    self, Account, Client, ClientExchange, Principal, ServerExchange, ServerStep,
+};
 use service_common::tls::Duplex;
 use tokio::time::timeout;
 
-use crate::config::QuorumAuth;
+use crate::config::{PeerLogin, QuorumAuth};
+use crate::quorum::View;
 
 /// A server that logs in has begun by then.
 const SILENCE: Duration = Duration::from_secs(2);
@@ -40,40 +45,48 @@ async fn receive(stream: &mut Duplex, buffer: &mut BytesMut) -> Result<AuthPacke
     }
 }
 
-/// Logs in at a server that was connected to, if servers do so. The error is the end of a sentence.
+/// Logs in at a server that was connected to, if servers do so. `host` is from its line in the configuration. The error
+/// is the end of a sentence.
 pub(super) async fn log_in(
     auth: Option<&QuorumAuth>,
+    host: &str,
     stream: &mut Duplex,
     limit: Duration,
 ) -> Result<(), String> {
-    let Some(login) = auth.and_then(|auth| auth.login.as_ref()) else {
+    let Some((auth, login)) = auth.and_then(|auth| Some((auth, auth.login.as_ref()?))) else {
         return Ok(());
     };
-    let exchange = async {
-        let mut buffer = BytesMut::new();
-        send(stream, AuthStatus::InProgress, b"").await?;
-        let challenge = receive(stream, &mut buffer).await?;
-        let service = Service::QUORUM;
-        let answer = DigestClient { service }.answer(
-            &challenge.token,
-            &login.user,
-            &login.password,
-            &random_nonce()?,
-        );
-        let (proof, response) = answer.map_err(|why| why.to_string())?;
-        send(stream, AuthStatus::InProgress, &response).await?;
-        let last = receive(stream, &mut buffer).await?;
-        if last.status != AuthStatus::Success {
-            let user = &login.user;
-            return Err(format!("it refuses the user {user} or its password"));
+    let mut buffer = BytesMut::new();
+    let result = match login {
+        PeerLogin::Password(login) => {
+            timeout(limit, send_password(login, stream, &mut buffer)).await
         }
-        proof.check(&last.token).map_err(|why| why.to_string())?;
-        // What it has sent behind the login.
-        stream.unread(&buffer);
-        Ok(())
+        PeerLogin::Kerberos { account, service } => {
+            let mut service = service.clone();
+            if service.host.as_deref() == Some("_HOST") {
+                let address = stream.socket().peer_addr().ok().map(|at| at.ip());
+                service.host = Some(host.to_owned());
+                service.address = address.filter(|_| auth.canonicalizes_hosts);
+            }
+            match timeout(limit, ClientExchange::begin(account.clone(), service)).await {
+                Ok(Ok(exchange)) => {
+                    timeout(limit, send_ticket(exchange, stream, &mut buffer)).await
+                }
+                Ok(Err(error)) => Ok(Err(error.why)),
+                Err(_) => Ok(Err(format!(
+                    "no ticket from a KDC in {} ms",
+                    limit.as_millis()
+                ))),
+            }
+        }
     };
-    match timeout(limit, exchange).await {
-        Ok(result) => result.map_err(|why| format!("login by SASL: {why}")),
+    match result {
+        Ok(Ok(())) => {
+            // The server can send more directly after the login.
+            stream.unread(&buffer);
+            Ok(())
+        }
+        Ok(Err(why)) => Err(format!("login by SASL: {why}")),
         Err(_) => Err(format!(
             "no answer to the login by SASL in {} ms: it needs quorum.auth.enableSasl=true",
             limit.as_millis()
@@ -81,10 +94,53 @@ pub(super) async fn log_in(
     }
 }
 
+async fn send_password(
+    login: &Login,
+    stream: &mut Duplex,
+    buffer: &mut BytesMut,
+) -> Result<(), String> {
+    send(stream, AuthStatus::InProgress, b"").await?;
+    let challenge = receive(stream, buffer).await?;
+    let (service, Login { user, password }) = (Service::QUORUM, login);
+    if challenge.status == AuthStatus::Error {
+        return Err("it refuses DIGEST-MD5: its log has the reason".to_owned());
+    }
+    let answer =
+        DigestClient { service }.answer(&challenge.token, user, password, &random_nonce()?);
+    let (proof, response) = answer.map_err(|why| why.to_string())?;
+    send(stream, AuthStatus::InProgress, &response).await?;
+    let last = receive(stream, buffer).await?;
+    if last.status != AuthStatus::Success {
+        return Err(format!("it refuses the user {user} or its password"));
+    }
+    proof.check(&last.token).map_err(|why| why.to_string())
+}
+
+async fn send_ticket(
+    mut exchange: ClientExchange,
+    stream: &mut Duplex,
+    buffer: &mut BytesMut,
+) -> Result<(), String> {
+    let mut challenge = Bytes::new();
+    while let Some(token) = exchange.respond(&challenge)? {
+        send(stream, AuthStatus::InProgress, &token).await?;
+        let answer = receive(stream, buffer).await?;
+        match (answer.status, exchange.is_complete()) {
+            (AuthStatus::InProgress, false) | (AuthStatus::Success, true) => {
+                challenge = answer.token
+            }
+            _ => return Err(exchange.refusal()),
+        }
+    }
+    Ok(())
+}
+
 /// Lets a server log in that has connected. `buffer` has what it has sent, and keeps what comes behind the login. The
-/// error is the end of a sentence that begins with its address. The caller limits the time.
+/// error is the end of a sentence that begins with its address. The caller limits the time. A Kerberos principal must
+/// have one of `hosts`.
 pub(super) async fn admit(
     auth: Option<&QuorumAuth>,
+    hosts: Vec<String>,
     stream: &mut Duplex,
     buffer: &mut BytesMut,
 ) -> Result<(), String> {
@@ -107,7 +163,11 @@ pub(super) async fn admit(
             false => Ok(()),
         };
     }
-    match exchange(auth, stream, buffer).await {
+    let admitted = match &auth.kerberos {
+        Some(account) => check_ticket(auth, account, hosts, stream, buffer).await,
+        None => check_password(auth, stream, buffer).await,
+    };
+    match admitted {
         Ok(()) => Ok(()),
         Err(why) => {
             // For whoever is still there.
@@ -117,7 +177,59 @@ pub(super) async fn admit(
     }
 }
 
-async fn exchange(
+async fn check_ticket(
+    auth: &QuorumAuth,
+    account: &Account,
+    hosts: Vec<String>,
+    stream: &mut Duplex,
+    buffer: &mut BytesMut,
+) -> Result<(), String> {
+    let ticket = receive(stream, buffer).await?.token.to_vec();
+    let mut step = ServerExchange::begin(account.clone(), ticket).await;
+    let client = loop {
+        match step.map_err(|error| error.why)? {
+            ServerStep::Challenge(exchange, token) => {
+                send(stream, AuthStatus::InProgress, &token).await?;
+                step = exchange.step(&receive(stream, buffer).await?.token);
+            }
+            ServerStep::Complete(client) => break client,
+        }
+    };
+    let failed = |why| format!("it cannot log in as {:?}: {why}", client.principal);
+    if !client.authzid.is_empty() && client.authzid != client.principal {
+        return Err(failed("it wants the rights of another user"));
+    }
+    if !has_host(&client, hosts, auth.canonicalizes_hosts).await {
+        return Err(failed("no server.N line has the host of this principal"));
+    }
+    send(stream, AuthStatus::Success, b"").await
+}
+
+async fn has_host(client: &Client, hosts: Vec<String>, canonicalizes: bool) -> bool {
+    let Some(own) = Principal::parse(&client.principal).and_then(|principal| principal.host) else {
+        return false;
+    };
+    let own = own.to_owned();
+    let is_own = move |host: &String| host.eq_ignore_ascii_case(&own);
+    if !canonicalizes {
+        return hosts.iter().any(is_own);
+    }
+    let found = tokio::task::spawn_blocking(move || {
+        let canonical = |host: String| kerberos::canonical_name(&host).unwrap_or(host);
+        hosts.into_iter().map(canonical).any(|host| is_own(&host))
+    });
+    found.await.unwrap_or(false)
+}
+
+/// The hosts of all servers, also of those that a reconfiguration proposes.
+pub(super) fn hosts_of(active: &View, proposed: Option<&View>) -> Vec<String> {
+    let views = [active].into_iter().chain(proposed);
+    let servers = views.flat_map(|view| &view.config().servers);
+    let addresses = servers.flat_map(|server| &server.addresses);
+    addresses.map(|(host, ..)| host.clone()).collect()
+}
+
+async fn check_password(
     auth: &QuorumAuth,
     stream: &mut Duplex,
     buffer: &mut BytesMut,

@@ -5,16 +5,16 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::quorum::QuorumPacket;
 use service_common::complaints::Complaints;
 use service_common::tls::Wire;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
-use crate::core::io::{Input, Output};
+use crate::core::io::{Input, Output, Ticket};
 use crate::core::server::Server;
 use crate::core::stats::Stats;
 use crate::core::{Event, Settings};
@@ -41,6 +41,8 @@ pub struct Core {
     ensemble: Option<Arc<Ensemble>>,
     /// logins that failed
     complaints: Complaints,
+    /// the task that checks Kerberos tickets
+    tickets: OnceLock<mpsc::Sender<Ticket>>,
     /// monotonic microseconds at which the timer will tick
     armed_us: AtomicU64,
     rearm: Notify,
@@ -117,9 +119,14 @@ impl Core {
             log,
             ensemble,
             complaints: Complaints::default(),
+            tickets: OnceLock::new(),
             armed_us: AtomicU64::new(0),
             rearm: Notify::new(),
         }
+    }
+
+    pub(super) fn send_tickets_to(&self, checker: mpsc::Sender<Ticket>) {
+        let _ = self.tickets.set(checker);
     }
 
     pub fn now(&self) -> Now {
@@ -512,6 +519,12 @@ impl Core {
             Output::Choke { conn } => {
                 if let Some(conn) = state.conns.get(&conn) {
                     conn.choke();
+                }
+            }
+            Output::CheckTicket(ticket) => {
+                let (conn, checker) = (ticket.conn, self.tickets.get());
+                if checker.is_none_or(|checker| checker.try_send(*ticket).is_err()) {
+                    self.carry_out(state, Output::Close { conn }, after);
                 }
             }
             Output::Append { zxid, record } => {

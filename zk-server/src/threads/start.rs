@@ -26,11 +26,13 @@ use super::clock::{self, Clock};
 use super::core::Core;
 use super::disk_watchdog;
 use super::events;
+use super::kerberos;
 use super::log::{LogQueue, LogSettings, LogThread, Purges};
 use super::member;
 use super::overview;
 use super::prepare::{self, Restored, unexpected};
 
+pub use super::kerberos::check_keytabs;
 pub use super::prepare::{StartError, folder_warnings};
 
 /// A server that serves.
@@ -64,6 +66,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
     for warning in folder_warnings(&config) {
         tracing::warn!(target: STARTUP, "{warning}");
     }
+    check_keytabs(&config).map_err(unexpected)?;
     let Restored {
         mut worker,
         loaded,
@@ -98,6 +101,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
         let server = Server::new(prepare::settings(&config), loaded.database, clock.now());
         Arc::new(Core::new(server, clock, queue.clone()))
     };
+    kerberos::start(&config, &core);
     let intake = worker.intake();
     let settings = LogSettings {
         dynamic: dynamic_files(&config, origin.file),

@@ -8,7 +8,7 @@ use proto::text::{is_word, trim};
 use proto::zk::acl::perms;
 use service_common::kafka_client::ssl;
 use service_common::tls::{Connector, Settings};
-use service_common::zk_client::{ClientConfig, Login, LoginProperties, OwnedAcl, ZkClient};
+use service_common::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
 
 use super::paths;
 use crate::config::KafkaConfig;
@@ -38,12 +38,12 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
         config.zookeeper_session_timeout(),
     );
     client.tls = connector(config)?.map(Arc::new);
-    client.login = login()?;
+    log_in(&mut client)?;
     let settings = &config.settings;
     if config.zookeeper_set_acl {
         let key_store = "zookeeper.ssl.keystore.location";
         let has_certificate = client.tls.is_some() && settings.is_set(key_store);
-        if client.login.is_none() && !has_certificate {
+        if !client.has_login() && !has_certificate {
             let why = format!(
                 "ZooKeeper must know this broker as a user: name a JAAS file with a section Client by \
                  -Djava.security.auth.login.config=FILE in KAFKA_OPTS, or set zookeeper.ssl.client.enable=true and \
@@ -56,16 +56,16 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
     Ok(client)
 }
 
-/// The login that `KAFKA_OPTS` names.
-fn login() -> Result<Option<Login>, String> {
+/// Gives a client the login that `KAFKA_OPTS` names.
+fn log_in(client: &mut ClientConfig) -> Result<(), String> {
     let options = service_common::console::variable("KAFKA_OPTS").unwrap_or_default();
-    LoginProperties::of_options(&options).login()
+    LoginProperties::of_options(&options).apply(client)
 }
 
 /// Gives a tool's session its login, and the TLS of the file that `--zk-tls-config-file` names. What a tool with a user
 /// writes is protected, as `zookeeper.set.acl` does it.
 pub fn protect(client: &mut ClientConfig, tls_file: Option<&str>) -> Result<(), String> {
-    client.login = login()?;
+    log_in(client)?;
     let mut has_certificate = false;
     if let Some(file) = tls_file {
         let settings = tls_of_file(file)?;
@@ -73,7 +73,7 @@ pub fn protect(client: &mut ClientConfig, tls_file: Option<&str>) -> Result<(), 
         let connector = Connector::new("connections to ZooKeeper", settings)?;
         client.tls = Some(Arc::new(connector));
     }
-    if client.login.is_some() || has_certificate {
+    if client.has_login() || has_certificate {
         client.acls = Some(acl_of);
     }
     Ok(())

@@ -113,6 +113,7 @@ impl ZooKeeper {
                     }
                     Output::Pause { .. }
                     | Output::Resume { .. }
+                    | Output::CheckTicket(_)
                     | Output::RollLog
                     | Output::Quorum(_) => {}
                 }

@@ -594,6 +594,7 @@ impl World {
                 );
             }
             Output::Append { .. }
+            | Output::CheckTicket(_)
             | Output::RollLog
             | Output::Snapshot { .. }
             | Output::Quorum(_) => self.fail("Surface", format!("a peer said {output:?}")),

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::metrics::Latency;
 use crate::tls::Connector;
 
+use super::kerberos_login::KerberosLogin;
 use super::reach::Reach;
 use super::task::{Command, MAX_UNREAD_EVENTS, Status, Task, ZkEvents};
 
@@ -42,6 +43,8 @@ pub struct ClientConfig {
     pub tls: Option<Arc<Connector>>,
     /// user and password for each connection
     pub login: Option<Login>,
+    /// a login with Kerberos, in the place of `login`
+    pub kerberos: Option<KerberosLogin>,
     /// ACL of a znode by its path, in the place of the one that a caller gives
     pub acls: Option<fn(&str) -> Vec<OwnedAcl>>,
     /// how long requests take; sessions made of one configuration share it
@@ -59,9 +62,15 @@ impl ClientConfig {
             max_frame: 64 << 20,
             tls: None,
             login: None,
+            kerberos: None,
             acls: None,
             latency: Arc::default(),
         }
+    }
+
+    /// Whether connections log in by SASL.
+    pub fn has_login(&self) -> bool {
+        self.login.is_some() || self.kerberos.is_some()
     }
 }
 
@@ -112,7 +121,7 @@ impl ZkClient {
             status_sender,
             reach.clone(),
         );
-        tokio::spawn(task.run());
+        tokio::spawn(task.with_kerberos(config.kerberos).run());
         let client = Self {
             calls: Calls {
                 chroot,

@@ -7,6 +7,10 @@ use proto::jaas::{self, JaasFile};
 use proto::text::{decode, is_word};
 use proto::zk::client::Login;
 
+use super::handle::ClientConfig;
+use super::kerberos_login::{KerberosLogin, ServerPrincipal};
+use crate::kerberos::Account;
+
 /// Properties that decide whether a client logs in, and how.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LoginProperties {
@@ -18,6 +22,7 @@ pub struct LoginProperties {
     is_off: bool,
     /// `zookeeper.fips-mode=true`, which forbids DIGEST-MD5
     is_fips: bool,
+    server: ServerPrincipal,
 }
 
 impl LoginProperties {
@@ -42,6 +47,12 @@ impl LoginProperties {
             "zookeeper.sasl.clientconfig" => self.section = text(),
             "zookeeper.sasl.client" => self.is_off = !is_word(value, "true"),
             "zookeeper.fips-mode" => self.is_fips = is_word(value, "true"),
+            "zookeeper.server.principal" => self.server.fixed = text(),
+            "zookeeper.server.realm" => self.server.realm = text(),
+            "zookeeper.sasl.client.username" => self.server.name = text(),
+            "zookeeper.sasl.client.canonicalize.hostname" => {
+                self.server.keeps_host = !is_word(value, "true");
+            }
             _ => {}
         }
     }
@@ -50,25 +61,37 @@ impl LoginProperties {
         self.section.as_deref().unwrap_or("Client")
     }
 
-    /// Reads the JAAS file. None where no login is wanted, or the file has none for clients. The error is a sentence
-    /// without text of the file.
-    pub fn login(&self) -> Result<Option<Login>, String> {
+    /// Gives a client the login of the JAAS file, if one is wanted and the file has it. The error is a sentence without
+    /// a password.
+    pub fn apply(&self, client: &mut ClientConfig) -> Result<(), String> {
         let Some(location) = self.file.as_ref().filter(|_| !self.is_off) else {
-            return Ok(None);
+            return Ok(());
         };
         let path = jaas::path_of(location);
         let bytes = std::fs::read(Path::new(path))
             .map_err(|error| format!("{path} (java.security.auth.login.config): {error}"))?;
         let home = |name: &str| crate::console::variable("HOME").filter(|_| name == "user.home");
         let file = JaasFile::parse(path, &decode(&bytes), home).map_err(|e| e.to_string())?;
-        let login = Login::of_section(&file, self.section());
-        let login = login.map_err(|why| format!("{path}: {why}"))?;
-        match login {
-            Some(_) if self.is_fips => Err(format!(
-                "zookeeper.fips-mode=true forbids the login by DIGEST-MD5 that {path} asks for: take one of them out"
-            )),
-            login => Ok(login),
+        let section = self.section();
+        let Some([module, ..]) = file.section(section) else {
+            return Ok(());
+        };
+        let invalid = |why: &str| format!("{path}: the section {section} {why}");
+        if Account::is_module(module) {
+            let account = Account::of_client(module).map_err(invalid)?;
+            account.check()?;
+            let server = self.server.clone();
+            client.kerberos = Some(KerberosLogin { account, server });
+            return Ok(());
         }
+        let login = Login::of_module(module).map_err(invalid)?;
+        if self.is_fips {
+            return Err(format!(
+                "zookeeper.fips-mode=true forbids the login by DIGEST-MD5 that {path} asks for: take one of them out"
+            ));
+        }
+        client.login = Some(login);
+        Ok(())
     }
 
     /// Sentence about a JAAS file without a login for clients.
@@ -98,7 +121,9 @@ mod tests {
             let file = file.display();
             let options =
                 format!("-Xmx1g \"-Djava.security.auth.login.config=file:{file} {options}\"");
-            LoginProperties::of_options(&options).login()
+            let mut client = ClientConfig::new("localhost", std::time::Duration::ZERO);
+            let applied = LoginProperties::of_options(&options).apply(&mut client);
+            applied.map(|()| client.login)
         };
         let bob = login("").unwrap().unwrap();
         assert_eq!((&*bob.user, &*bob.password), ("bob", "secret"));
@@ -106,13 +131,13 @@ mod tests {
         assert_eq!(login("-Dzookeeper.sasl.client=false"), Ok(None));
         assert_eq!(login("-Dzookeeper.sasl.clientconfig=Other"), Ok(None));
         for (options, part) in [
-            ("-Dzookeeper.sasl.clientconfig=Kerberos", "Kerberos"),
+            ("-Dzookeeper.sasl.clientconfig=Kerberos", "useKeyTab"),
             ("-Dzookeeper.sasl.clientconfig=Half", "no password"),
             ("-Dzookeeper.fips-mode=true", "forbids"),
         ] {
             let why = login(options).unwrap_err();
             assert!(why.contains(part), "{why}");
         }
-        assert_eq!(LoginProperties::of_options("-Xmx1g").login(), Ok(None));
+        assert_eq!(login("-Djava.security.auth.login.config="), Ok(None));
     }
 }

@@ -19,12 +19,14 @@ mod by_hand;
 mod dial;
 mod handle;
 mod jaas_login;
+mod kerberos_login;
 mod reach;
 mod task;
 
 pub use by_hand::ByHand;
 pub use handle::{ClientConfig, ZkClient};
 pub use jaas_login::LoginProperties;
+pub use kerberos_login::{KerberosLogin, ServerPrincipal};
 pub use proto::zk::client::{
     Credentials, Error, Login, Op, OpResult, OwnedAcl, SessionState, States, WatchedEvent,
     WatcherType,

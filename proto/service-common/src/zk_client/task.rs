@@ -13,13 +13,17 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, Bytes, BytesMut};
 use proto::zk::ErrorCode;
 use proto::zk::client::call::Request;
-use proto::zk::client::{Credentials, Event, Session, SessionState, States, WatchedEvent};
+use proto::zk::client::{
+    Credentials, Event, Exchange, Session, SessionState, States, WatchedEvent,
+};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::dial::{Found, dial, is_read_write, look_up};
+use super::kerberos_login::KerberosLogin;
 use super::reach::Reach;
+use crate::kerberos::{ClientExchange, KerberosError};
 use crate::tls::{Connector, Stream};
 
 /// Events that nobody has taken yet, beyond which nothing more is read from the server.
@@ -152,10 +156,14 @@ struct Open {
     output: BytesMut,
 }
 
+/// A new connection with the login for it.
+type Ticket = Result<Box<(Stream, ClientExchange)>, KerberosError>;
+
 enum Connection {
     None,
     LookingUp(Boxed<io::Result<Found>>),
     Dialing(Boxed<io::Result<Stream>>),
+    AwaitingTicket(Boxed<Ticket>),
     Open(Box<Open>),
 }
 
@@ -163,6 +171,7 @@ enum Connection {
 enum Step {
     LookedUp(io::Result<Found>),
     Dialed(io::Result<Stream>),
+    Ticket(Ticket),
     Read(io::Result<usize>),
     Written(io::Result<usize>),
 }
@@ -174,6 +183,7 @@ impl Connection {
             Self::None => pending().await,
             Self::LookingUp(answer) => Step::LookedUp(answer.await),
             Self::Dialing(attempt) => Step::Dialed(attempt.await),
+            Self::AwaitingTicket(ticket) => Step::Ticket(ticket.await),
             Self::Open(open) => {
                 let Open {
                     stream,
@@ -205,6 +215,9 @@ impl Connection {
 pub(super) struct Task {
     session: Session,
     tls: Option<Arc<Connector>>,
+    kerberos: Option<KerberosLogin>,
+    /// the server that was dialled last
+    host: String,
     start: Instant,
     commands: mpsc::Receiver<Command>,
     /// all handles are gone
@@ -242,6 +255,8 @@ impl Task {
         Self {
             session,
             tls,
+            kerberos: None,
+            host: String::new(),
             start,
             commands,
             is_left: false,
@@ -253,6 +268,10 @@ impl Task {
             reach,
             answered: false,
         }
+    }
+
+    pub(super) fn with_kerberos(self, kerberos: Option<KerberosLogin>) -> Self {
+        Self { kerberos, ..self }
     }
 
     fn now(&self) -> u64 {
@@ -336,12 +355,28 @@ impl Task {
             }
             Step::Dialed(Ok(stream)) => {
                 tracing::debug!(peer = ?stream.peer_addr().ok(), "connected to ZooKeeper");
-                self.connection = Connection::Open(Box::new(Open {
-                    stream,
-                    input: BytesMut::new(),
-                    output: BytesMut::new(),
-                }));
-                self.session.connected(now);
+                let Some(KerberosLogin { account, server }) = &self.kerberos else {
+                    self.open(stream);
+                    return self.session.connected(now);
+                };
+                let service = server.of(&self.host, stream.peer_addr().ok().map(|at| at.ip()));
+                let begun = ClientExchange::begin(account.clone(), service);
+                let ticket = async { Ok(Box::new((stream, begun.await?))) };
+                self.connection = Connection::AwaitingTicket(Box::pin(ticket));
+            }
+            Step::Ticket(Ok(ticket)) => {
+                let (stream, exchange) = *ticket;
+                let exchange: Box<dyn Exchange> = Box::new(exchange);
+                self.open(stream);
+                self.session.connected_with(now, Some(exchange));
+            }
+            Step::Ticket(Err(error)) if error.is_transient => {
+                self.failed(error);
+                self.drop_connection(now);
+            }
+            Step::Ticket(Err(error)) => {
+                self.connection = Connection::None;
+                self.session.fail_login(&error.why);
             }
             Step::Read(Ok(n)) if n > 0 => {
                 if let Connection::Open(open) = &mut self.connection {
@@ -362,6 +397,14 @@ impl Task {
                 self.drop_connection(now);
             }
         }
+    }
+
+    fn open(&mut self, stream: Stream) {
+        self.connection = Connection::Open(Box::new(Open {
+            stream,
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+        }));
     }
 
     /// Kafka's broker, too, takes the connection and sends nothing: to it the request is one without an
@@ -404,11 +447,14 @@ impl Task {
                     tracing::debug!(%server, "connecting to ZooKeeper");
                     self.reach.dialing(&server);
                     self.answered = false;
+                    self.host.clone_from(&server.host);
                     self.session.looking_up();
                     self.connection = Connection::LookingUp(Box::pin(look_up(server)));
                 }
                 Event::HangUp => {
-                    if self.session.states() != States::AuthFailed {
+                    if let Connection::AwaitingTicket(_) = self.connection {
+                        self.failed("no ticket from a KDC in time");
+                    } else if self.session.states() != States::AuthFailed {
                         self.failed("no answer in time");
                     }
                     self.connection = Connection::None;

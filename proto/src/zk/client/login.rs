@@ -1,10 +1,10 @@
-//! Login by SASL with DIGEST-MD5, once on each connection (Java: `ZooKeeperSaslClient`).
+//! Login by SASL, once on each connection (Java: `ZooKeeperSaslClient`).
 
 use std::fmt;
 
-use crate::jaas::{JaasFile, LoginModule};
+use crate::jaas::LoginModule;
 use crate::sasl::digest_md5::{DigestClient, DigestProof, Service};
-use crate::sasl::{SaslError, nonce};
+use crate::sasl::nonce;
 
 /// Random numbers (xorshift) that begin with a seed.
 #[derive(Debug)]
@@ -41,23 +41,8 @@ impl fmt::Debug for Login {
 }
 
 impl Login {
-    /// Reads a section of a JAAS file, like `Client`. None where the file has no such section; the error is a sentence.
-    pub fn of_section(file: &JaasFile, section: &str) -> Result<Option<Self>, String> {
-        let Some([module, ..]) = file.section(section) else {
-            return Ok(None);
-        };
-        Self::of_module(module)
-            .map(Some)
-            .map_err(|why| format!("the section {section} {why}"))
-    }
-
     /// Reads a login module. The error is the end of a sentence about its section.
     pub fn of_module(module: &LoginModule) -> Result<Self, &'static str> {
-        if module.class.ends_with("Krb5LoginModule") {
-            return Err(
-                "asks for Kerberos, which is not served: use org.apache.zookeeper.server.auth.DigestLoginModule",
-            );
-        }
         match (module.option("username"), module.option("password")) {
             (Some(user), Some(password)) => Ok(Self {
                 user: user.to_owned(),
@@ -67,28 +52,58 @@ impl Login {
         }
     }
 
-    /// Takes a server's answer: the challenge, or with `proof` the end of the login.
-    pub(super) fn answer(
-        &self,
-        proof: Option<DigestProof>,
-        (err, token): (i32, &[u8]),
-        random: &mut Random,
-    ) -> Result<Option<(DigestProof, Vec<u8>)>, SaslError> {
-        if err != 0 {
-            let why = format!("the server refuses the user {} or its password", self.user);
-            return Err(SaslError::Private(why.into()));
+    /// Begins a login by DIGEST-MD5.
+    pub(super) fn begin(&self, random: &mut Random) -> Box<dyn Exchange> {
+        Box::new(DigestExchange {
+            login: self.clone(),
+            nonce: nonce(&random.bytes()),
+            has_begun: false,
+            proof: None,
+        })
+    }
+}
+
+/// A client's side of one login. No call waits.
+pub trait Exchange: fmt::Debug + Send + Sync {
+    /// Takes the server's token, which is empty in the first call. Returns the next token, or none after the login.
+    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, String>;
+
+    /// Describes a refusal by the server.
+    fn refusal(&self) -> String;
+}
+
+#[derive(Debug)]
+struct DigestExchange {
+    login: Login,
+    nonce: String,
+    has_begun: bool,
+    /// of the server, after the response to its challenge
+    proof: Option<DigestProof>,
+}
+
+impl Exchange for DigestExchange {
+    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            return Ok(Some(Vec::new()));
         }
-        if let Some(proof) = proof {
-            return proof.check(token).map(|()| None);
+        if let Some(proof) = self.proof.take() {
+            return proof
+                .check(token)
+                .map(|()| None)
+                .map_err(|why| why.to_string());
         }
         if token.is_empty() {
-            let why = "the server has no JAAS file with users, or wants no login";
-            return Err(SaslError::Private(why.into()));
+            return Err("the server has no JAAS file with users, or wants no login".to_owned());
         }
-        let service = Service::CLIENTS;
-        let client = DigestClient { service };
-        client
-            .answer(token, &self.user, &self.password, &nonce(&random.bytes()))
-            .map(Some)
+        let (service, Login { user, password }) = (Service::CLIENTS, &self.login);
+        let answer = DigestClient { service }.answer(token, user, password, &self.nonce);
+        let (proof, response) = answer.map_err(|why| why.to_string())?;
+        self.proof = Some(proof);
+        Ok(Some(response))
+    }
+
+    fn refusal(&self) -> String {
+        let user = &self.login.user;
+        format!("the server refuses the user {user} or its password")
     }
 }

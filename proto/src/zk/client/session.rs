@@ -11,7 +11,6 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use crate::buf::Reader;
 use crate::jute::Jute;
-use crate::sasl::digest_md5::DigestProof;
 use crate::zk::op::xid;
 use crate::zk::request::{AuthPacket, ConnectRequest};
 use crate::zk::response::ReplyHeader;
@@ -19,7 +18,7 @@ use crate::zk::watch::{EventType, WatcherEvent};
 use crate::zk::{ErrorCode, OpCode};
 
 use super::call::Request;
-use super::login::Random;
+use super::login::{Exchange, Random};
 use super::queue::{Queue, Then};
 use super::types::{Config, Credentials, Event, SessionState, States, WatchedEvent};
 use super::watches::{Registration, Watches};
@@ -86,8 +85,8 @@ pub struct Session {
     last_sent: u64,
     random: Random,
     auth: Vec<(String, Option<Vec<u8>>)>,
-    /// of the server, in a login that has sent its response
-    proof: Option<DigestProof>,
+    /// the login of this connection
+    exchange: Option<Box<dyn Exchange>>,
     login_failure: Option<String>,
     watches: Watches,
     queue: Queue,
@@ -120,7 +119,7 @@ impl Session {
             last_sent: now,
             random: Random(config.seed | 1),
             auth: Vec::new(),
-            proof: None,
+            exchange: None,
             login_failure: None,
             watches: Watches::default(),
             queue: Queue::default(),
@@ -226,9 +225,17 @@ impl Session {
 
     /// The connection that [`Event::Dial`] asked for stands.
     pub fn connected(&mut self, now: u64) {
+        let login = self.config.login.as_ref();
+        let exchange = login.map(|login| login.begin(&mut self.random));
+        self.connected_with(now, exchange);
+    }
+
+    /// Like [`Self::connected`], with a login that the driver has begun.
+    pub fn connected_with(&mut self, now: u64, exchange: Option<Box<dyn Exchange>>) {
         if !matches!(self.phase, Phase::Dialing { .. }) {
             return;
         }
+        self.exchange = exchange;
         self.phase = Phase::Handshake { since: now };
         self.last_received = now;
         self.last_sent = now;
@@ -531,41 +538,37 @@ impl Session {
         self.credentials = Credentials { id, password };
         self.seen_read_write |= !read_only;
         self.last_sent = now;
-        if self.config.login.is_some() {
-            let since = now;
-            self.phase = Phase::LoggingIn { since, read_only };
-            self.proof = None;
-            self.send_token(&[]);
-        } else {
-            self.establish(now, read_only);
-        }
+        let since = now;
+        self.phase = Phase::LoggingIn { since, read_only };
+        self.log_in(now, 0, &[]);
         Ok(())
-    }
-
-    fn send_token(&mut self, token: &[u8]) {
-        let body = Some(token).to_vec();
-        self.queue.send(OpCode::Sasl, &body, Then::Login);
     }
 
     /// Continues the login with the server's answer. Other requests wait until it has ended.
     fn log_in(&mut self, now: u64, err: i32, token: &[u8]) {
-        let (Phase::LoggingIn { read_only, .. }, Some(login)) = (self.phase, &self.config.login)
-        else {
+        let Phase::LoggingIn { read_only, .. } = self.phase else {
             return;
         };
-        let answer = (err, token);
-        match login.answer(self.proof.take(), answer, &mut self.random) {
+        let response = match &mut self.exchange {
+            None => Ok(None),
+            Some(exchange) if err != 0 => Err(exchange.refusal()),
+            Some(exchange) => exchange.respond(token),
+        };
+        match response {
             Ok(None) => self.establish(now, read_only),
-            Ok(Some((proof, response))) => {
-                self.proof = Some(proof);
+            Ok(Some(response)) => {
                 self.last_sent = now;
-                self.send_token(&response);
+                let body = Some(&response[..]).to_vec();
+                self.queue.send(OpCode::Sasl, &body, Then::Login);
             }
-            Err(why) => {
-                self.login_failure = Some(format!("the login by SASL failed: {why}"));
-                self.finish(States::AuthFailed, SessionState::AuthFailed);
-            }
+            Err(why) => self.fail_login(&why),
         }
+    }
+
+    /// Ends the session with `AuthFailed`.
+    pub fn fail_login(&mut self, why: &str) {
+        self.login_failure = Some(format!("the login by SASL failed: {why}"));
+        self.finish(States::AuthFailed, SessionState::AuthFailed);
     }
 
     /// Reason for which the login ended the session, once.

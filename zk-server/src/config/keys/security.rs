@@ -3,7 +3,7 @@
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Long, Text};
 
-const NO_KERBEROS: &str = "it only counts with Kerberos, which is not served";
+const RENEWAL: &str = "a login gets a new ticket from the keytab when it needs one";
 const CLIENT: &str = "clients read it, a server does not";
 const NO_PROVIDER: &str = "this server has no such provider (digest, ip, ensemble, x509 and sasl are built in): clients that ask for its scheme are refused, all others are served";
 const BUILT_IN: &[&str] = &[
@@ -14,6 +14,7 @@ const BUILT_IN: &[&str] = &[
     "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
 ];
 const LOGIN: &str = "clients_log_in_and_their_names_stand_in_acls";
+const KERBEROS: &str = "clients_log_in_with_kerberos";
 const SUPER: &str = "super_users_may_do_everything";
 const ENFORCED: &str = "only_clients_with_an_enforced_identity_are_served";
 
@@ -130,7 +131,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "fail without a Kerberos realm",
     )
-    .noted(NO_KERBEROS),
+    .noted("a start fails whenever Kerberos is configured and cannot work"),
     Key::prop(
         "security.auth_to_local",
         Text,
@@ -138,7 +139,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "mapping of principals",
     )
-    .noted(NO_KERBEROS),
+    .held_by(KERBEROS),
     Key::prop(
         "kerberos.canonicalizeHostNames",
         Bool,
@@ -146,7 +147,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "canonical host names in principals",
     )
-    .noted(NO_KERBEROS),
+    .held_by("servers_log_in_with_kerberos"),
     Key::prop(
         "kerberos.removeHostFromPrincipal",
         Bool,
@@ -154,7 +155,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "cut the host from principals",
     )
-    .noted(NO_KERBEROS),
+    .held_by(KERBEROS),
     Key::prop(
         "kerberos.removeRealmFromPrincipal",
         Bool,
@@ -162,7 +163,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "cut the realm from principals",
     )
-    .noted(NO_KERBEROS),
+    .held_by(KERBEROS),
     Key::prop(
         "kerberos.minReLoginTimeMs",
         Long,
@@ -170,7 +171,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between Kerberos logins",
     )
-    .noted(NO_KERBEROS),
+    .noted(RENEWAL),
     Key::prop(
         "kerberos.shutdownTimeoutMs",
         Long,
@@ -178,9 +179,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "milliseconds that a stop waits for the renewal of tickets",
     )
-    .noted(NO_KERBEROS),
-    Key::prop("kinit", Text, "/usr/bin/kinit", "3.4", "the kinit program").noted(NO_KERBEROS),
-    Key::prop("server.realm", Text, "", "3.5", "Kerberos realm").noted(NO_KERBEROS),
+    .noted(RENEWAL),
+    Key::prop("kinit", Text, "/usr/bin/kinit", "3.4", "the kinit program").noted(RENEWAL),
+    Key::prop("server.realm", Text, "", "3.5", "Kerberos realm").noted(CLIENT),
     Key::prop(
         "server.principal",
         Text,
@@ -286,7 +287,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "the system's Kerberos library",
     )
-    .noted(NO_KERBEROS),
+    .noted("this server always uses the system's library"),
     Key::bare(
         "jdk.tls.rejectClientInitiatedRenegotiation",
         Bool,

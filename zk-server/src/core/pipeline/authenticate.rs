@@ -6,11 +6,13 @@ use proto::jute::Jute;
 use proto::zk::ErrorCode;
 use proto::zk::request::AuthPacket;
 use proto::zk::response::ReplyHeader;
+use service_common::kerberos::{KerberosError, MAX_TOKEN_BYTES, ServerStep};
 
-use crate::auth::Proof;
 use crate::auth::sasl::{LoginFailure, LoginStep};
-use crate::core::io::Output;
+use crate::auth::{Identity, Proof};
+use crate::core::io::{Output, Ticket};
 use crate::core::{Event, Server};
+use crate::ids::ConnId;
 
 use super::reply;
 
@@ -101,32 +103,109 @@ impl Server {
             return self.close(slot, out);
         };
         let logins = &self.settings.sasl;
-        if logins.users.is_none() {
+        if !logins.is_on() {
             return self.send_token(slot, xid, None);
         }
+        let (id, token) = (conn.id, token.unwrap_or_default());
         let step = std::mem::replace(&mut conn.login, LoginStep::Ended);
-        let result = match step {
-            LoginStep::New => {
-                conn.login = LoginStep::Challenged;
-                Ok((Vec::new(), logins.challenge(conn.id)))
+        let result = match (step, self.exchanges.remove(&id)) {
+            (LoginStep::New, _) if logins.kerberos.is_some() => {
+                conn.login = LoginStep::Checking;
+                // One byte too many is enough for the refusal.
+                let token = token[..token.len().min(MAX_TOKEN_BYTES + 1)].to_vec();
+                let conn = id;
+                return out.push(Output::CheckTicket(Box::new(Ticket { conn, xid, token })));
             }
-            LoginStep::Challenged => logins.check(conn.id, token.unwrap_or_default()),
-            LoginStep::Ended => Err(LoginFailure {
+            (LoginStep::New, _) => {
+                conn.login = LoginStep::Challenged;
+                Ok((Vec::new(), logins.challenge(id)))
+            }
+            (LoginStep::Challenged, Some(exchange)) => {
+                let user = Some(exchange.principal().to_owned());
+                let step = exchange.step(token);
+                let step = step.map_err(|error| LoginFailure {
+                    user,
+                    why: error.why,
+                });
+                return self.continue_kerberos(slot, xid, step, out);
+            }
+            (LoginStep::Challenged, None) => logins.check(id, token),
+            (LoginStep::Checking | LoginStep::Ended, _) => Err(LoginFailure {
                 user: None,
                 why: "a connection has one login only".to_owned(),
             }),
         };
         match result {
-            Ok((ids, message)) => {
-                if conn.add_identities(ids) {
-                    return self.send_token(slot, xid, Some(&message));
-                }
-                let what = "identities";
-                self.event(Event::LimitReached { client, what });
-                self.close(slot, out);
-            }
+            Ok((ids, message)) => self.grant(slot, xid, ids, Some(&message), out),
             Err(failure) => self.login_failed(slot, xid, failure, out),
         }
+    }
+
+    pub(crate) fn ticket_checked(
+        &mut self,
+        id: ConnId,
+        xid: i32,
+        result: Result<ServerStep, KerberosError>,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(slot) = self.slot_of(id) else {
+            return;
+        };
+        match self.conns.get_mut(slot) {
+            Some(conn) if conn.login == LoginStep::Checking => conn.login = LoginStep::Ended,
+            // A second token has ended the login, and a reply now would be out of order.
+            _ => return self.close(slot, out),
+        }
+        let step = result.map_err(|error| LoginFailure {
+            user: None,
+            why: error.why,
+        });
+        self.continue_kerberos(slot, xid, step, out);
+    }
+
+    fn continue_kerberos(
+        &mut self,
+        slot: u32,
+        xid: i32,
+        step: Result<ServerStep, LoginFailure>,
+        out: &mut Vec<Output>,
+    ) {
+        let ids = match step {
+            Ok(ServerStep::Challenge(exchange, token)) => {
+                if let Some(conn) = self.conns.get_mut(slot) {
+                    conn.login = LoginStep::Challenged;
+                    self.exchanges.insert(conn.id, exchange);
+                }
+                return self.send_token(slot, xid, Some(&token));
+            }
+            Ok(ServerStep::Complete(client)) => self.settings.sasl.identities_of(&client),
+            Err(failure) => Err(failure),
+        };
+        match ids {
+            // Java's client waits for a token that is null, not empty.
+            Ok(ids) => self.grant(slot, xid, ids, None, out),
+            Err(failure) => self.login_failed(slot, xid, failure, out),
+        }
+    }
+
+    /// Adds identities to a connection, and sends the token.
+    fn grant(
+        &mut self,
+        slot: u32,
+        xid: i32,
+        ids: Vec<Identity>,
+        token: Option<&[u8]>,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(conn) = self.conns.get_mut(slot) else {
+            return;
+        };
+        if conn.add_identities(ids) {
+            return self.send_token(slot, xid, token);
+        }
+        let (client, what) = (conn.peer, "identities");
+        self.event(Event::LimitReached { client, what });
+        self.close(slot, out);
     }
 
     fn login_failed(&mut self, slot: u32, xid: i32, failure: LoginFailure, out: &mut Vec<Output>) {

@@ -124,6 +124,7 @@ impl World {
                     self.log.push(record);
                     self.unsynced.push_back(zxid);
                 }
+                Output::CheckTicket(_) => panic!("no story has Kerberos"),
                 Output::RollLog => self.rolls += 1,
                 Output::Quorum(message) => panic!("a server alone sent to a quorum: {message:?}"),
                 Output::Snapshot { image } => self.snapshots.push(image),

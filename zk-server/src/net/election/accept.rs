@@ -209,7 +209,11 @@ async fn first_message(
             if is_own_probe(net, &stream, remote, &initial) {
                 return Ok(None);
             }
-            peer_auth::admit(net.settings.auth.as_deref(), &mut stream, read).await?;
+            let hosts = {
+                let state = net.lock();
+                peer_auth::hosts_of(&state.active, state.proposed.as_ref())
+            };
+            peer_auth::admit(net.settings.auth.as_deref(), hosts, &mut stream, read).await?;
             return Ok(Some((stream, initial)));
         }
         match stream.read_buf(read).await {

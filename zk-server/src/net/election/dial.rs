@@ -29,6 +29,9 @@ pub(super) async fn run(
 ) {
     let connect_timeout = net.settings.connect_timeout;
     let tls = net.settings.tls.clone();
+    let host = addresses
+        .first()
+        .map_or_else(String::new, |first| first.host.clone());
     let (mut stream, remote) = match connect(addresses, connect_timeout, tls).await {
         Ok(connected) => connected,
         Err(failed) => {
@@ -43,7 +46,13 @@ pub(super) async fn run(
     let greeting = async {
         let sent = stream.write_all(&hello).await;
         sent.map_err(|error| error.to_string())?;
-        peer_auth::log_in(net.settings.auth.as_deref(), &mut stream, connect_timeout).await
+        peer_auth::log_in(
+            net.settings.auth.as_deref(),
+            &host,
+            &mut stream,
+            connect_timeout,
+        )
+        .await
     };
     if let Err(why) = greeting.await {
         let reason = format!("{remote}: {why}");

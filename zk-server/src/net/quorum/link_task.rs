@@ -46,6 +46,9 @@ pub(super) async fn dialled(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, p
     let Some(core) = net.core() else { return };
     let addresses = net.server(server);
     let addresses = addresses.map_or_else(Vec::new, |server| net.addresses(&server, port));
+    let host = addresses
+        .first()
+        .map_or_else(String::new, |(host, _)| host.clone());
     let settings = &net.settings;
     let connecting = dial::connect(addresses, settings.connect_timeout, settings.tls.clone());
     let connected = tokio::select! {
@@ -55,7 +58,7 @@ pub(super) async fn dialled(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, p
     let end = match connected {
         Ok(mut stream) => {
             let (auth, limit) = (settings.auth.as_deref(), settings.connect_timeout);
-            if let Err(why) = peer_auth::log_in(auth, &mut stream, limit).await {
+            if let Err(why) = peer_auth::log_in(auth, &host, &mut stream, limit).await {
                 return finish(&net, &core, &link, Err(why));
             }
             let socket = stream.socket();
@@ -88,7 +91,7 @@ pub(super) async fn accepted(
     let mut buf = BytesMut::new();
     let received = tokio::select! {
         biased;
-        received = first_packet(&net.settings, stream, &mut buf) => received,
+        received = first_packet(&net.settings, net.hosts(), stream, &mut buf) => received,
         () = tokio::time::sleep(stall_timeout) => {
             Err(format!("it has not said who it is in {} ms (initLimit)", stall_timeout.as_millis()))
         }
@@ -128,13 +131,14 @@ pub(super) async fn accepted(
 /// None when the connection ends without a byte: a check whether the port is open.
 async fn first_packet(
     settings: &QuorumNetSettings,
+    hosts: Vec<String>,
     stream: TcpStream,
     buf: &mut BytesMut,
 ) -> Result<Option<(Duplex, QuorumPacket)>, String> {
     let Some(mut stream) = peer_tls::accepted(settings.tls.as_deref(), stream).await? else {
         return Ok(None);
     };
-    peer_auth::admit(settings.auth.as_deref(), &mut stream, buf).await?;
+    peer_auth::admit(settings.auth.as_deref(), hosts, &mut stream, buf).await?;
     loop {
         match QuorumPacket::decode(buf, LONGEST_FIRST) {
             Ok(Some(packet)) => return Ok(Some((stream, packet))),

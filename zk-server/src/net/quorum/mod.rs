@@ -150,6 +150,11 @@ impl QuorumNet {
         views.active.server(id).or(proposed).cloned()
     }
 
+    fn hosts(&self) -> Vec<String> {
+        let views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
+        super::peer_auth::hosts_of(&views.active, views.proposed.as_ref())
+    }
+
     /// Whether a learner's first packet is one of a server that stands in a configuration.
     fn lists(&self, first: &QuorumPacket) -> bool {
         let id = LearnerInfo::read(first).server;

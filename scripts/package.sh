@@ -97,7 +97,7 @@ Architecture: $machine
 Maintainer: ${DEBFULLNAME:-$(id -un)} <${DEBEMAIL:-$(id -un)@$(uname -n)}>
 Installed-Size: $(du -sk --exclude=DEBIAN "$tree" | cut -f1)
 Depends: libc6 (>= $libc), passwd
-Suggests: bash-completion
+Suggests: bash-completion, libgssapi-krb5-2
 Conflicts: zookeeperd
 Section: net
 Priority: optional

@@ -226,6 +226,7 @@ prerequisites() {
   command -v ip > /dev/null || packages+=(iproute2)
   command -v xz > /dev/null || packages+=(xz-utils)
   command -v openssl > /dev/null || packages+=(openssl)
+  [ -e /usr/sbin/krb5kdc ] && [ -e /usr/sbin/kadmin.local ] || packages+=(krb5-kdc krb5-admin-server krb5-user)
   [ -e /usr/include/cppunit/Test.h ] || packages+=(libcppunit-dev g++ make autoconf automake libtool pkg-config dpkg-dev)
   [ -e /usr/include/rapidjson/schema.h ] || packages+=(rapidjson-dev zlib1g-dev)
   # it lists the programs of tests, and judges what suites print

@@ -138,9 +138,10 @@ impl Page {
         spans(&prose.join("\n"))
     }
 
-    /// Targets of links.
+    /// Targets of links. Text between backticks has none.
     fn links(&self) -> impl Iterator<Item = &str> {
-        let ends = self.text.split("](").skip(1);
+        let prose = self.text.split('`').step_by(2);
+        let ends = prose.flat_map(|text| text.split("](").skip(1));
         ends.filter_map(|rest| rest.split(')').next())
     }
 }

@@ -67,6 +67,8 @@ struct Member {
 pub struct Cluster {
     dir: PathBuf,
     java: Option<Java>,
+    /// `-D` options of all brokers
+    options: String,
     members: BTreeMap<i32, Member>,
     // After the brokers: their processes go first.
     zookeeper: Ensemble,
@@ -123,6 +125,7 @@ impl Cluster {
         Self {
             dir: dir.to_owned(),
             java: None,
+            options: String::new(),
             members,
             zookeeper,
         }
@@ -132,6 +135,13 @@ impl Cluster {
     #[must_use]
     pub fn java(mut self, java: Java) -> Self {
         self.java = Some(java);
+        self
+    }
+
+    /// Sets `-D` options of all brokers, with blanks between them.
+    #[must_use]
+    pub fn options(mut self, options: &str) -> Self {
+        options.clone_into(&mut self.options);
         self
     }
 
@@ -185,12 +195,14 @@ impl Cluster {
             Kind::Ours => {
                 let mut command = Command::new(binary("broker"));
                 command.arg(file).current_dir(&folder).env_remove("LOG_DIR");
+                command.env("KAFKA_OPTS", &self.options);
                 command
             }
             Kind::Java(version) => {
                 self.wait_unregistered(id);
                 let java = self.java.expect("a Java machine for Apache's broker");
-                broker_command(java, version, &folder, &file, &[])
+                let options: Vec<&str> = self.options.split_whitespace().collect();
+                broker_command(java, version, &folder, &file, &options)
             }
         };
         if let Some(net) = self.zookeeper.net() {

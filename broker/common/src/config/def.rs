@@ -77,6 +77,7 @@ pub enum Status {
     KRaft,
     TieredStorage,
     Security,
+    TicketRenewal,
     FileWatch,
     Replication,
     NewGroups,
@@ -95,8 +96,9 @@ impl Status {
             Self::JavaClass => "names or tunes Java classes, which this broker cannot load",
             Self::KRaft => "belongs to KRaft mode; this broker keeps its metadata in ZooKeeper",
             Self::TieredStorage => "belongs to tiered storage, which this broker does not have",
-            Self::Security => {
-                "belongs to Kerberos or encrypted passwords, which this version does not serve"
+            Self::Security => "belongs to encrypted passwords, which this version does not serve",
+            Self::TicketRenewal => {
+                "is not needed: a login gets a new ticket from the keytab when it needs one"
             }
             Self::FileWatch => {
                 "guards changes of certificates by requests; this broker reads changed files itself"

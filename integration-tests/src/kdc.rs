@@ -25,8 +25,9 @@ impl Kdc {
     /// the KDC is not installed, and the test is skipped.
     #[track_caller]
     pub fn start_or_skip(dir: &Path, principals: &[&str]) -> Option<Self> {
-        if !Path::new("/usr/sbin/krb5kdc").exists() {
-            skipped("krb5-kdc is not installed");
+        let programs = ["/usr/sbin/krb5kdc", "/usr/sbin/kadmin.local"];
+        if !programs.iter().all(|program| Path::new(program).exists()) {
+            skipped("krb5-kdc or krb5-admin-server is not installed");
             return None;
         }
         let mut kdc = Self {

@@ -4,6 +4,7 @@
 use proto::sasl::oauthbearer::{Bearer, TokenRefusal};
 use proto::sasl::scram::{self, ClientFirst, ScramCredential, ScramServer};
 use proto::sasl::{Mechanism, SaslError, nonce, plain};
+use service_common::kerberos::{KerberosError, ServerExchange, ServerStep};
 use service_common::oauth::Rejection;
 
 use crate::clock::now_ms;
@@ -40,6 +41,7 @@ pub(super) enum Expected {
     ScramProof(ScramServer, Identity),
     /// the client's confirmation that its token is refused
     Confirmation(TokenRefusal),
+    KerberosResponse(Box<ServerExchange>),
 }
 
 /// State after a message.
@@ -62,6 +64,15 @@ impl From<SaslError> for Failure {
     }
 }
 
+impl From<KerberosError> for Failure {
+    fn from(error: KerberosError) -> Self {
+        match error.is_transient {
+            true => Self::Unready(error.why),
+            false => Self::Refused(invalid_credential(), error.why),
+        }
+    }
+}
+
 /// The answer to a message, and the state after it.
 type Reply = Result<(Vec<u8>, Progress), Failure>;
 
@@ -79,6 +90,16 @@ impl Verifier<'_> {
             Expected::First(Mechanism::Plain) => self.check_password(message),
             Expected::First(Mechanism::Scram(scram)) => self.begin_scram(scram, message).await,
             Expected::First(Mechanism::OauthBearer) => self.check_bearer(message).await,
+            Expected::First(Mechanism::Gssapi) => {
+                let (account, _) = self
+                    .settings
+                    .kerberos
+                    .as_ref()
+                    .ok_or_else(invalid_credential)?;
+                let step = ServerExchange::begin(account.clone(), message.to_vec()).await?;
+                self.continue_kerberos(step)
+            }
+            Expected::KerberosResponse(exchange) => self.continue_kerberos(exchange.step(message)?),
             Expected::ScramProof(server, identity) => match server.finish(message) {
                 Ok(answer) => Ok((answer, Progress::Done(identity))),
                 Err(error) if identity.is_delegated => {
@@ -171,6 +192,30 @@ impl Verifier<'_> {
             Some(credential) => Ok((credential, identity)),
             None => Err(Failure::Unready("the broker is stopping".to_owned())),
         }
+    }
+
+    /// The identity that a client asks for does not count, as in Java.
+    fn continue_kerberos(&mut self, step: ServerStep) -> Reply {
+        let client = match step {
+            ServerStep::Challenge(exchange, token) => {
+                *self.user = Some(exchange.principal().to_owned());
+                return Ok((
+                    token,
+                    Progress::Continue(Expected::KerberosResponse(exchange)),
+                ));
+            }
+            ServerStep::Complete(client) => client,
+        };
+        let (_, rules) = self
+            .settings
+            .kerberos
+            .as_ref()
+            .ok_or_else(invalid_credential)?;
+        let user = rules.user_of(&client).map_err(|why| {
+            let why = format!("{why}: see sasl.kerberos.principal.to.local.rules");
+            Failure::Refused(invalid_credential(), why)
+        })?;
+        Ok((Vec::new(), Progress::Done(Identity::of_user(&user))))
     }
 
     async fn check_bearer(&mut self, message: &[u8]) -> Reply {

@@ -21,6 +21,9 @@ use crate::config::SaslSettings;
 use crate::security::Principal;
 use crate::service::Broker;
 
+/// First byte of the first token of GSS-API (RFC 2743, 3.1).
+const GSSAPI_TAG: u8 = 0x60;
+
 pub(super) fn handshake(call: Call, _: SaslHandshakeRequest) -> Handled {
     call.now(&SaslHandshakeResponse {
         error_code: ErrorCode::ILLEGAL_SASL_STATE,
@@ -161,6 +164,15 @@ impl Login {
         peer: &Arc<Peer>,
         message: Bytes,
     ) -> Result<Step, Refusal> {
+        // Clients of 0.9 begin with their ticket. No request has such an API key.
+        if matches!(self.stage, Stage::Start)
+            && message.first() == Some(&GSSAPI_TAG)
+            && self.previous.is_none()
+            && self.settings.mechanisms.contains(&Mechanism::Gssapi)
+        {
+            self.mechanism = Some(Mechanism::Gssapi);
+            self.stage = Stage::Token(Box::new(Expected::First(Mechanism::Gssapi)));
+        }
         let (expected, mechanism) = match (
             std::mem::replace(&mut self.stage, Stage::Over),
             self.mechanism,
@@ -173,6 +185,10 @@ impl Login {
             let (answer, granted) = answer.map_err(|failure| match failure {
                 Failure::Refused(_, why) | Failure::Unready(why) => closed(why),
             })?;
+            // The last token of Kerberos has no answer, not even an empty one.
+            if mechanism == Mechanism::Gssapi && granted.is_some() {
+                return Ok(step(Bytes::new(), granted));
+            }
             let size = i32::try_from(answer.len()).unwrap_or(0);
             let answer = [&size.to_be_bytes()[..], &answer].concat().into();
             return Ok(step(answer, granted));
@@ -230,7 +246,7 @@ impl Login {
     ) -> Result<Step, Refusal> {
         let mut decoder = Decoder::new(&message);
         let header = RequestHeader::read(&mut decoder).map_err(|_| {
-            closed("its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos")
+            closed("its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)")
         })?;
         match (header.api_key, stage) {
             (ApiKey::ApiVersions, Stage::Start) => {

@@ -144,6 +144,16 @@ impl Entrance {
             let users = match mechanism {
                 Mechanism::Plain => settings.users().collect::<Vec<_>>().join(", "),
                 Mechanism::Scram(_) => "those in ZooKeeper".to_owned(),
+                Mechanism::Gssapi => {
+                    let own = settings
+                        .kerberos
+                        .as_ref()
+                        .and_then(|(keys, _)| keys.principal());
+                    format!(
+                        "those with a ticket for {}",
+                        own.unwrap_or("a principal of the keytab")
+                    )
+                }
                 Mechanism::OauthBearer => {
                     match settings.oauth.as_ref().and_then(Validator::key_source) {
                         Some(source) => {

@@ -168,8 +168,10 @@ impl Logins {
                 Step::Continue(answer) => (answer, None),
                 Step::Done(answer, granted) => (answer, Some(granted)),
             };
-            let sent = timeout(MESSAGE_TIMEOUT, wire.send(&answer)).await;
-            sent.map_err(|_| refused("it reads no answers"))??;
+            if !answer.is_empty() {
+                let sent = timeout(MESSAGE_TIMEOUT, wire.send(&answer)).await;
+                sent.map_err(|_| refused("it reads no answers"))??;
+            }
             if let Some(granted) = granted {
                 return Ok(granted);
             }

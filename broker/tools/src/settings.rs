@@ -179,6 +179,7 @@ impl Settings {
     /// The user of `sasl.jaas.config`, or else of the section `KafkaClient` in the JAAS file.
     fn login(&mut self) -> Result<Arc<Login>, Failure> {
         const KEY: &str = "sasl.jaas.config";
+        let is_default = self.get("sasl.mechanism").is_none();
         let name = self.get("sasl.mechanism").unwrap_or("GSSAPI");
         let mechanism = Mechanism::by_name(name).ok_or_else(|| {
             let known = Mechanism::ALL.map(Mechanism::name).join(", ");
@@ -200,6 +201,11 @@ impl Settings {
             LoginError::Invalid(key, why) => {
                 Failure(format!("Invalid value for configuration {key}: {why}"))
             }
+            LoginError::Unusable(why) => Failure(why),
+            LoginError::NoUser if is_default => Failure(format!(
+                "sasl.mechanism is not set, and its default GSSAPI has no user: set it to one of {}, and write {KEY}",
+                Mechanism::ALL.map(Mechanism::name).join(", ")
+            )),
             LoginError::NoUser => {
                 let (class, options) = Login::template(mechanism);
                 Failure(format!(

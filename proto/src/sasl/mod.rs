@@ -23,14 +23,17 @@ pub enum Mechanism {
     Plain,
     Scram(scram::Mechanism),
     OauthBearer,
+    /// Kerberos. Its exchange needs a library, and is in `service_common::kerberos`.
+    Gssapi,
 }
 
 impl Mechanism {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::Plain,
         Self::Scram(scram::Mechanism::Sha256),
         Self::Scram(scram::Mechanism::Sha512),
         Self::OauthBearer,
+        Self::Gssapi,
     ];
 
     pub fn name(self) -> &'static str {
@@ -38,6 +41,7 @@ impl Mechanism {
             Self::Plain => plain::MECHANISM,
             Self::Scram(mechanism) => mechanism.name(),
             Self::OauthBearer => oauthbearer::MECHANISM,
+            Self::Gssapi => "GSSAPI",
         }
     }
 

@@ -86,6 +86,13 @@ impl KafkaConfig {
         let mut points = self.listeners.iter();
         let point = points.find(|point| point.name == *name)?;
         if let Some(login) = &self.peer_security.login {
+            if let Some(account) = login.kerberos() {
+                let user = self
+                    .kerberos_rules(name)
+                    .ok()?
+                    .user_of(&account.as_client()?);
+                return user.ok().map(|user| Principal::user(&user));
+            }
             return login.user().map(Principal::user);
         }
         if point.protocol != SecurityProtocol::Ssl {

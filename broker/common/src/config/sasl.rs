@@ -10,6 +10,7 @@ use proto::jaas::{LoginModule, parse_value};
 use proto::sasl::Mechanism;
 use proto::text::trim;
 use service_common::kafka_client::{Login, LoginError, Security, jaas};
+use service_common::kerberos::{Account, Rules};
 use service_common::oauth::{Handler, Validator};
 
 use super::broker::KafkaConfig;
@@ -23,6 +24,7 @@ const JAAS: &str = "sasl.jaas.config";
 const MAX_SESSION: &str = "connections.max.reauth.ms";
 const SERVER_HANDLER: &str = "sasl.server.callback.handler.class";
 const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
+const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
 /// The only login module whose options are users of a server.
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
@@ -33,6 +35,8 @@ pub struct SaslSettings {
     plain_users: BTreeMap<String, String>,
     /// of OAUTHBEARER
     pub oauth: Option<Validator>,
+    /// of GSSAPI: the keys that check tickets, and the rules for user names
+    pub kerberos: Option<(Account, Rules)>,
     /// of the mechanisms that have a limit
     max_sessions: Vec<(Mechanism, Duration)>,
     /// lines for the start, without the listener's name
@@ -172,7 +176,10 @@ pub(super) fn check(
 }
 
 fn between_brokers(settings: &Settings) -> Option<Mechanism> {
-    Mechanism::by_name(trim(settings.text_in(Source::Static, BETWEEN_BROKERS)?))
+    let text = |source| settings.text_in(source, BETWEEN_BROKERS);
+    Mechanism::by_name(trim(
+        text(Source::Static).or_else(|| text(Source::Default))?,
+    ))
 }
 
 /// A line if clients can choose their user.
@@ -229,6 +236,8 @@ impl KafkaConfig {
         let has_oauth = mechanisms.contains(&Mechanism::OauthBearer);
         let oauth = has_oauth.then(|| self.validator(name)).transpose()?;
         let mut warnings = Vec::from_iter(oauth.as_ref().and_then(|one| oauth_warning(name, one)));
+        let has_kerberos = mechanisms.contains(&Mechanism::Gssapi);
+        let kerberos = has_kerberos.then(|| self.kerberos_of(name)).transpose()?;
         let mut max_sessions = Vec::new();
         for mechanism in mechanisms.iter().copied() {
             let limit = max_session(&self.settings, name, mechanism);
@@ -248,9 +257,39 @@ impl KafkaConfig {
             mechanisms,
             plain_users: users,
             oauth,
+            kerberos,
             max_sessions,
             warnings,
         })
+    }
+
+    fn kerberos_of(&self, listener: &str) -> Result<(Account, Rules), String> {
+        let rules = self.kerberos_rules(listener)?;
+        let modules = self.login_modules(listener, Mechanism::Gssapi)?;
+        let module = modules.iter().find(|module| Account::is_module(module));
+        let Some(Ok(account)) = module.map(Account::of_server) else {
+            let key = key_of_mechanism(listener, Mechanism::Gssapi, JAAS);
+            let (class, options) = Login::template(Mechanism::Gssapi);
+            return Err(format!(
+                "{}: GSSAPI of listener {listener} needs a keytab: write {key}={class} required {options}; or give that \
+                 to the section KafkaServer of the JAAS file in KAFKA_OPTS. Without Kerberos write {MECHANISMS}= and \
+                 the mechanisms that clients use",
+                self.settings.place(MECHANISMS)
+            ));
+        };
+        account.check()?;
+        Ok((account, rules))
+    }
+
+    /// The rules that make user names of the Kerberos principals of a listener.
+    pub(super) fn kerberos_rules(&self, listener: &str) -> Result<Rules, String> {
+        let Some((key, text)) = lookup(&self.settings, listener, Mechanism::Gssapi, KERBEROS_RULES)
+        else {
+            return Ok(Rules::default());
+        };
+        let items = text.split(',').map(trim).filter(|item| !item.is_empty());
+        let items: Vec<String> = items.map(str::to_owned).collect();
+        Rules::of_kafka(&items).map_err(|why| self.settings.invalid(&key, why).to_string())
     }
 
     fn validator(&self, listener: &str) -> Result<Validator, String> {
@@ -305,8 +344,12 @@ impl KafkaConfig {
         let modules = self.login_modules(name, mechanism)?;
         let mut get = |key: &str| self.sasl_text(name, mechanism, key);
         Login::new(mechanism, &modules, &mut get).map_err(|error| {
-            if let LoginError::Invalid(key, why) = error {
-                return self.sasl_error(name, mechanism, key, &why);
+            match error {
+                LoginError::Invalid(key, why) => {
+                    return self.sasl_error(name, mechanism, key, &why);
+                }
+                LoginError::Unusable(why) => return why,
+                LoginError::NoUser => {}
             }
             let (module, options) = Login::template(mechanism);
             let key = key_of_mechanism(name, mechanism, JAAS);
@@ -355,12 +398,8 @@ mod tests {
     fn unserved_sasl_names_the_line_to_write() {
         for (lines, part) in [
             (
-                "",
-                "f: sasl.enabled.mechanisms=GSSAPI: listener SASL_PLAINTEXT needs",
-            ),
-            (
-                "sasl.enabled.mechanisms=PLAIN,GSSAPI",
-                "line 4: sasl.enabled.mechanisms=PLAIN,GSSAPI",
+                "sasl.enabled.mechanisms=PLAIN,NTLM",
+                "line 4: sasl.enabled.mechanisms=PLAIN,NTLM",
             ),
             (
                 "sasl.enabled.mechanisms=PLAIN",

@@ -246,7 +246,7 @@ impl Connection {
         let mut stream = connecting.map_err(late)?.map_err(failed)?;
         let mut session = None;
         if let Some(login) = &options.security.login {
-            let login = login.run(&mut stream, &options.client_id);
+            let login = login.run(&mut stream, host, &options.client_id);
             let login = timeout(options.request_timeout, login).await;
             session = login.map_err(late)?.map_err(failed)?;
         }

@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +15,14 @@ use proto::kafka::messages::sasl_handshake::SaslHandshakeRequest;
 use proto::kafka::{ApiKey, ErrorCode, Request, Str, frame};
 use proto::sasl::scram::{self, ScramClient, ScramProof};
 use proto::sasl::{Mechanism, SaslError, nonce, plain};
+use proto::zk::client::Exchange as _;
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::connection::{Waiting, lock, read_frame};
+use crate::kerberos::{Account, ClientExchange, Service};
 use crate::oauth::TokenSource;
 use crate::tls::{Connector, Stream};
 
@@ -29,6 +32,8 @@ const MAX_ANSWER_BYTES: usize = 1 << 20;
 const RENEWAL_SHARE: f64 = 0.85;
 /// Brokers refuse a second re-authentication within this time.
 const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+
+const SERVICE_NAME: &str = "sasl.kerberos.service.name";
 
 /// The protection of connections: `security.protocol`.
 #[derive(Debug, Clone, Default)]
@@ -57,6 +62,8 @@ enum Credential {
     Plain(Password),
     Scram(scram::Mechanism, Password),
     Bearer(TokenSource),
+    /// with the first part of the brokers' principals
+    Kerberos(Account, String),
 }
 
 struct Password {
@@ -73,6 +80,8 @@ pub enum LoginError {
     NoUser,
     /// a key, and what is wrong with its value
     Invalid(&'static str, String),
+    /// a sentence about a file or a library that the login needs
+    Unusable(String),
 }
 
 impl fmt::Debug for Login {
@@ -84,6 +93,14 @@ impl fmt::Debug for Login {
 /// User and mechanism, without a secret.
 impl fmt::Display for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(account) = self.kerberos() {
+            let principal = account.principal();
+            return write!(
+                f,
+                "{} (GSSAPI)",
+                principal.unwrap_or("the owner of the ticket cache")
+            );
+        }
         let issuer = match &self.0 {
             Credential::Bearer(tokens) => tokens.issuer(),
             _ => None,
@@ -113,6 +130,28 @@ impl Password {
     }
 }
 
+fn kerberos_credential(
+    modules: &[LoginModule],
+    service: Option<String>,
+) -> Result<Credential, LoginError> {
+    let module = modules.iter().find(|module| Account::is_module(module));
+    let module = module.ok_or(LoginError::NoUser)?;
+    let account = Account::of_client(module).map_err(|_| LoginError::NoUser)?;
+    let service = match (service.as_deref(), module.option("serviceName")) {
+        (Some(one), Some(other)) if one != other => {
+            let why = "it differs from serviceName of the login module: remove one of them";
+            return Err(LoginError::Invalid(SERVICE_NAME, why.to_owned()));
+        }
+        (Some(name), _) | (None, Some(name)) if !name.is_empty() => name.to_owned(),
+        _ => {
+            let why = "GSSAPI needs the first part of the brokers' principals in it, like kafka";
+            return Err(LoginError::Invalid(SERVICE_NAME, why.to_owned()));
+        }
+    };
+    account.check().map_err(LoginError::Unusable)?;
+    Ok(Credential::Kerberos(account, service))
+}
+
 impl Login {
     /// Takes the credential from the first login module that has one. `get` returns the client's `sasl.` keys.
     pub fn new(
@@ -130,6 +169,7 @@ impl Login {
                 let tokens = tokens.map_err(|(key, why)| LoginError::Invalid(key, why))?;
                 tokens.map(Credential::Bearer)
             }
+            Mechanism::Gssapi => Some(kerberos_credential(modules, get(SERVICE_NAME))?),
         };
         credential.map(Self).ok_or(LoginError::NoUser)
     }
@@ -156,6 +196,10 @@ impl Login {
                 "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
                 "unsecuredLoginStringClaim_sub=\"NAME\"",
             ),
+            Mechanism::Gssapi => (
+                "com.sun.security.auth.module.Krb5LoginModule",
+                "useKeyTab=true keyTab=\"FILE\" principal=\"NAME\"",
+            ),
         }
     }
 
@@ -164,6 +208,14 @@ impl Login {
             Credential::Plain(_) => Mechanism::Plain,
             Credential::Scram(mechanism, _) => Mechanism::Scram(*mechanism),
             Credential::Bearer(_) => Mechanism::OauthBearer,
+            Credential::Kerberos(..) => Mechanism::Gssapi,
+        }
+    }
+
+    pub fn kerberos(&self) -> Option<&Account> {
+        match &self.0 {
+            Credential::Kerberos(account, _) => Some(account),
+            _ => None,
         }
     }
 
@@ -180,7 +232,7 @@ impl Login {
         match &self.0 {
             Credential::Scram(_, own) if own.is_token => None,
             Credential::Plain(own) | Credential::Scram(_, own) => Some((&own.user, &own.password)),
-            Credential::Bearer(_) => None,
+            Credential::Bearer(_) | Credential::Kerberos(..) => None,
         }
     }
 
@@ -189,14 +241,16 @@ impl Login {
     pub(super) async fn run(
         self: &Arc<Self>,
         stream: &mut Stream,
+        host: &str,
         client_id: &Str,
     ) -> io::Result<Option<Box<Session>>> {
         let mut exchange = Exchange::new(Channel::New(stream), client_id, Versions::default());
         exchange.ask_versions().await?;
-        self.authenticate(&mut exchange).await?;
+        self.authenticate(&mut exchange, host).await?;
         Ok(exchange.renew_at.map(|renew_at| {
             Box::new(Session {
                 login: self.clone(),
+                host: host.to_owned(),
                 client_id: client_id.clone(),
                 versions: exchange.versions,
                 renew_at: Some(renew_at),
@@ -205,7 +259,7 @@ impl Login {
         }))
     }
 
-    async fn authenticate(&self, exchange: &mut Exchange<'_>) -> io::Result<()> {
+    async fn authenticate(&self, exchange: &mut Exchange<'_>, host: &str) -> io::Result<()> {
         exchange.shake_hands(self.mechanism()).await?;
         match &self.0 {
             Credential::Plain(own) => {
@@ -238,6 +292,15 @@ impl Login {
                     "the broker refused the token, and its log has the reason: {status}"
                 )))
             }
+            Credential::Kerberos(account, name) => {
+                let service = Service {
+                    name: name.clone(),
+                    host: Some(host.to_owned()),
+                    address: host.parse::<IpAddr>().ok(),
+                    realm: None,
+                };
+                exchange.send_ticket(account.clone(), service).await
+            }
         }
     }
 }
@@ -245,6 +308,8 @@ impl Login {
 /// A login that the broker ends after a time (KIP-368).
 pub(super) struct Session {
     login: Arc<Login>,
+    /// of the broker
+    host: String,
     client_id: Str,
     versions: Versions,
     /// `None`: the last login does not end
@@ -270,7 +335,7 @@ impl Session {
         }
         let channel = Channel::InUse(writer, waiting);
         let mut exchange = Exchange::new(channel, &self.client_id, self.versions);
-        self.login.authenticate(&mut exchange).await?;
+        self.login.authenticate(&mut exchange, &self.host).await?;
         (self.renew_at, self.renewed_at) = (exchange.renew_at, Some(Instant::now()));
         Ok(())
     }
@@ -281,6 +346,11 @@ async fn prove(client: ScramClient, answer: Bytes) -> io::Result<(ScramProof, Ve
     let proving = tokio::task::spawn_blocking(move || client.prove(&answer));
     let proved: Result<_, SaslError> = proving.await.map_err(io::Error::other)?;
     proved.map_err(|why| refused(why.to_string()))
+}
+
+fn with_length(token: &[u8]) -> io::Result<Vec<u8>> {
+    let size = i32::try_from(token.len()).map_err(io::Error::other)?;
+    Ok([&size.to_be_bytes()[..], token].concat())
 }
 
 /// The connection of a login.
@@ -352,12 +422,29 @@ impl<'a> Exchange<'a> {
         }
     }
 
+    async fn send_ticket(&mut self, account: Account, service: Service) -> io::Result<()> {
+        let begun = ClientExchange::begin(account, service).await;
+        let mut client = begun.map_err(|error| match error.is_transient {
+            true => io::Error::other(error),
+            false => refused(error.why),
+        })?;
+        let mut challenge = Bytes::new();
+        while let Some(token) = client.respond(&challenge).map_err(refused)? {
+            // Without headers the last token gets no answer.
+            let is_unanswered = client.is_complete() && self.versions.handshake == 0;
+            if let (true, Channel::New(stream)) = (is_unanswered, &mut self.channel) {
+                stream.write_all(&with_length(&token)?).await?;
+                return stream.flush().await;
+            }
+            challenge = self.send(token).await?;
+        }
+        Ok(())
+    }
+
     /// Sends a token, and returns the broker's.
     async fn send(&mut self, token: Vec<u8>) -> io::Result<Bytes> {
         if self.versions.handshake == 0 {
-            let size = i32::try_from(token.len()).map_err(io::Error::other)?;
-            let frame = [&size.to_be_bytes()[..], &token].concat();
-            return self.exchange(&frame).await;
+            return self.exchange(&with_length(&token)?).await;
         }
         let request = SaslAuthenticateRequest {
             auth_bytes: token.into(),

@@ -4,7 +4,7 @@ use proto::jaas::LoginModule;
 use proto::text::is_word;
 
 use super::gss::{self, Credential, Usage};
-use super::{CONFIG_PROPERTY, CONFIG_VARIABLE, KerberosError};
+use super::{CONFIG_PROPERTY, CONFIG_VARIABLE, Client, KerberosError};
 
 /// The settings of a `Krb5LoginModule`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,6 +72,20 @@ impl Account {
 
     pub fn principal(&self) -> Option<&str> {
         self.principal.as_deref()
+    }
+
+    /// The account as a server with the same `krb5.conf` sees it. `None`: only its ticket cache has the principal.
+    pub fn as_client(&self) -> Option<Client> {
+        let (name, default_realm) = (self.principal()?, gss::realm(None).unwrap_or_default());
+        let principal = match name.contains('@') {
+            true => name.to_owned(),
+            false => format!("{name}@{default_realm}"),
+        };
+        Some(Client {
+            principal,
+            authzid: String::new(),
+            default_realm,
+        })
     }
 
     /// Checks the library, `krb5.conf` and the keytab. Asks no KDC. The error is a sentence.

@@ -179,7 +179,12 @@ impl ServerExchange {
         }
         check_size(&ticket)?;
         off_thread(&SERVER_THREADS, move || {
-            let (context, principal, proof) = Context::accept(&account.keys()?, &ticket)
+            // The client is not at fault, and the keytab may be in the middle of its replacement.
+            let keys = account.keys().map_err(|error| KerberosError {
+                is_transient: true,
+                ..error
+            })?;
+            let (context, principal, proof) = Context::accept(&keys, &ticket)
                 .map_err(|error| error.during("its ticket is refused"))?;
             let exchange = Box::new(Self {
                 context,

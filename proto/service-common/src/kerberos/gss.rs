@@ -3,6 +3,10 @@
 //! Each handle has one owner, which releases it. Every function here can read files. [`Credential::acquire`] for a
 //! client and the first [`Context::initiate`] can wait for a KDC.
 #![allow(unsafe_code, reason = "calls a C library")]
+#![allow(
+    clippy::unused_unit,
+    reason = "each line of the table of functions has a result"
+)]
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use proto::text::trim;
 
+use super::Client;
 use crate::java_regex::JavaRegex;
 
 /// The parts of `name/host@REALM`.
@@ -159,6 +160,13 @@ impl Rules {
         }
         let (text, rules) = (items.join(","), rules.into());
         Ok(Self { text, rules })
+    }
+
+    /// The user name of a client. The error is the end of a sentence.
+    pub fn user_of(&self, client: &Client) -> Result<String, String> {
+        let principal = Principal::parse(&client.principal)
+            .ok_or("the principal is neither name@REALM nor name/host@REALM")?;
+        self.short_name(principal, &client.default_realm)
     }
 
     /// The user name of a principal. The error is the end of a sentence.

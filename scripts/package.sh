@@ -51,6 +51,7 @@ documents() { # folder
   install -D -m 644 -t "$1" README.md SECURITY.md LICENSE
   for page in zk-server broker scripts; do install -D -m 644 -t "$1/$page" "$page/README.md"; done
   install -D -m 644 -t "$1/broker/docs" broker/docs/*.md
+  install -D -m 644 -t "$1/zk-server/docs" zk-server/docs/*.md
   mkdir -p "$1/conf"
   cp -r conf/{cluster,monitoring} "$1/conf/"
 }

@@ -59,7 +59,8 @@ async fn connect(server: &Server) -> TcpStream {
 }
 
 fn api_versions(correlation_id: i32) -> Vec<u8> {
-    let request = frame::request(0, correlation_id, None, &ApiVersionsRequest::default()).unwrap();
+    let request =
+        frame::encode_request(0, correlation_id, None, &ApiVersionsRequest::default()).unwrap();
     request.into_bytes().unwrap().to_vec()
 }
 

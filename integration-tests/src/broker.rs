@@ -189,7 +189,7 @@ impl RawKafka {
         drop(all);
         // Apache's coordinator of 2.7 cannot keep a member of a group whose client has no name.
         let client_id = Some("tests".into());
-        let frame = frame::request(version, self.correlation_id, client_id, request)
+        let frame = frame::encode_request(version, self.correlation_id, client_id, request)
             .map_err(std::io::Error::other)?;
         let bytes = frame.into_bytes().unwrap_or_default();
         self.stream.write_all(&bytes)

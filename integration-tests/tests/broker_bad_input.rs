@@ -331,7 +331,7 @@ fn queued_requests_are_all_answered() {
         client_software_version: "1".into(),
         ..Default::default()
     };
-    let request = frame::request(3, 1, None, &request).unwrap();
+    let request = frame::encode_request(3, 1, None, &request).unwrap();
     let request = request.into_bytes().unwrap();
     // around two megabytes
     for count in (120..160).step_by(2) {

@@ -390,7 +390,7 @@ fn find_coordinator(addr: SocketAddr) -> FindCoordinatorResponse {
 }
 
 fn call<R: Request>(addr: SocketAddr, version: i16, request: &R) -> R::Response {
-    let bytes = frame::request(version, 1, None, request)
+    let bytes = frame::encode_request(version, 1, None, request)
         .unwrap()
         .into_bytes();
     let mut socket = TcpStream::connect(addr).unwrap();

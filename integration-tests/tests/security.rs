@@ -206,7 +206,7 @@ fn log_in_at_java(java: &mut Peer, case: &Case) -> Result<String, String> {
             let client = DigestClient {
                 service: Service::CLIENTS,
             };
-            let answer = client.answer(&challenge, user, password, nonce);
+            let answer = client.answer_challenge(&challenge, user, password, nonce);
             let (proof, response) = answer.map_err(ours)?;
             let (answer, name) = java.step(&response)?;
             proof.check(&answer).map_err(ours)?;
@@ -253,7 +253,7 @@ fn log_in_at_ours(java: &mut Peer, case: &Case) -> Result<String, String> {
                 }
                 Err(refusal) => {
                     let (confirmation, _) = java.step(&refusal.message())?;
-                    Err(ours(refusal.next(&confirmation).err().unwrap()))
+                    Err(ours(refusal.handle_reply(&confirmation).err().unwrap()))
                 }
             }
         }

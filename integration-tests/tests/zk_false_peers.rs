@@ -134,7 +134,7 @@ fn votes_that_cannot_be_hold_an_election_up_only_while_they_come() {
 
 fn send(socket: &mut TcpStream, kind: PacketType, zxid: i64, data: Option<&[u8]>) {
     let packet = match data {
-        Some(data) => QuorumPacket::with(kind, zxid, data.to_vec()),
+        Some(data) => QuorumPacket::with_data(kind, zxid, data.to_vec()),
         None => QuorumPacket::new(kind, zxid),
     };
     let mut bytes = Vec::new();

@@ -173,7 +173,7 @@ fn false_follower_from(port: SocketAddr, server: i64, accepted: i64) -> TcpStrea
     let mut hello = Vec::new();
     who.packet(PacketType::FollowerInfo, accepted)
         .encode(&mut hello);
-    let ack_epoch = QuorumPacket::with(PacketType::AckEpoch, 0, vec![0, 0, 0, 0]);
+    let ack_epoch = QuorumPacket::with_data(PacketType::AckEpoch, 0, vec![0, 0, 0, 0]);
     ack_epoch.encode(&mut hello);
     socket.write_all(&hello).unwrap();
     let mut reading = socket.try_clone().unwrap();
@@ -261,7 +261,7 @@ fn a_false_member_that_acknowledges_what_was_not_proposed_is_closed() {
         for _ in 0..50 {
             let length = random.below(60);
             let data = random.bytes(length);
-            QuorumPacket::with(kind, random.below(99) as i64, data).encode(&mut bytes);
+            QuorumPacket::with_data(kind, random.below(99) as i64, data).encode(&mut bytes);
         }
         let _ = socket.write_all(&bytes);
     }

@@ -241,7 +241,7 @@ impl Try {
     fn log_in(&mut self, user: &str, password: &str) -> Vec<Answer> {
         let (first, challenge) = self.send(b"");
         let service = Service::CLIENTS;
-        let answer = DigestClient { service }.answer(&challenge, user, password, "nonce");
+        let answer = DigestClient { service }.answer_challenge(&challenge, user, password, "nonce");
         let response = answer.map(|(_, response)| response).unwrap_or_default();
         vec![first, self.send(&response).0]
     }

@@ -40,7 +40,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads jute text that is not UTF-8 as Java does: U+FFFD replaces invalid bytes.
-    pub fn repairing(bytes: &'a [u8], mended: &'a RepairedText) -> Self {
+    pub fn with_utf8_repair(bytes: &'a [u8], mended: &'a RepairedText) -> Self {
         Self {
             mended: Some(mended),
             ..Self::new(bytes)
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
     }
 
     /// `bytes`, which came out of this reader, as text.
-    pub(crate) fn text(&mut self, bytes: &'a [u8]) -> Result<&'a str, ReadError> {
+    pub(crate) fn decode_text(&mut self, bytes: &'a [u8]) -> Result<&'a str, ReadError> {
         std::str::from_utf8(bytes).or_else(|_| {
             let mut last = self.mended.ok_or(ReadError::BadUtf8)?;
             while let Some(taken) = last.0.get() {
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Text that [`Reader::repairing`] had to make, kept alive for its borrowers. A linked list, so that no text moves when the
+/// Text that [`Reader::with_utf8_repair`] had to make, kept alive for its borrowers. A linked list, so that no text moves when the
 /// next is added.
 #[derive(Debug, Default)]
 pub struct RepairedText(OnceCell<Box<(String, RepairedText)>>);
@@ -173,7 +173,7 @@ mod tests {
             bytes.extend([0, 0, 0, 2, b'a' + (i % 26) as u8, 0xff]);
         }
         let mended = RepairedText::default();
-        let texts = Vec::<&str>::read(&mut Reader::repairing(&bytes, &mended)).unwrap();
+        let texts = Vec::<&str>::read(&mut Reader::with_utf8_repair(&bytes, &mended)).unwrap();
         assert_eq!(texts[27..29], ["b\u{fffd}", "c\u{fffd}"]);
         assert_eq!(
             <&str>::read(&mut Reader::new(&bytes[4..])),

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 
-use crate::properties::{Property, escaped};
+use crate::properties::{Property, escape_value};
 use crate::text::trim;
 
 /// Type of a value.
@@ -22,9 +22,9 @@ pub enum Shape {
 const QUOTES: [char; 10] = ['"', '\'', '“', '”', '„', '‘', '’', '‚', '«', '»'];
 
 /// Returns a warning for each misleading part of a value, with the correction.
-pub fn misread(property: &Property, shape: Shape) -> Vec<String> {
+pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
     let (key, value) = (trim(&property.key), trim(&property.value));
-    let seen = seen(value, property.is_utf8);
+    let seen = as_displayed(value, property.is_utf8);
     let mut all = Vec::new();
     let has_comment = value.contains(" #") || value.contains("\t#");
     if has_comment {
@@ -49,11 +49,11 @@ pub fn misread(property: &Property, shape: Shape) -> Vec<String> {
         };
         all.push(format!(
             "{key} is read as {value}, for Java takes this file for ISO-8859-1: write {} for {seen}{folder}",
-            escaped(&seen)
+            escape_value(&seen)
         ));
     }
     if !has_comment && !has_quotes {
-        all.extend(not_commas(key, &seen, shape));
+        all.extend(separator_warning(key, &seen, shape));
     }
     all
 }
@@ -64,7 +64,7 @@ fn is_in_brackets(list: &str) -> bool {
     inner.is_some_and(|inner| !inner.contains(']') && inner.parse::<Ipv6Addr>().is_err())
 }
 
-fn not_commas(key: &str, value: &str, shape: Shape) -> Option<String> {
+fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
     if shape != Shape::One && is_in_brackets(value) {
         return Some(format!(
             "the brackets are part of {key}: take them out, commas alone stand between its parts"
@@ -105,8 +105,8 @@ pub fn is_for_a_shell(folder: &str) -> bool {
 }
 
 /// The key that was meant where it has invisible characters, or some that only look like ASCII.
-pub fn visible_key(property: &Property) -> Option<String> {
-    let plain = as_typed(&seen(&property.key, property.is_utf8));
+pub fn intended_key(property: &Property) -> Option<String> {
+    let plain = to_plain_ascii(&as_displayed(&property.key, property.is_utf8));
     // a wide equals sign is part of the key
     let plain = plain.split(['=', ':']).next().unwrap_or_default();
     let plain = trim(plain);
@@ -114,8 +114,8 @@ pub fn visible_key(property: &Property) -> Option<String> {
 }
 
 /// Why such a key does not count.
-pub fn invisible_key(property: &Property, plain: &str) -> String {
-    let stray = Stray::find(&seen(&property.key, property.is_utf8));
+pub fn invisible_key_warning(property: &Property, plain: &str) -> String {
+    let stray = Stray::find(&as_displayed(&property.key, property.is_utf8));
     let stray = stray.map_or_else(String::new, |stray| stray.to_string());
     format!(
         "this line has {stray} in its key, which makes it another one: type the line again, with the key {plain}"
@@ -137,7 +137,7 @@ impl Stray {
         if text.is_ascii() {
             return None;
         }
-        let seen = seen(text, true);
+        let seen = as_displayed(text, true);
         let first = |is_stray: fn(char) -> bool| {
             let position = seen.chars().position(is_stray)?;
             let character = seen.chars().nth(position)?;
@@ -146,9 +146,9 @@ impl Stray {
                 position: position + 1,
             })
         };
-        let is_ascii = |c: char| c.is_ascii() || meant_by(c).is_some();
+        let is_ascii = |c: char| c.is_ascii() || ascii_lookalike(c).is_some();
         first(is_invisible).or_else(|| {
-            let found = first(|c| meant_by(c).is_some());
+            let found = first(|c| ascii_lookalike(c).is_some());
             found.filter(|_| seen.chars().all(is_ascii))
         })
     }
@@ -157,7 +157,7 @@ impl Stray {
 impl fmt::Display for Stray {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = u32::from(self.character);
-        match (self.character, meant_by(self.character)) {
+        match (self.character, ascii_lookalike(self.character)) {
             ('\u{a0}', _) => write!(f, "a no-break space (U+00A0)"),
             (_, Some('-')) => write!(f, "a long dash (U+{number:04X}) in the place of a hyphen"),
             (_, Some('"' | '\'')) => write!(f, "a curly quote (U+{number:04X})"),
@@ -168,13 +168,13 @@ impl fmt::Display for Stray {
 }
 
 /// The text without invisible characters, and in ASCII where it only looks like that.
-fn as_typed(seen: &str) -> String {
+fn to_plain_ascii(seen: &str) -> String {
     let visible = seen.chars().filter(|c| !is_invisible(*c));
-    visible.map(|c| meant_by(c).unwrap_or(c)).collect()
+    visible.map(|c| ascii_lookalike(c).unwrap_or(c)).collect()
 }
 
 /// The character of ASCII that this one looks like.
-fn meant_by(c: char) -> Option<char> {
+fn ascii_lookalike(c: char) -> Option<char> {
     match c {
         '\u{2010}'..='\u{2015}' | '\u{2212}' => Some('-'),
         '“' | '”' | '„' | '«' | '»' => Some('"'),
@@ -185,7 +185,7 @@ fn meant_by(c: char) -> Option<char> {
 }
 
 /// The text as an editor shows it, which reads UTF-8.
-fn seen(text: &str, is_utf8: bool) -> String {
+fn as_displayed(text: &str, is_utf8: bool) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     for c in text.chars() {
         match u8::try_from(c) {
@@ -218,7 +218,7 @@ pub enum Unit {
 
 impl Unit {
     /// As the names of keys tell: `log.retention.hours`, `tickTime`, `snapSizeLimitInKb`.
-    pub fn of_key(key: &str) -> Self {
+    pub fn from_key(key: &str) -> Self {
         const UNITS: [(&str, Unit); 12] = [
             ("ms", Unit::Time(1.0)),
             ("time", Unit::Time(1.0)),
@@ -268,8 +268,8 @@ const SIZES: [(&[&str], f64); 5] = [
 ];
 
 /// The whole number that a user meant by `1e3`, `10,000`, `"5"`, `7d` or `64 MB`.
-pub fn number_meant(text: &str, unit: Unit) -> Option<i64> {
-    let typed = as_typed(&seen(text, true));
+pub fn intended_number(text: &str, unit: Unit) -> Option<i64> {
+    let typed = to_plain_ascii(&as_displayed(text, true));
     let bare = typed.split(" #").next().unwrap_or_default();
     let bare = trim(bare).trim_matches(QUOTES);
     let mut groups = bare.split([',', '_', ' ', '\'']);
@@ -306,7 +306,7 @@ mod tests {
 
     fn of(line: &str, shape: Shape) -> String {
         let file = Properties::parse("f", line.as_bytes()).unwrap();
-        misread(file.iter().next().unwrap(), shape).join("; ")
+        lint_value(file.iter().next().unwrap(), shape).join("; ")
     }
 
     #[test]
@@ -372,13 +372,13 @@ mod tests {
             let file = Properties::parse("f", text).unwrap();
             let property = file.iter().next().unwrap();
             assert_eq!(
-                visible_key(property).as_deref(),
+                intended_key(property).as_deref(),
                 Some("dataDir"),
                 "{property:?}"
             );
         }
         let file = Properties::parse("f", "cl\u{e9}=1\ndataDir=/x".as_bytes()).unwrap();
-        assert!(file.iter().all(|property| visible_key(property).is_none()));
+        assert!(file.iter().all(|property| intended_key(property).is_none()));
     }
 
     #[test]
@@ -404,7 +404,7 @@ mod tests {
             ("snapCount", "inf", None),
         ] {
             assert_eq!(
-                number_meant(text, Unit::of_key(key)),
+                intended_number(text, Unit::from_key(key)),
                 number,
                 "{key}={text}"
             );

@@ -139,16 +139,16 @@ impl JaasFile {
         while parser.token != Token::End {
             let line = parser.line;
             // Java reads over a section whose name is a number or a symbol.
-            let name = match parser.next() {
+            let name = match parser.next_token() {
                 Token::Text(name, _) => name,
                 _ => String::new(),
             };
             parser.expect('{', JaasCause::Section)?;
             let mut modules = Vec::new();
             while parser.token != Token::Other('}') {
-                modules.push(parser.module(&property)?);
+                modules.push(parser.parse_module(&property)?);
             }
-            parser.next();
+            parser.next_token();
             parser.expect(';', JaasCause::SectionEnd)?;
             if sections.insert(name, modules).is_some() {
                 return Err(parser.error_at(line, JaasCause::RepeatedSection));
@@ -170,7 +170,7 @@ pub fn parse_value(key: &str, text: &str) -> Result<LoginModule, JaasError> {
     if !matches!(parser.token, Token::Text(..)) {
         return Err(parser.error(JaasCause::NoModule));
     }
-    let module = parser.module(&|_: &str| None)?;
+    let module = parser.parse_module(&|_: &str| None)?;
     match parser.token {
         Token::End => Ok(module),
         _ => Err(parser.error(JaasCause::SeveralModules)),
@@ -215,12 +215,12 @@ impl<'a> Parser<'a> {
             token: Token::End,
             line: 1,
         };
-        parser.next();
+        parser.next_token();
         parser
     }
 
-    fn next(&mut self) -> Token {
-        let token = self.tokens.next(&mut self.line);
+    fn next_token(&mut self) -> Token {
+        let token = self.tokens.next_token(&mut self.line);
         std::mem::replace(&mut self.token, token)
     }
 
@@ -237,13 +237,13 @@ impl<'a> Parser<'a> {
         if self.token != Token::Other(symbol) {
             return Err(self.error(cause));
         }
-        self.next();
+        self.next_token();
         Ok(())
     }
 
-    fn text(&mut self, cause: JaasCause) -> Result<String, JaasError> {
+    fn expect_text(&mut self, cause: JaasCause) -> Result<String, JaasError> {
         let error = self.error(cause);
-        match self.next() {
+        match self.next_token() {
             Token::Text(_, Some('\'')) if self.tokens.dialect == Dialect::File => Err(error),
             Token::Text(text, _) => Ok(text),
             _ => Err(error),
@@ -251,19 +251,19 @@ impl<'a> Parser<'a> {
     }
 
     /// `CLASS FLAG NAME=VALUE ... ;`
-    fn module(
+    fn parse_module(
         &mut self,
         property: &dyn Fn(&str) -> Option<String>,
     ) -> Result<LoginModule, JaasError> {
-        let class = self.text(JaasCause::Module)?;
+        let class = self.expect_text(JaasCause::Module)?;
         let error = self.error(JaasCause::Flag);
-        let flag = ControlFlag::parse(&self.text(JaasCause::Flag)?).ok_or(error)?;
+        let flag = ControlFlag::parse(&self.expect_text(JaasCause::Flag)?).ok_or(error)?;
         let mut options = BTreeMap::new();
         while self.token != Token::Other(';') {
-            let name = self.text(JaasCause::Option)?;
+            let name = self.expect_text(JaasCause::Option)?;
             self.expect('=', JaasCause::Option)?;
             let line = self.line;
-            let mut value = self.text(JaasCause::Value)?;
+            let mut value = self.expect_text(JaasCause::Value)?;
             if self.tokens.dialect == Dialect::File && !value.is_empty() {
                 value = expand(&value, property)
                     .ok_or_else(|| self.error_at(line, JaasCause::UnknownProperty))?;
@@ -273,7 +273,7 @@ impl<'a> Parser<'a> {
             }
             options.insert(name, value);
         }
-        self.next();
+        self.next_token();
         Ok(LoginModule {
             class,
             flag,
@@ -291,22 +291,22 @@ struct Tokens<'a> {
 
 impl Tokens<'_> {
     /// The next token; `began` becomes its line.
-    fn next(&mut self, began: &mut u32) -> Token {
+    fn next_token(&mut self, began: &mut u32) -> Token {
         loop {
             *began = self.line;
-            let Some(c) = self.take() else {
+            let Some(c) = self.next_char() else {
                 return Token::End;
             };
             match c {
                 '\0'..=' ' => {}
-                '/' => self.comment(),
-                '"' | '\'' => return Token::Text(self.quoted(c), Some(c)),
+                '/' => self.skip_comment(),
+                '"' | '\'' => return Token::Text(self.read_quoted(c), Some(c)),
                 '0'..='9' | '.' => {
-                    self.number();
+                    self.skip_number();
                     return Token::Number;
                 }
                 '-' if self.text.peek().is_some_and(|c| is_of_number(*c)) => {
-                    self.number();
+                    self.skip_number();
                     return Token::Number;
                 }
                 '-' => return Token::Other('-'),
@@ -325,7 +325,7 @@ impl Tokens<'_> {
     }
 
     /// Counts lines, which end with `\n`, `\r` or both.
-    fn take(&mut self) -> Option<char> {
+    fn next_char(&mut self) -> Option<char> {
         let c = self.text.next()?;
         if c == '\n' || c == '\r' && self.text.peek() != Some(&'\n') {
             self.line += 1;
@@ -333,18 +333,18 @@ impl Tokens<'_> {
         Some(c)
     }
 
-    fn number(&mut self) {
+    fn skip_number(&mut self) {
         while self.text.next_if(|c| is_of_number(*c)).is_some() {}
     }
 
     /// A single `/` begins a comment too.
-    fn comment(&mut self) {
+    fn skip_comment(&mut self) {
         if self.text.next_if_eq(&'*').is_none() {
             while self.text.next_if(|c| !matches!(c, '\n' | '\r')).is_some() {}
             return;
         }
         let mut previous = ' ';
-        while let Some(c) = self.take() {
+        while let Some(c) = self.next_char() {
             if previous == '*' && c == '/' {
                 return;
             }
@@ -353,11 +353,11 @@ impl Tokens<'_> {
     }
 
     /// The end of the line ends it too.
-    fn quoted(&mut self, quote: char) -> String {
+    fn read_quoted(&mut self, quote: char) -> String {
         let mut text = String::new();
         while let Some(c) = self.text.next_if(|c| !matches!(c, '\n' | '\r')) {
             match c {
-                '\\' => text.extend(self.escaped()),
+                '\\' => text.extend(self.read_escape()),
                 c if c == quote => break,
                 c => text.push(c),
             }
@@ -366,8 +366,8 @@ impl Tokens<'_> {
     }
 
     /// Reads the rest of an escape, as in C, with up to three octal digits.
-    fn escaped(&mut self) -> Option<char> {
-        let c = self.take()?;
+    fn read_escape(&mut self) -> Option<char> {
+        let c = self.next_char()?;
         Some(match c {
             '0'..='7' => {
                 let mut code = c as u32 - '0' as u32;

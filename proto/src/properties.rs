@@ -68,7 +68,7 @@ impl Properties {
     /// Reads the text of a file; `source` is its name for messages.
     pub fn parse(source: &str, text: &[u8]) -> Result<Self, PropertiesError> {
         let mut properties = Self::new(source);
-        let text = unmarked(text);
+        let text = strip_bom_to_latin_1(text);
         let mut lines = LogicalLines::new(&text);
         let mut units = Vec::new();
         while let Some(line) = lines.next_into(&mut units) {
@@ -76,7 +76,7 @@ impl Properties {
                 file: properties.source.clone(),
                 line,
             };
-            let (key, value) = split(&units);
+            let (key, value) = split_key_value(&units);
             let (key, value) = (
                 unescape(key).map_err(at)?,
                 unescape(value.unwrap_or(&[])).map_err(at)?,
@@ -93,7 +93,7 @@ impl Properties {
 
     /// Reads a text whose encoding is known (`Properties.load(Reader)`).
     pub fn parse_text(source: &str, text: &str) -> Result<Self, PropertiesError> {
-        let mut properties = Self::parse(source, &latin_1(text))?;
+        let mut properties = Self::parse(source, &encode_latin_1(text))?;
         for entry in &mut properties.entries {
             entry.is_utf8 = false;
         }
@@ -145,7 +145,7 @@ impl Properties {
         self.get(key).map(|entry| entry.value.as_str())
     }
 
-    pub fn place(&self, key: &str) -> Option<Place> {
+    pub fn location_of(&self, key: &str) -> Option<Place> {
         self.get(key).map(|entry| Place {
             source: self.source.clone(),
             line: entry.line,
@@ -153,12 +153,12 @@ impl Properties {
     }
 
     /// The value without the blanks around it; `None` also where nothing else stands there.
-    pub fn trimmed(&self, key: &str) -> Option<&str> {
+    pub fn trimmed_value(&self, key: &str) -> Option<&str> {
         self.value(key).map(trim).filter(|text| !text.is_empty())
     }
 
     /// Puts other values in the place of those that `other` has one for.
-    pub fn replace<E>(
+    pub fn replace_values<E>(
         &mut self,
         mut other: impl FnMut(&Property) -> Result<Option<String>, E>,
     ) -> Result<(), E> {
@@ -190,15 +190,15 @@ impl Properties {
 
 /// The file in ISO-8859-1, as Java reads it: without a byte-order mark, and UTF-16 (Notepad's "Unicode", `>` of
 /// PowerShell) with escapes.
-pub fn unmarked(file: &[u8]) -> Cow<'_, [u8]> {
-    match Encoding::of_file(file) {
+pub fn strip_bom_to_latin_1(file: &[u8]) -> Cow<'_, [u8]> {
+    match Encoding::detect(file) {
         (Encoding::Bytes, mark) => file[mark..].into(),
-        _ => latin_1(&decode(file)).into(),
+        _ => encode_latin_1(&decode(file)).into(),
     }
 }
 
 /// Encodes text as ISO-8859-1, with escapes for all other characters.
-fn latin_1(text: &str) -> Vec<u8> {
+fn encode_latin_1(text: &str) -> Vec<u8> {
     let mut latin = Vec::with_capacity(text.len());
     for unit in text.encode_utf16() {
         match u8::try_from(unit) {
@@ -210,7 +210,7 @@ fn latin_1(text: &str) -> Vec<u8> {
 }
 
 /// A value as a file has to have it, whatever its encoding (`Properties.store`).
-pub fn escaped(value: &str) -> String {
+pub fn escape_value(value: &str) -> String {
     let mut out = String::with_capacity(value.len());
     for unit in value.encode_utf16() {
         match u8::try_from(unit) {
@@ -225,7 +225,7 @@ pub fn escaped(value: &str) -> String {
 /// Lines without their ends, which are a line feed, a carriage return or both.
 pub fn natural_lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut lines = LogicalLines::new(text);
-    std::iter::from_fn(move || Some(lines.natural()?.0))
+    std::iter::from_fn(move || Some(lines.next_natural_line()?.0))
 }
 
 /// Splits a text into logical lines: comments and blank lines left out, continuation lines joined.
@@ -244,7 +244,7 @@ impl<'a> LogicalLines<'a> {
     }
 
     /// The next natural line without its terminator, its number, and whether it had a terminator.
-    fn natural(&mut self) -> Option<(&'a [u8], u32)> {
+    fn next_natural_line(&mut self) -> Option<(&'a [u8], u32)> {
         if self.rest.is_empty() {
             return None;
         }
@@ -269,7 +269,7 @@ impl<'a> LogicalLines<'a> {
         out.clear();
         let mut start = 0;
         loop {
-            let Some((line, number)) = self.natural() else {
+            let Some((line, number)) = self.next_natural_line() else {
                 return (!out.is_empty()).then_some(start);
             };
             let line = line.trim_ascii_start_java();
@@ -306,7 +306,7 @@ fn is_white(b: u8) -> bool {
 }
 
 /// Key and value of a logical line, still escaped. No value: the line holds a key alone.
-fn split(line: &[u8]) -> (&[u8], Option<&[u8]>) {
+fn split_key_value(line: &[u8]) -> (&[u8], Option<&[u8]>) {
     let mut escaped = false;
     let end = line.iter().position(|&b| {
         let ends = !escaped && (matches!(b, b'=' | b':') || is_white(b));
@@ -380,7 +380,7 @@ pub fn decode_long(text: &str) -> Option<i64> {
 }
 
 /// The known key that is the name but for two letters, or but for one where the name is short.
-pub fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn nearest_key<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let most = if name.len() < 6 { 1 } else { 2 };
     // no key is this long, and the name may have any length
     if name.len() > 100 {
@@ -388,14 +388,14 @@ pub fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&
     }
     known
         .filter(|key| !key.ends_with('*') && key.len().abs_diff(name.len()) <= most)
-        .map(|key| (distance(name, key), key))
+        .map(|key| (edit_distance(name, key), key))
         .filter(|(letters, _)| *letters <= most)
         .min()
         .map(|(_, key)| key)
 }
 
 /// Letters to insert, to take out or to change (Levenshtein), whatever their case.
-fn distance(one: &str, other: &str) -> usize {
+fn edit_distance(one: &str, other: &str) -> usize {
     let other = other.as_bytes();
     let mut row: Vec<usize> = (0..=other.len()).collect();
     for (i, a) in one.bytes().enumerate() {
@@ -500,7 +500,7 @@ mod tests {
             let properties = Properties::parse("f", &bytes).unwrap();
             assert_eq!(properties.value("tickTime"), Some("2000"));
             assert_eq!(properties.value("dataDir"), Some("/é/€"));
-            assert_eq!(properties.place("dataDir").unwrap().line, 2);
+            assert_eq!(properties.location_of("dataDir").unwrap().line, 2);
         }
         let properties = Properties::parse("f", b"\xef\xbb\xbftickTime=2000").unwrap();
         assert_eq!(properties.value("tickTime"), Some("2000"));
@@ -509,7 +509,7 @@ mod tests {
     #[test]
     fn escapes_and_text_of_a_known_encoding_come_back() {
         let value = "/home/jos\u{e9}/\u{20ac}\u{1f600}\\a b";
-        let line = format!("a={}", escaped(value));
+        let line = format!("a={}", escape_value(value));
         assert!(line.is_ascii(), "{line}");
         assert_eq!(one(&line).1, value);
         let properties = Properties::parse_text("f", "a=\u{e9}\u{20ac}").unwrap();
@@ -536,7 +536,7 @@ mod tests {
         );
         let properties = Properties::parse("zoo.cfg", text.as_bytes()).unwrap();
         assert_eq!(
-            properties.place("b").unwrap().to_string(),
+            properties.location_of("b").unwrap().to_string(),
             "zoo.cfg, line 3"
         );
         assert_eq!(

@@ -12,14 +12,14 @@ pub fn trim(text: &str) -> &str {
 /// `String.equalsIgnoreCase`
 pub fn is_word(text: &str, word: &str) -> bool {
     let folded = |c: char| {
-        let upper = one(c, c.to_uppercase());
-        one(upper, upper.to_lowercase())
+        let upper = single_char_or_same(c, c.to_uppercase());
+        single_char_or_same(upper, upper.to_lowercase())
     };
     text.chars().map(folded).eq(word.chars().map(folded))
 }
 
 /// `Character.toUpperCase` and its like leave a letter alone that would become two.
-fn one(c: char, mut mapped: impl Iterator<Item = char>) -> char {
+fn single_char_or_same(c: char, mut mapped: impl Iterator<Item = char>) -> char {
     match (mapped.next(), mapped.next()) {
         (Some(other), None) => other,
         _ => c,
@@ -37,7 +37,7 @@ pub(crate) enum Encoding {
 
 impl Encoding {
     /// By the byte-order mark that Notepad and PowerShell write, and how long that is.
-    fn marked(text: &[u8]) -> (Self, usize) {
+    fn from_bom(text: &[u8]) -> (Self, usize) {
         match text {
             [0xef, 0xbb, 0xbf, ..] => (Self::Bytes, 3),
             [0xff, 0xfe, ..] => (Self::LittleEndian, 2),
@@ -48,8 +48,8 @@ impl Encoding {
 
     /// Detects the encoding of a whole file, where UTF-16 shows without a mark as well: no file of
     /// ours has zeros.
-    pub(crate) fn of_file(text: &[u8]) -> (Self, usize) {
-        match (Self::marked(text), text) {
+    pub(crate) fn detect(text: &[u8]) -> (Self, usize) {
+        match (Self::from_bom(text), text) {
             ((Self::Bytes, 0), [1..=255, 0, ..]) => (Self::LittleEndian, 0),
             ((Self::Bytes, 0), [0, 1..=255, ..]) => (Self::BigEndian, 0),
             (marked, _) => marked,
@@ -66,7 +66,7 @@ impl Encoding {
 
 /// A whole file as text: UTF-8, or UTF-16 where it is that. What is neither has U+FFFD in its place.
 pub fn decode(file: &[u8]) -> Cow<'_, str> {
-    let (encoding, mark) = Encoding::of_file(file);
+    let (encoding, mark) = Encoding::detect(file);
     let text = &file[mark..];
     if encoding == Encoding::Bytes {
         return String::from_utf8_lossy(text);
@@ -99,7 +99,7 @@ impl Decoder {
                 if begins(&[0xef, 0xbb, 0xbf]) || begins(&[0xff, 0xfe]) || begins(&[0xfe, 0xff]) {
                     return;
                 }
-                let (encoding, mark) = Encoding::marked(&self.held);
+                let (encoding, mark) = Encoding::from_bom(&self.held);
                 self.held.drain(..mark);
                 *self.encoding.insert(encoding)
             }

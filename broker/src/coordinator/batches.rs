@@ -70,7 +70,7 @@ fn records_of<M: Machine>(
             continue;
         }
         if header.is_control() {
-            if let Some(marker) = EndTxnMarker::of(&record)? {
+            if let Some(marker) = EndTxnMarker::from_record(&record)? {
                 stored.push(Stored::Marker(header.producer_id, marker.commit));
             }
             continue;

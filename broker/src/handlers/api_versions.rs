@@ -53,7 +53,13 @@ pub(super) fn unsupported(broker: &Broker, correlation_id: i32) -> Handled {
         ..ApiVersionsResponse::default()
     };
     let throttled = ThrottleTime::default();
-    match frame::response_counted(ApiKey::ApiVersions, 0, correlation_id, throttled, &response) {
+    match frame::encode_response_counted(
+        ApiKey::ApiVersions,
+        0,
+        correlation_id,
+        throttled,
+        &response,
+    ) {
         Ok((frame, errors)) => {
             broker.metrics.requests.errors(ApiKey::ApiVersions, &errors);
             Handled::Ready(frame, Account::default())

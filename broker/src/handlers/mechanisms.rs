@@ -111,7 +111,7 @@ impl Verifier<'_> {
             Expected::Confirmation(refusal) => {
                 let why = refusal.reason.clone();
                 // a second token gets no second check: refusals are delayed
-                let error = refusal.next(message).err();
+                let error = refusal.handle_reply(message).err();
                 let error = error.unwrap_or(SaslError::Private("a second token".into()));
                 Err(Failure::Refused(error, why))
             }

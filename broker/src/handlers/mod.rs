@@ -153,7 +153,7 @@ impl Call {
     pub fn answer<M: Message>(&self, body: &M) -> Answer {
         let (key, version, id) = (self.api_key, self.api_version, self.correlation_id);
         let throttled = self.throttle_time();
-        match frame::response_counted(key, version, id, throttled, body) {
+        match frame::encode_response_counted(key, version, id, throttled, body) {
             Ok((frame, errors)) => {
                 let requests = &self.broker.metrics.requests;
                 requests.errors(self.api_key, &errors);

@@ -102,7 +102,9 @@ fn shown(text: &str) -> String {
 
 fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
     let (key, version, id) = (header.api_key, header.api_version, header.correlation_id);
-    frame::response(key, version, id, body).ok()?.into_bytes()
+    frame::encode_response(key, version, id, body)
+        .ok()?
+        .into_bytes()
 }
 
 fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R, Refusal> {

@@ -161,7 +161,7 @@ fn checked(
                     return unacceptable("Too many iterations");
                 }
                 let (salted, salt) = (&new.salted_password, new.salt.to_vec());
-                let credential = ScramCredential::of_salted(mechanism, salted, salt, iterations);
+                let credential = ScramCredential::from_salted(mechanism, salted, salt, iterations);
                 Some(credential_to_text(&credential))
             }
         };

@@ -58,7 +58,7 @@ pub(super) fn marker_of(batch: &Batch) -> Result<Option<(EndTxnMarker, i64)>, Re
         return Ok(None);
     };
     let record = record?;
-    Ok(EndTxnMarker::of(&record)?.map(|marker| (marker, record.timestamp)))
+    Ok(EndTxnMarker::from_record(&record)?.map(|marker| (marker, record.timestamp)))
 }
 
 impl Log {
@@ -115,7 +115,7 @@ impl Log {
                 converted: None,
             });
         };
-        batch.place(self.log_end, leader_epoch);
+        batch.assign_offset(self.log_end, leader_epoch);
         let log_append_time = match self.config.timestamp_type {
             TimestampType::LogAppendTime => batch.header.max_timestamp,
             TimestampType::CreateTime => NO_TIMESTAMP,

@@ -113,7 +113,7 @@ impl Link {
     }
 
     async fn answer(&mut self, key: ApiKey, body: &impl Message) {
-        let frame = frame::response(key, self.version, self.correlation_id, body).unwrap();
+        let frame = frame::encode_response(key, self.version, self.correlation_id, body).unwrap();
         let bytes = frame.into_bytes().unwrap();
         self.stream.write_all(&bytes).await.unwrap();
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use proto::sasl::is_same;
+use proto::sasl::constant_time_eq;
 use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto::zk::ErrorCode;
 use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
@@ -52,7 +52,10 @@ impl TokenStore {
 
     pub(crate) fn by_hmac(&self, hmac: &[u8]) -> Option<Arc<StoredToken>> {
         let known = self.known();
-        known.values().find(|one| is_same(&one.hmac, hmac)).cloned()
+        known
+            .values()
+            .find(|one| constant_time_eq(&one.hmac, hmac))
+            .cloned()
     }
 
     /// Returns the credential of logins with the token. `None`: the runtime is shutting down.

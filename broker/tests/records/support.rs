@@ -179,7 +179,7 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) async fn send<R: Request>(&mut self, version: i16, request: &R) {
         self.correlation_id += 1;
-        let frame = frame::request(version, self.correlation_id, None, request).unwrap();
+        let frame = frame::encode_request(version, self.correlation_id, None, request).unwrap();
         let bytes = frame.into_bytes().unwrap();
         self.stream.write_all(&bytes).await.unwrap();
     }

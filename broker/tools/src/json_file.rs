@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use broker_common::names::TopicPartition;
 use proto::config_lint::Stray;
-use proto::properties::nearest;
+use proto::properties::nearest_key;
 use proto::text::trim;
 use serde_json::Value;
 
@@ -68,7 +68,7 @@ pub(super) fn list_if_any<'a>(json: &'a Value, key: &str) -> Result<Option<&'a [
 fn misspelt<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
     let keys = json.as_object()?.keys();
     let mut keys = keys.map(String::as_str);
-    keys.find(|written| nearest(written, std::iter::once(key)).is_some())
+    keys.find(|written| nearest_key(written, std::iter::once(key)).is_some())
 }
 
 fn field<'a>(json: &'a Value, key: &str) -> Result<&'a Value, Failure> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::config::providers::{self, Providers};
-use proto::config_lint::{Shape, Stray, misread};
+use proto::config_lint::{Shape, Stray, lint_value};
 use proto::jaas::parse_value;
 use proto::properties::Properties;
 use proto::sasl::Mechanism;
@@ -76,7 +76,7 @@ impl Settings {
                 let is_secret = ["password", "secret", "jaas"]
                     .iter()
                     .any(|part| property.key.contains(part));
-                let found = misread(property, Shape::One)
+                let found = lint_value(property, Shape::One)
                     .into_iter()
                     .filter(|_| !is_secret);
                 settings

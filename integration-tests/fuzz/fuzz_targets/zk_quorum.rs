@@ -23,7 +23,7 @@ fuzz_target!(|data: &[u8]| {
         let _ = (
             packet.leader_version(),
             packet.acked_epoch(),
-            packet.activation(),
+            packet.decode_activation(),
         );
     }
     let _ = Notification::decode(&Bytes::copy_from_slice(data));

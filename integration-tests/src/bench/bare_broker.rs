@@ -87,7 +87,7 @@ fn answer() -> Result<Vec<u8>> {
         }],
         ..ProduceResponse::default()
     };
-    let frame = frame::response(ApiKey::Produce, PRODUCE, 0, &response)?;
+    let frame = frame::encode_response(ApiKey::Produce, PRODUCE, 0, &response)?;
     Ok(frame.into_bytes().context("a frame in memory")?.to_vec())
 }
 

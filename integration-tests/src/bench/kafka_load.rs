@@ -336,7 +336,7 @@ pub(super) fn topic(
 }
 
 fn encode<R: Request>(version: i16, id: i32, request: &R) -> Result<Vec<u8>> {
-    let frame = frame::request(version, id, Some(Str::from_static("bench")), request)?;
+    let frame = frame::encode_request(version, id, Some(Str::from_static("bench")), request)?;
     Ok(frame
         .into_bytes()
         .context("requests lie in memory")?

@@ -18,7 +18,7 @@ use engine::{Container, Engine, HOSTS, Service};
 use integration_tests::certificates::Authority;
 use integration_tests::netns;
 use integration_tests::proc::{binary, repo_root, run, skipped, target_dir, wait_until};
-use proto::properties::escaped;
+use proto::properties::escape_value;
 
 /// A password with everything that a shell, a properties file or a JAAS file could change.
 const PASSWORD: &str = r#"hunter2 "a" 'b' \n \\ $HOME `id` * & é 世 🔑"#;
@@ -110,7 +110,7 @@ fn client_file(protocol: &str, mechanism: &str, password: &str) -> String {
         "org.apache.kafka.common.security.{module} required username=\"alice\" password={};",
         jaas_quoted(password)
     );
-    let login = escaped(&login);
+    let login = escape_value(&login);
     format!("security.protocol={protocol}\nsasl.mechanism={mechanism}\nsasl.jaas.config={login}\n")
 }
 

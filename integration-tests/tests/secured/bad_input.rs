@@ -48,7 +48,7 @@ pub(crate) fn client_hello(runtime: &Runtime, tls: &Arc<Connector>) -> Vec<u8> {
 }
 
 fn kafka_frame<R: Request>(request: &R) -> Vec<u8> {
-    let frame = frame::request(1, 0, None, request).unwrap();
+    let frame = frame::encode_request(1, 0, None, request).unwrap();
     frame.into_bytes().unwrap_or_default().to_vec()
 }
 

@@ -88,7 +88,7 @@ async fn authenticate(stream: &mut Stream, token: Vec<u8>) -> io::Result<Vec<u8>
 }
 
 async fn call<R: Request>(stream: &mut Stream, request: &R) -> io::Result<R::Response> {
-    let frame = frame::request(1, 0, Some("tests".into()), request).unwrap();
+    let frame = frame::encode_request(1, 0, Some("tests".into()), request).unwrap();
     let bytes = frame.into_bytes().unwrap_or_default();
     stream.write_all(&bytes).await?;
     stream.flush().await?;

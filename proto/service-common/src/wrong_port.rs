@@ -37,7 +37,7 @@ pub async fn is_zookeeper(host: &str, port: u16) -> bool {
 /// Whether a Kafka broker answers there, one that can be asked for its versions (since 0.10).
 pub async fn is_kafka(host: &str, port: u16) -> bool {
     const ID: i32 = 0x6b61_666b;
-    let Ok(request) = frame::request(0, ID, None, &ApiVersionsRequest::default()) else {
+    let Ok(request) = frame::encode_request(0, ID, None, &ApiVersionsRequest::default()) else {
         return false;
     };
     let request = request.into_bytes().unwrap_or_default();

@@ -71,7 +71,7 @@ impl<'a> Jute<'a> for Option<&'a [u8]> {
 impl<'a> Jute<'a> for &'a str {
     fn read(r: &mut Reader<'a>) -> Result<Self, ReadError> {
         let bytes = Option::<&[u8]>::read(r)?.unwrap_or_default();
-        r.text(bytes)
+        r.decode_text(bytes)
     }
     fn write(&self, out: &mut Vec<u8>) {
         Some(self.as_bytes()).write(out);
@@ -82,7 +82,7 @@ impl<'a> Jute<'a> for &'a str {
 impl<'a> Jute<'a> for Option<&'a str> {
     fn read(r: &mut Reader<'a>) -> Result<Self, ReadError> {
         let bytes = Option::<&[u8]>::read(r)?;
-        bytes.map(|bytes| r.text(bytes)).transpose()
+        bytes.map(|bytes| r.decode_text(bytes)).transpose()
     }
     fn write(&self, out: &mut Vec<u8>) {
         self.map(str::as_bytes).write(out);

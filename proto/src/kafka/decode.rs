@@ -145,7 +145,7 @@ impl<'a> Decoder<'a> {
     }
 
     /// Memory for `n` elements of this size.
-    fn take_room(&mut self, n: usize, size: usize) -> Result<(), ReadError> {
+    fn reserve_memory(&mut self, n: usize, size: usize) -> Result<(), ReadError> {
         let left = n.checked_mul(size).and_then(|n| self.room.checked_sub(n));
         self.room = left.ok_or(ReadError::Invalid("message: too many elements"))?;
         Ok(())
@@ -160,7 +160,7 @@ impl<'a> Decoder<'a> {
         if n > left {
             return Err(ReadError::Truncated { needed: n, left });
         }
-        self.take_room(n, size_of::<T>())?;
+        self.reserve_memory(n, size_of::<T>())?;
         // The count is only a claim: room is made for what `left` bytes of memory hold, then
         // grows with the elements that really come.
         let room = left / size_of::<T>().max(1);
@@ -181,7 +181,7 @@ impl<'a> Decoder<'a> {
 
     /// Reads the tagged fields at the end of a struct. `known` takes a tag and the field's bytes
     /// and says whether it is one of the struct's own; the others are given back.
-    pub(super) fn tags(
+    pub(super) fn read_tags(
         &mut self,
         known: &mut dyn FnMut(u32, &mut Decoder<'a>) -> Result<bool, ReadError>,
     ) -> Result<Tags, ReadError> {
@@ -200,7 +200,7 @@ impl<'a> Decoder<'a> {
             let known = known(tag, &mut field)?;
             self.room = field.room;
             if !known {
-                self.take_room(1, size_of::<TaggedField>())?;
+                self.reserve_memory(1, size_of::<TaggedField>())?;
                 let data = self.frame.slice(start..start + len);
                 unknown.push(TaggedField { tag, data });
             }

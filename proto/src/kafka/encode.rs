@@ -80,17 +80,17 @@ impl Encoder {
         self.buf.extend_from_slice(bytes);
     }
 
-    pub fn uvarint(&mut self, value: u32) {
+    pub fn put_uvarint(&mut self, value: u32) {
         let (bytes, n) = uvarint_bytes(value);
         self.put(&bytes[..n]);
     }
 
-    fn share(&mut self, segment: Segment) {
+    fn append_shared(&mut self, segment: Segment) {
         self.shared_len += segment.len();
         self.shared.push((self.buf.len(), segment));
     }
 
-    pub(super) fn error(&mut self, code: ErrorCode) {
+    pub(super) fn put_error_code(&mut self, code: ErrorCode) {
         if code == ErrorCode::NONE {
             self.errors.none += 1;
         } else {
@@ -104,7 +104,7 @@ impl Encoder {
         self.throttled = time;
     }
 
-    pub(super) fn throttle_time(&mut self, own: ThrottleTime) {
+    pub(super) fn put_throttle_time(&mut self, own: ThrottleTime) {
         let ThrottleTime(ms) = if own == ThrottleTime::default() {
             self.throttled
         } else {
@@ -118,7 +118,7 @@ impl Encoder {
         std::mem::take(&mut self.errors)
     }
 
-    pub(super) fn null(&mut self, v: Ver) {
+    pub(super) fn put_null(&mut self, v: Ver) {
         if v.flexible {
             self.buf.push(0);
         } else {
@@ -127,17 +127,17 @@ impl Encoder {
     }
 
     /// The length of a byte field or array.
-    pub(super) fn len32(&mut self, n: usize, v: Ver) -> Result<(), EncodeError> {
+    pub(super) fn put_len32(&mut self, n: usize, v: Ver) -> Result<(), EncodeError> {
         let n = i32::try_from(n).map_err(|_| EncodeError::TooLong(n))?;
         if v.flexible {
-            self.uvarint(n as u32 + 1);
+            self.put_uvarint(n as u32 + 1);
         } else {
             self.put(&n.to_be_bytes());
         }
         Ok(())
     }
 
-    pub(super) fn str(&mut self, text: Option<&str>, v: Ver) -> Result<(), EncodeError> {
+    pub(super) fn put_str(&mut self, text: Option<&str>, v: Ver) -> Result<(), EncodeError> {
         let Some(text) = text else {
             if v.flexible {
                 self.buf.push(0);
@@ -150,7 +150,7 @@ impl Encoder {
             return Err(EncodeError::TextTooLong(text.len()));
         }
         if v.flexible {
-            self.uvarint(text.len() as u32 + 1);
+            self.put_uvarint(text.len() as u32 + 1);
         } else {
             self.put(&(text.len() as i16).to_be_bytes());
         }
@@ -158,56 +158,56 @@ impl Encoder {
         Ok(())
     }
 
-    pub(super) fn bytes(&mut self, bytes: Option<&Bytes>, v: Ver) -> Result<(), EncodeError> {
+    pub(super) fn put_bytes(&mut self, bytes: Option<&Bytes>, v: Ver) -> Result<(), EncodeError> {
         let Some(bytes) = bytes else {
-            self.null(v);
+            self.put_null(v);
             return Ok(());
         };
-        self.len32(bytes.len(), v)?;
+        self.put_len32(bytes.len(), v)?;
         if bytes.len() < SHARE_FROM || self.in_tag > 0 {
             self.put(bytes);
         } else {
-            self.share(Segment::Bytes(bytes.clone()));
+            self.append_shared(Segment::Bytes(bytes.clone()));
         }
         Ok(())
     }
 
-    pub(super) fn records(&mut self, records: &Records, v: Ver) -> Result<(), EncodeError> {
+    pub(super) fn put_records(&mut self, records: &Records, v: Ver) -> Result<(), EncodeError> {
         match records {
-            Records::Null => self.null(v),
-            Records::Bytes(bytes) => self.bytes(Some(bytes), v)?,
+            Records::Null => self.put_null(v),
+            Records::Bytes(bytes) => self.put_bytes(Some(bytes), v)?,
             Records::Region(region) => {
-                self.len32(region.len, v)?;
+                self.put_len32(region.len, v)?;
                 if region.len > 0 {
-                    self.share(Segment::Region(region.clone()));
+                    self.append_shared(Segment::Region(region.clone()));
                 }
             }
         }
         Ok(())
     }
 
-    pub(super) fn slice<T: Wire>(&mut self, items: &[T], v: Ver) -> Result<(), EncodeError> {
-        self.len32(items.len(), v)?;
+    pub(super) fn put_array<T: Wire>(&mut self, items: &[T], v: Ver) -> Result<(), EncodeError> {
+        self.put_len32(items.len(), v)?;
         for item in items {
             item.write(self, v)?;
         }
         Ok(())
     }
 
-    pub(super) fn uuid(&mut self, id: Uuid) {
+    pub(super) fn put_uuid(&mut self, id: Uuid) {
         self.put(&id.0);
     }
 
     /// Starts the tagged fields of a struct: `known` of its own will follow.
     pub(super) fn begin_tags(&mut self, known: u32, unknown: &Tags) {
-        self.uvarint(known + unknown.as_slice().len() as u32);
+        self.put_uvarint(known + unknown.as_slice().len() as u32);
     }
 
     /// Starts one tagged field, after the unknown ones with lower tags; `next` counts those
     /// written. Gives the place where the field's value begins.
     pub(super) fn begin_tag(&mut self, tag: u32, unknown: &Tags, next: &mut usize) -> usize {
-        self.unknown_tags_below(Some(tag), unknown, next);
-        self.uvarint(tag);
+        self.put_unknown_tags_below(Some(tag), unknown, next);
+        self.put_uvarint(tag);
         self.in_tag += 1;
         self.buf.len()
     }
@@ -224,16 +224,16 @@ impl Encoder {
 
     /// Writes the unknown tagged fields that are left.
     pub(super) fn end_tags(&mut self, unknown: &Tags, next: &mut usize) {
-        self.unknown_tags_below(None, unknown, next);
+        self.put_unknown_tags_below(None, unknown, next);
     }
 
-    fn unknown_tags_below(&mut self, tag: Option<u32>, unknown: &Tags, next: &mut usize) {
+    fn put_unknown_tags_below(&mut self, tag: Option<u32>, unknown: &Tags, next: &mut usize) {
         for field in &unknown.as_slice()[*next..] {
             if tag.is_some_and(|tag| field.tag >= tag) {
                 break;
             }
-            self.uvarint(field.tag);
-            self.uvarint(field.data.len() as u32);
+            self.put_uvarint(field.tag);
+            self.put_uvarint(field.data.len() as u32);
             self.put(&field.data);
             *next += 1;
         }
@@ -261,13 +261,13 @@ impl Encoder {
     }
 
     /// Starts a frame: room for its length, which [`Self::finish_frame`] fills in.
-    pub fn frame() -> Self {
+    pub fn for_frame() -> Self {
         let mut e = Self::new();
         e.put(&[0; 4]);
         e
     }
 
-    /// Ends what [`Self::frame`] began.
+    /// Ends what [`Self::for_frame`] began.
     pub fn finish_frame(mut self) -> Result<FrameOut, EncodeError> {
         let n = self.len().saturating_sub(4);
         let n = i32::try_from(n).map_err(|_| EncodeError::TooLong(n))?;

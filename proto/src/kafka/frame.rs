@@ -14,56 +14,56 @@ use super::wire::Message;
 use crate::buf::ReadError;
 
 /// A response with its length prefix, ready for the connection.
-pub fn response<M: Message>(
+pub fn encode_response<M: Message>(
     key: ApiKey,
     version: i16,
     correlation_id: i32,
     body: &M,
 ) -> Result<FrameOut, EncodeError> {
     let throttled = ThrottleTime::default();
-    response_counted(key, version, correlation_id, throttled, body).map(|(frame, _)| frame)
+    encode_response_counted(key, version, correlation_id, throttled, body).map(|(frame, _)| frame)
 }
 
 /// Encodes a response with a throttle time, and counts its error codes.
-pub fn response_counted<M: Message>(
+pub fn encode_response_counted<M: Message>(
     key: ApiKey,
     version: i16,
     correlation_id: i32,
     throttled: ThrottleTime,
     body: &M,
 ) -> Result<(FrameOut, ErrorTally), EncodeError> {
-    let mut e = response_start(key, version, correlation_id);
+    let mut e = begin_response(key, version, correlation_id);
     e.set_throttled(throttled);
     body.encode(&mut e, version)?;
     let errors = e.take_errors();
     Ok((e.finish_frame()?, errors))
 }
 
-/// As [`response`], for a body that carries its own key.
-pub fn response_body(
+/// As [`encode_response`], for a body that carries its own key.
+pub fn encode_response_body(
     version: i16,
     correlation_id: i32,
     body: &ResponseBody,
 ) -> Result<FrameOut, EncodeError> {
-    let mut e = response_start(body.key(), version, correlation_id);
+    let mut e = begin_response(body.key(), version, correlation_id);
     body.encode(&mut e, version)?;
     e.finish_frame()
 }
 
-fn response_start(key: ApiKey, version: i16, correlation_id: i32) -> Encoder {
-    let mut e = Encoder::frame();
+fn begin_response(key: ApiKey, version: i16, correlation_id: i32) -> Encoder {
+    let mut e = Encoder::for_frame();
     ResponseHeader::new(correlation_id).write(&mut e, key.response_header_version(version));
     e
 }
 
 /// A request with its length prefix.
-pub fn request<R: Request>(
+pub fn encode_request<R: Request>(
     version: i16,
     correlation_id: i32,
     client_id: Option<Str>,
     body: &R,
 ) -> Result<FrameOut, EncodeError> {
-    let mut e = Encoder::frame();
+    let mut e = Encoder::for_frame();
     RequestHeader {
         api_key: R::KEY,
         api_version: version,

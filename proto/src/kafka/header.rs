@@ -50,7 +50,7 @@ impl RequestHeader {
             client_id = Str::read_opt(d, PLAIN)?;
         }
         if header_version >= 2 {
-            unknown_tags = d.tags(&mut |_, _| Ok(false))?;
+            unknown_tags = d.read_tags(&mut |_, _| Ok(false))?;
         }
         Ok(Self {
             api_key,
@@ -67,7 +67,7 @@ impl RequestHeader {
         e.put(&self.api_version.to_be_bytes());
         e.put(&self.correlation_id.to_be_bytes());
         if header_version >= 1 {
-            e.str(self.client_id.as_deref(), PLAIN)?;
+            e.put_str(self.client_id.as_deref(), PLAIN)?;
         }
         if header_version >= 2 {
             write_tags(&self.unknown_tags, e);
@@ -95,7 +95,7 @@ impl ResponseHeader {
     pub fn read(d: &mut Decoder<'_>, header_version: i16) -> Result<Self, ReadError> {
         let mut header = Self::new(i32::read(d, PLAIN)?);
         if header_version >= 1 {
-            header.unknown_tags = d.tags(&mut |_, _| Ok(false))?;
+            header.unknown_tags = d.read_tags(&mut |_, _| Ok(false))?;
         }
         Ok(header)
     }

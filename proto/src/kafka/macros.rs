@@ -58,7 +58,7 @@ macro_rules! messages {
                     unknown_tags: Default::default(),
                 };
                 if v.flexible {
-                    this.unknown_tags = d.tags(&mut |tag, d| {
+                    this.unknown_tags = d.read_tags(&mut |tag, d| {
                         let _ = (tag, &d);
                         $( $crate::kafka::macros::field!(
                             @read_tag d v tag (this.$field) $($($attr)+)?
@@ -79,7 +79,7 @@ macro_rules! messages {
                     [$($default)?] $($($attr)+)?
                 ); )*
                 if !v.flexible {
-                    return $crate::kafka::wire::no_tags(&self.unknown_tags);
+                    return $crate::kafka::wire::check_no_tags(&self.unknown_tags);
                 }
                 #[allow(unused_mut, reason = "not every struct has tagged fields")]
                 let mut known = 0;
@@ -217,7 +217,7 @@ macro_rules! field {
         }
     };
     (@absent $v:ident ($from:expr) ($name:expr) [$($default:expr)?]) => {
-        if $crate::kafka::wire::differs(&$from, $crate::kafka::macros::default_of!($($default)?)) {
+        if $crate::kafka::wire::differs_from_default(&$from, $crate::kafka::macros::default_of!($($default)?)) {
             return Err($crate::kafka::encode::EncodeError::FieldNotInVersion {
                 field: $name,
                 version: $v.version,
@@ -228,7 +228,7 @@ macro_rules! field {
     (@count_tag $n:ident $v:ident ($from:expr) [$($default:expr)?]
         $in:pat, tag $tag:literal $(, ignorable)?) => {
         if matches!($v.version, $in)
-            && $crate::kafka::wire::differs(&$from, $crate::kafka::macros::default_of!($($default)?))
+            && $crate::kafka::wire::differs_from_default(&$from, $crate::kafka::macros::default_of!($($default)?))
         {
             $n += 1;
         }
@@ -238,7 +238,7 @@ macro_rules! field {
     (@write_tag $e:ident $v:ident $next:ident ($from:expr) ($unknown:expr) [$($default:expr)?]
         $in:pat, tag $tag:literal $(, ignorable)?) => {
         if matches!($v.version, $in)
-            && $crate::kafka::wire::differs(&$from, $crate::kafka::macros::default_of!($($default)?))
+            && $crate::kafka::wire::differs_from_default(&$from, $crate::kafka::macros::default_of!($($default)?))
         {
             let start = $e.begin_tag($tag, &$unknown, &mut $next);
             $crate::kafka::wire::Wire::write(&$from, $e, $v)?;

@@ -159,7 +159,7 @@ impl Wire for ErrorCode {
         d.array().map(|b| Self(i16::from_be_bytes(b)))
     }
     fn write(&self, e: &mut Encoder, _: Ver) -> Result<(), EncodeError> {
-        e.error(*self);
+        e.put_error_code(*self);
         Ok(())
     }
     #[cfg(test)]
@@ -173,7 +173,7 @@ impl Wire for ThrottleTime {
         d.throttle_time()
     }
     fn write(&self, e: &mut Encoder, _: Ver) -> Result<(), EncodeError> {
-        e.throttle_time(*self);
+        e.put_throttle_time(*self);
         Ok(())
     }
     #[cfg(test)]
@@ -187,7 +187,7 @@ impl Wire for Uuid {
         d.uuid()
     }
     fn write(&self, e: &mut Encoder, _: Ver) -> Result<(), EncodeError> {
-        e.uuid(*self);
+        e.put_uuid(*self);
         Ok(())
     }
     #[cfg(test)]
@@ -201,7 +201,7 @@ impl Wire for Records {
         d.records(v)
     }
     fn write(&self, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
-        e.records(self, v)
+        e.put_records(self, v)
     }
     #[cfg(test)]
     fn sample(s: &mut super::tests::sample::Sampler, _: Ver) -> Self {
@@ -216,7 +216,7 @@ impl Wire for Str {
         d.opt_str(v)?.ok_or(NULL)
     }
     fn write(&self, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
-        e.str(Some(self), v)
+        e.put_str(Some(self), v)
     }
     #[cfg(test)]
     fn sample(s: &mut super::tests::sample::Sampler, _: Ver) -> Self {
@@ -229,7 +229,7 @@ impl Nullable for Str {
         d.opt_str(v)
     }
     fn write_opt(value: Option<&Self>, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
-        e.str(value.map(Self::as_str), v)
+        e.put_str(value.map(Self::as_str), v)
     }
 }
 
@@ -238,7 +238,7 @@ impl Wire for Bytes {
         d.opt_bytes(v)?.ok_or(NULL)
     }
     fn write(&self, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
-        e.bytes(Some(self), v)
+        e.put_bytes(Some(self), v)
     }
     #[cfg(test)]
     fn sample(s: &mut super::tests::sample::Sampler, _: Ver) -> Self {
@@ -251,7 +251,7 @@ impl Nullable for Bytes {
         d.opt_bytes(v)
     }
     fn write_opt(value: Option<&Self>, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
-        e.bytes(value, v)
+        e.put_bytes(value, v)
     }
 }
 
@@ -260,7 +260,7 @@ impl<T: Wire> Wire for Vec<T> {
         d.opt_vec(v)?.ok_or(NULL)
     }
     fn write(&self, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
-        e.slice(self, v)
+        e.put_array(self, v)
     }
     #[cfg(test)]
     fn sample(s: &mut super::tests::sample::Sampler, v: Ver) -> Self {
@@ -274,8 +274,8 @@ impl<T: Wire> Nullable for Vec<T> {
     }
     fn write_opt(value: Option<&Self>, e: &mut Encoder, v: Ver) -> Result<(), EncodeError> {
         match value {
-            None => e.null(v),
-            Some(items) => e.slice(items, v)?,
+            None => e.put_null(v),
+            Some(items) => e.put_array(items, v)?,
         }
         Ok(())
     }
@@ -306,7 +306,7 @@ pub(super) fn check_write<T>(
 }
 
 /// A version that is not flexible has no room for tagged fields.
-pub(super) fn no_tags(tags: &super::types::Tags) -> Result<(), EncodeError> {
+pub(super) fn check_no_tags(tags: &super::types::Tags) -> Result<(), EncodeError> {
     if tags.is_empty() {
         return Ok(());
     }
@@ -314,6 +314,6 @@ pub(super) fn no_tags(tags: &super::types::Tags) -> Result<(), EncodeError> {
 }
 
 /// Whether a field is set to something else than its default.
-pub(super) fn differs<T: PartialEq>(value: &T, default: T) -> bool {
+pub(super) fn differs_from_default<T: PartialEq>(value: &T, default: T) -> bool {
     *value != default
 }

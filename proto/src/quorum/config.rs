@@ -39,21 +39,21 @@ impl QuorumConfig {
         for property in file.iter() {
             let line = Line::new(file, property);
             if line.key.starts_with("server.") {
-                let id = line.number(line.key)?;
+                let id = line.key_number(line.key)?;
                 let server = QuorumServer::parse(id, line.value, &line.place, multi_address)?;
                 // server.1 and server.01: as with a key that stands twice, the last one counts
                 quorum.servers.retain(|known| known.id != id);
                 quorum.servers.push(server);
             } else if line.key.starts_with("group") {
-                quorum.group(&line)?;
+                quorum.parse_group(&line)?;
             } else if line.key.starts_with("weight") {
                 quorum.hierarchical = true;
                 let weight = line.value.parse().ok().filter(|weight| *weight >= 0);
-                let weight = weight.ok_or_else(|| line.bad("a weight is a number from 0 on"))?;
-                quorum.weights.insert(line.number(line.key)?, weight);
+                let weight = weight.ok_or_else(|| line.error("a weight is a number from 0 on"))?;
+                quorum.weights.insert(line.key_number(line.key)?, weight);
             } else if line.key == "version" {
                 quorum.version = i64::from_str_radix(line.value, 16)
-                    .map_err(|_| line.bad("the version is a hexadecimal number"))?;
+                    .map_err(|_| line.error("the version is a hexadecimal number"))?;
             } else if dynamic {
                 return Err(ConfigTextError(format!(
                     "{}: Unrecognised parameter: {}: a dynamic file holds server., group and weight lines only.",
@@ -61,7 +61,7 @@ impl QuorumConfig {
                 )));
             }
         }
-        quorum.groups_are_complete()?;
+        quorum.check_groups()?;
         Ok(quorum)
     }
 
@@ -76,21 +76,21 @@ impl QuorumConfig {
         Self::parse(&lines, true, multi_address)
     }
 
-    fn group(&mut self, line: &Line<'_>) -> Result<(), ConfigTextError> {
+    fn parse_group(&mut self, line: &Line<'_>) -> Result<(), ConfigTextError> {
         self.hierarchical = true;
-        let group = line.number(line.key)?;
+        let group = line.key_number(line.key)?;
         for id in line.value.split(':') {
             let id = trim(id).parse().map_err(|_| {
-                line.bad("a group is a list of servers' numbers with colons between them")
+                line.error("a group is a list of servers' numbers with colons between them")
             })?;
             if self.groups.insert(id, group).is_some() {
-                return Err(line.bad(&format!("Server {id} is in multiple groups")));
+                return Err(line.error(&format!("Server {id} is in multiple groups")));
             }
         }
         Ok(())
     }
 
-    fn groups_are_complete(&self) -> Result<(), ConfigTextError> {
+    fn check_groups(&self) -> Result<(), ConfigTextError> {
         let voter = |s: &&QuorumServer| s.role == Role::Participant;
         let outside = |s: &&QuorumServer| !self.groups.contains_key(&s.id);
         match self.servers.iter().filter(voter).find(outside) {
@@ -102,13 +102,13 @@ impl QuorumConfig {
         }
     }
 
-    pub fn voters(&self) -> usize {
+    pub fn voter_count(&self) -> usize {
         let voter = |s: &&QuorumServer| s.role == Role::Participant;
         self.servers.iter().filter(voter).count()
     }
 
-    pub fn observers(&self) -> usize {
-        self.servers.len() - self.voters()
+    pub fn observer_count(&self) -> usize {
+        self.servers.len() - self.voter_count()
     }
 
     pub fn server(&self, id: i64) -> Option<&QuorumServer> {
@@ -124,18 +124,18 @@ impl QuorumConfig {
 /// The text as Java writes it, down to the order of its hash maps for ids that don't collide there.
 impl fmt::Display for QuorumConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for id in java_order(self.servers.iter().map(|server| server.id)) {
+        for id in sort_like_hash_map(self.servers.iter().map(|server| server.id)) {
             if let Some(server) = self.server(id) {
                 writeln!(f, "server.{id}={server}")?;
             }
         }
         if self.hierarchical {
             let mut groups: BTreeMap<i64, Vec<String>> = BTreeMap::new();
-            for id in java_order(self.groups.keys().copied()) {
+            for id in sort_like_hash_map(self.groups.keys().copied()) {
                 let group = groups.entry(self.groups[&id]).or_default();
                 group.push(id.to_string());
             }
-            for group in java_order(groups.keys().copied()) {
+            for group in sort_like_hash_map(groups.keys().copied()) {
                 writeln!(f, "group.{group}={}", groups[&group].join(":"))?;
             }
             let voter = |s: &&QuorumServer| s.role == Role::Participant;
@@ -143,7 +143,7 @@ impl fmt::Display for QuorumConfig {
             for server in self.servers.iter().filter(voter) {
                 weights.entry(server.id).or_insert(1);
             }
-            for id in java_order(weights.keys().copied()) {
+            for id in sort_like_hash_map(weights.keys().copied()) {
                 writeln!(f, "weight.{id}={}", weights[&id])?;
             }
         }
@@ -152,7 +152,7 @@ impl fmt::Display for QuorumConfig {
 }
 
 /// The order in which a `HashMap<Long, ?>` gives these keys.
-fn java_order(ids: impl Iterator<Item = i64>) -> Vec<i64> {
+fn sort_like_hash_map(ids: impl Iterator<Item = i64>) -> Vec<i64> {
     let mut ids: Vec<i64> = ids.collect();
     let mut buckets = 16u32;
     while ids.len() as u64 * 4 > u64::from(buckets) * 3 {
@@ -184,7 +184,7 @@ impl<'a> Line<'a> {
     }
 
     /// The number behind the dot of a key.
-    fn number(&self, key: &str) -> Result<i64, ConfigTextError> {
+    fn key_number(&self, key: &str) -> Result<i64, ConfigTextError> {
         let (kind, id) = key.split_once('.').unwrap_or((key, ""));
         id.parse().map_err(|_| {
             let place = &self.place;
@@ -197,7 +197,7 @@ impl<'a> Line<'a> {
         })
     }
 
-    fn bad(&self, what: &str) -> ConfigTextError {
+    fn error(&self, what: &str) -> ConfigTextError {
         ConfigTextError(format!(
             "{}: {}={}: {what}.",
             self.place, self.key, self.value
@@ -220,7 +220,7 @@ mod tests {
             "server.1=a:2888:3888\nserver.2=[::1]:2888:3888:observer;2181\nserver.3=b:1:2;[::]:2181",
         )
         .unwrap();
-        assert_eq!((quorum.voters(), quorum.observers()), (2, 1));
+        assert_eq!((quorum.voter_count(), quorum.observer_count()), (2, 1));
         let two = quorum.server(2).unwrap();
         assert_eq!(two.addresses, [("::1".to_owned(), 2888, 3888)]);
         assert_eq!(two.client, Some(("0.0.0.0".to_owned(), 2181)));
@@ -247,13 +247,13 @@ mod tests {
     #[test]
     fn servers_stand_in_the_order_of_javas_hash_map() {
         assert_eq!(
-            java_order([17, 3, 16, 1].into_iter()),
+            sort_like_hash_map([17, 3, 16, 1].into_iter()),
             [16, 1, 17, 3],
             "16 buckets"
         );
-        assert_eq!(java_order(1..=13)[12], 13);
+        assert_eq!(sort_like_hash_map(1..=13)[12], 13);
         assert_eq!(
-            java_order((5..=17).rev()),
+            sort_like_hash_map((5..=17).rev()),
             (5..=17).collect::<Vec<_>>(),
             "32 buckets from 13 keys on"
         );

@@ -45,7 +45,7 @@ fn made_here() -> Vec<QuorumPacket> {
         config_version: Some(0x1_0000_0002),
     };
     let auth = [("ip", "127.0.0.1"), ("digest", "bob:xyz")];
-    let auth = Identities::collect(auth.into_iter());
+    let auth = Identities::from_pairs(auth.into_iter());
     let request = |op, body: &'static [u8]| Request {
         session: 0x1234,
         cxid: 9,
@@ -65,8 +65,8 @@ fn made_here() -> Vec<QuorumPacket> {
         QuorumPacket::leader_info(6),
         QuorumPacket::ack_epoch(0x5_0000_0007, Some(5)),
         QuorumPacket::ack_epoch(0x5_0000_0007, None),
-        Request::packet(request(1, text).data(), auth),
-        Request::packet(request(-11, b"").data(), Identities::default()),
+        Request::packet(request(1, text).encode_data(), auth),
+        Request::packet(request(-11, b"").encode_data(), Identities::default()),
         Revalidate {
             session,
             timeout_ms,
@@ -74,13 +74,13 @@ fn made_here() -> Vec<QuorumPacket> {
         .packet(),
         Revalidated { session, valid }.packet(),
         QuorumPacket::new(Ping, 0x6_0000_0001),
-        Touch::packet(0x6_0000_0001, [touch(7, 4000), touch(8, 6000)]),
-        QuorumPacket::with(Proposal, 0x6_0000_0002, text),
+        Touch::ping_reply(0x6_0000_0001, [touch(7, 4000), touch(8, 6000)]),
+        QuorumPacket::with_data(Proposal, 0x6_0000_0002, text),
         QuorumPacket::new(Ack, 0x6_0000_0002),
         QuorumPacket::new(Commit, 0x6_0000_0002),
         QuorumPacket::commit_and_activate(0x6_0000_0003, 2),
         QuorumPacket::inform_and_activate(0x6_0000_0003, 2, text),
-        QuorumPacket::with(NewLeader, 6 << 32, config),
+        QuorumPacket::with_data(NewLeader, 6 << 32, config),
         QuorumPacket::new(UpToDate, -1),
         QuorumPacket::new(Sync, 0),
     ]
@@ -105,7 +105,7 @@ fn notifications_are_javas() {
             (PeerState::Looking, 1, 0)
         );
         let config = QuorumConfig::from_text("it", &notification.config, false).unwrap();
-        assert_eq!((config.voters(), config.version), (3, 0));
+        assert_eq!((config.voter_count(), config.version), (3, 0));
         assert_eq!(config.to_string().as_bytes(), notification.config);
     }
 }

@@ -15,7 +15,7 @@ pub struct Identities {
 }
 
 impl Identities {
-    pub fn collect<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
+    pub fn from_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let (mut count, mut bytes) = (0, Vec::new());
         for (scheme, id) in pairs {
             bytes.reserve(8 + scheme.len() + id.len());

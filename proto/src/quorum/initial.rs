@@ -5,7 +5,7 @@ use std::fmt;
 
 use bytes::{Buf, BytesMut};
 
-use super::server_line::{bracketed, host_and_fields};
+use super::server_line::{format_host, split_fields};
 use crate::jute::Jute;
 
 /// Host (a name or an address without brackets) and port.
@@ -17,7 +17,7 @@ pub struct Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", bracketed(&self.host), self.port)
+        write!(f, "{}:{}", format_host(&self.host), self.port)
     }
 }
 
@@ -74,7 +74,7 @@ impl InitialMessage {
         if buf.starts_with(&[0x16, 0x03]) {
             return Err(InitialError::Tls);
         }
-        if let Some(who) = foreign(buf) {
+        if let Some(who) = detect_other_protocol(buf) {
             return Err(InitialError::Foreign(who));
         }
         let mut r = crate::buf::Reader::new(buf);
@@ -100,7 +100,7 @@ impl InitialMessage {
         let Ok(text) = r.take(length as usize) else {
             return Ok(None);
         };
-        let addresses = addresses(server, &String::from_utf8_lossy(text))?;
+        let addresses = parse_addresses(server, &String::from_utf8_lossy(text))?;
         let taken = r.position();
         buf.advance(taken);
         Ok(Some(Self { server, addresses }))
@@ -109,7 +109,7 @@ impl InitialMessage {
 
 /// Other protocols whose clients come to this port: to Java their bytes are a positive number, and so a
 /// server's id.
-fn foreign(bytes: &[u8]) -> Option<&'static str> {
+fn detect_other_protocol(bytes: &[u8]) -> Option<&'static str> {
     match bytes {
         [b'G', b'E', b'T', b' ', ..]
         | [b'P', b'O', b'S', b'T', ..]
@@ -121,14 +121,14 @@ fn foreign(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
-fn addresses(server: i64, text: &str) -> Result<Vec<Address>, InitialError> {
+fn parse_addresses(server: i64, text: &str) -> Result<Vec<Address>, InitialError> {
     let mut addresses = Vec::new();
     for part in text.split('|') {
         let bad = || InitialError::BadAddress {
             server,
             text: part.chars().take(256).collect(),
         };
-        let fields = host_and_fields(part).ok_or_else(bad)?;
+        let fields = split_fields(part).ok_or_else(bad)?;
         let [host, port] = fields.as_slice() else {
             return Err(bad());
         };

@@ -116,7 +116,7 @@ impl QuorumPacket {
         }
     }
 
-    pub fn with(kind: PacketType, zxid: i64, data: impl Into<Bytes>) -> Self {
+    pub fn with_data(kind: PacketType, zxid: i64, data: impl Into<Bytes>) -> Self {
         Self {
             data: Some(data.into()),
             ..Self::new(kind, zxid)
@@ -154,7 +154,7 @@ impl QuorumPacket {
     /// Takes the first packet off `buf`, or nothing while it is incomplete. `limit` holds for the data
     /// and for all identities together (Java: `jute.maxbuffer` and its extra size, for each of them).
     pub fn decode(buf: &mut BytesMut, limit: usize) -> Result<Option<Self>, PacketError> {
-        let Some(plan) = Plan::of(buf, limit)? else {
+        let Some(plan) = Plan::scan(buf, limit)? else {
             return Ok(None);
         };
         if plan.data.is_none() && plan.total == MIN_PACKET_BYTES {
@@ -190,7 +190,7 @@ struct Plan {
 }
 
 impl Plan {
-    fn of(bytes: &[u8], limit: usize) -> Result<Option<Self>, PacketError> {
+    fn scan(bytes: &[u8], limit: usize) -> Result<Option<Self>, PacketError> {
         let mut r = Reader::new(bytes);
         let Ok(number) = r.i32() else {
             return Ok(None);
@@ -201,7 +201,7 @@ impl Plan {
         };
         let data = match length {
             -1 => None,
-            length => Some(checked("data", length, limit)?),
+            length => Some(check_length("data", length, limit)?),
         };
         if r.take(data.unwrap_or_default()).is_err() {
             return Ok(None);
@@ -216,7 +216,7 @@ impl Plan {
                 let Ok(length) = r.i32() else {
                     return Ok(None);
                 };
-                let length = checked(what, length.max(0), left)?;
+                let length = check_length(what, length.max(0), left)?;
                 let taken = length + 4;
                 left = left.checked_sub(taken).ok_or(PacketError::TooLong {
                     what: "identities",
@@ -237,7 +237,7 @@ impl Plan {
     }
 }
 
-fn checked(what: &'static str, length: i32, limit: usize) -> Result<usize, PacketError> {
+fn check_length(what: &'static str, length: i32, limit: usize) -> Result<usize, PacketError> {
     usize::try_from(length)
         .ok()
         .filter(|&length| length <= limit)
@@ -268,16 +268,16 @@ mod tests {
     fn null_and_empty_identities_as_java_writes_them() {
         let ack = bytes(&QuorumPacket::new(PacketType::Ack, 7));
         assert_eq!(ack[12..], [0xff; 8]);
-        let request = bytes(&QuorumPacket::with(PacketType::Request, -1, &b"x"[..]));
+        let request = bytes(&QuorumPacket::with_data(PacketType::Request, -1, &b"x"[..]));
         assert_eq!(request[16..], [b'x', 0, 0, 0, 0]);
     }
 
     #[test]
     fn packets_come_off_a_stream_one_by_one() {
-        let first = QuorumPacket::with(PacketType::Proposal, 9, vec![1; 100]);
+        let first = QuorumPacket::with_data(PacketType::Proposal, 9, vec![1; 100]);
         let second = QuorumPacket {
-            auth: Identities::collect([("ip", "127.0.0.1")].into_iter()),
-            ..QuorumPacket::with(PacketType::Request, -1, Bytes::new())
+            auth: Identities::from_pairs([("ip", "127.0.0.1")].into_iter()),
+            ..QuorumPacket::with_data(PacketType::Request, -1, Bytes::new())
         };
         let mut all = bytes(&first);
         all.extend(bytes(&second));
@@ -305,7 +305,11 @@ mod tests {
             decode(&20i32.to_be_bytes(), 100),
             Err(PacketError::UnknownType(20))
         );
-        let mut long = bytes(&QuorumPacket::with(PacketType::Proposal, 9, vec![1; 100]));
+        let mut long = bytes(&QuorumPacket::with_data(
+            PacketType::Proposal,
+            9,
+            vec![1; 100],
+        ));
         let error = decode(&long, 99).unwrap_err().to_string();
         assert_eq!(
             error,
@@ -335,7 +339,7 @@ mod tests {
         ) {
             let packet = QuorumPacket {
                 kind: PacketType::from_number(kind).unwrap(), zxid, data: data.map(Bytes::from),
-                auth: Identities::collect(auth.iter().map(|(scheme, id)| (scheme.as_str(), id.as_str()))),
+                auth: Identities::from_pairs(auth.iter().map(|(scheme, id)| (scheme.as_str(), id.as_str()))),
             };
             prop_assert_eq!(packet.kind.number(), kind);
             let pairs = packet.auth.iter().map(|(scheme, id)| (scheme.to_owned(), id.to_owned()));

@@ -28,7 +28,7 @@ impl LearnerInfo {
         self.server.unwrap_or_default().write(&mut data);
         self.protocol.write(&mut data);
         self.config_version.unwrap_or_default().write(&mut data);
-        QuorumPacket::with(kind, accepted_epoch << 32, data)
+        QuorumPacket::with_data(kind, accepted_epoch << 32, data)
     }
 
     /// Reads as much as is there, as Java does.
@@ -55,7 +55,7 @@ pub struct Request {
 
 impl Request {
     /// Encodes the data of [`Request::packet`].
-    pub fn data(&self) -> Vec<u8> {
+    pub fn encode_data(&self) -> Vec<u8> {
         let mut data = Vec::new();
         self.write(&mut data);
         data
@@ -73,7 +73,7 @@ impl Request {
     pub fn packet(data: impl Into<Bytes>, auth: Identities) -> QuorumPacket {
         QuorumPacket {
             auth,
-            ..QuorumPacket::with(PacketType::Request, -1, data)
+            ..QuorumPacket::with_data(PacketType::Request, -1, data)
         }
     }
 
@@ -102,7 +102,7 @@ impl Revalidate {
         let mut data = Vec::with_capacity(12);
         self.session.write(&mut data);
         self.timeout_ms.write(&mut data);
-        QuorumPacket::with(PacketType::Revalidate, -1, data)
+        QuorumPacket::with_data(PacketType::Revalidate, -1, data)
     }
 
     pub fn read(packet: &QuorumPacket) -> Result<Self, PacketError> {
@@ -128,7 +128,7 @@ impl Revalidated {
         let mut data = Vec::with_capacity(9);
         self.session.write(&mut data);
         self.valid.write(&mut data);
-        QuorumPacket::with(PacketType::Revalidate, -1, data)
+        QuorumPacket::with_data(PacketType::Revalidate, -1, data)
     }
 
     pub fn read(packet: &QuorumPacket) -> Result<Self, PacketError> {
@@ -150,13 +150,13 @@ pub struct Touch {
 
 impl Touch {
     /// A learner's answer to the leader's ping, which carried `zxid`.
-    pub fn packet(zxid: i64, touches: impl IntoIterator<Item = Self>) -> QuorumPacket {
+    pub fn ping_reply(zxid: i64, touches: impl IntoIterator<Item = Self>) -> QuorumPacket {
         let mut data = Vec::new();
         for touch in touches {
             touch.session.write(&mut data);
             touch.timeout_ms.write(&mut data);
         }
-        QuorumPacket::with(PacketType::Ping, zxid, data)
+        QuorumPacket::with_data(PacketType::Ping, zxid, data)
     }
 
     /// All of a learner's ping. A last entry that is cut off is an error, as in Java.
@@ -176,7 +176,7 @@ impl QuorumPacket {
     /// The leader's answer to `FollowerInfo` or `ObserverInfo`.
     pub fn leader_info(epoch: i64) -> Self {
         let version = PROTOCOL_VERSION.to_be_bytes().to_vec();
-        Self::with(PacketType::LeaderInfo, epoch << 32, version)
+        Self::with_data(PacketType::LeaderInfo, epoch << 32, version)
     }
 
     /// Protocol version of a leader that sent `LeaderInfo`.
@@ -188,7 +188,7 @@ impl QuorumPacket {
     /// does not count again.
     pub fn ack_epoch(last_zxid: i64, current_epoch: Option<i64>) -> Self {
         let epoch = current_epoch.map_or(-1, |epoch| epoch as i32);
-        Self::with(
+        Self::with_data(
             PacketType::AckEpoch,
             last_zxid,
             epoch.to_be_bytes().to_vec(),
@@ -204,18 +204,18 @@ impl QuorumPacket {
 
     pub fn commit_and_activate(zxid: i64, leader: i64) -> Self {
         let leader = leader.to_be_bytes().to_vec();
-        Self::with(PacketType::CommitAndActivate, zxid, leader)
+        Self::with_data(PacketType::CommitAndActivate, zxid, leader)
     }
 
     pub fn inform_and_activate(zxid: i64, leader: i64, record: &[u8]) -> Self {
         let mut data = Vec::with_capacity(8 + record.len());
         leader.write(&mut data);
         data.extend_from_slice(record);
-        Self::with(PacketType::InformAndActivate, zxid, data)
+        Self::with_data(PacketType::InformAndActivate, zxid, data)
     }
 
     /// Decodes the designated leader of an `InformAndActivate`, with its transaction.
-    pub fn activation(&self) -> Result<(i64, Bytes), PacketError> {
+    pub fn decode_activation(&self) -> Result<(i64, Bytes), PacketError> {
         let leader = self.parse(self.bytes(), |r| r.i64())?;
         let record = self.data.as_ref().map(|data| data.slice(8..));
         Ok((leader, record.unwrap_or_default()))
@@ -274,8 +274,8 @@ mod tests {
             body: Bytes::from_static(b"body"),
         };
         let packet = Request::packet(
-            request.data(),
-            Identities::collect([("ip", "::1")].into_iter()),
+            request.encode_data(),
+            Identities::from_pairs([("ip", "::1")].into_iter()),
         );
         assert_eq!(Request::read(&packet), Ok(request));
         let ask = Revalidate {
@@ -292,7 +292,7 @@ mod tests {
             session,
             timeout_ms: 4000,
         });
-        let packet = Touch::packet(99, touches);
+        let packet = Touch::ping_reply(99, touches);
         let read: Result<Vec<_>, _> = Touch::read(&packet).collect();
         assert_eq!((packet.zxid, read), (99, Ok(touches.to_vec())));
         assert_eq!(QuorumPacket::ack_epoch(1, None).acked_epoch(), Ok(None));
@@ -305,21 +305,24 @@ mod tests {
             Ok(PROTOCOL_VERSION)
         );
         let inform = QuorumPacket::inform_and_activate(4, 2, b"txn");
-        assert_eq!(inform.activation(), Ok((2, Bytes::from_static(b"txn"))));
+        assert_eq!(
+            inform.decode_activation(),
+            Ok((2, Bytes::from_static(b"txn")))
+        );
         let commit = QuorumPacket::commit_and_activate(4, -1);
-        assert_eq!(commit.activation(), Ok((-1, Bytes::new())));
+        assert_eq!(commit.decode_activation(), Ok((-1, Bytes::new())));
     }
 
     #[test]
     fn short_payloads_are_errors() {
-        let short = |kind| QuorumPacket::with(kind, 0, &b"123"[..]);
+        let short = |kind| QuorumPacket::with_data(kind, 0, &b"123"[..]);
         assert!(Request::read(&short(PacketType::Request)).is_err());
         assert!(Revalidate::read(&short(PacketType::Revalidate)).is_err());
         assert!(Revalidated::read(&short(PacketType::Revalidate)).is_err());
         assert!(Touch::read(&short(PacketType::Ping)).any(|touch| touch.is_err()));
         assert!(
             short(PacketType::CommitAndActivate)
-                .activation()
+                .decode_activation()
                 .unwrap_err()
                 .to_string()
                 .starts_with("a CommitAndActivate packet that can't be read")

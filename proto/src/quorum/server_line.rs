@@ -58,9 +58,9 @@ impl QuorumServer {
         let mut parts = text.trim_end_matches(';').split(';');
         let addresses = parts.next().unwrap_or_default();
         let mut client = || match parts.next() {
-            Some(client) if !client.is_empty() => {
-                client_address(client).ok_or_else(|| bad(FORM)).map(Some)
-            }
+            Some(client) if !client.is_empty() => parse_client_address(client)
+                .ok_or_else(|| bad(FORM))
+                .map(Some),
             _ => Ok(None),
         };
         let (client, secure_client) = (client()?, client()?);
@@ -77,7 +77,7 @@ impl QuorumServer {
         };
         let mut role = None;
         for address in addresses.trim_end_matches('|').split('|') {
-            let (address, kind) = one_address(address).map_err(|what| bad(&what))?;
+            let (address, kind) = parse_address(address).map_err(|what| bad(&what))?;
             server.addresses.push(address);
             if let Some(kind) = kind {
                 if role.is_some_and(|known| known != kind) {
@@ -95,7 +95,7 @@ impl QuorumServer {
         Ok(server)
     }
 
-    fn sorted(&self) -> Vec<&(String, u16, u16)> {
+    fn sorted_addresses(&self) -> Vec<&(String, u16, u16)> {
         let mut addresses: Vec<_> = self.addresses.iter().collect();
         addresses.sort();
         addresses.dedup();
@@ -109,7 +109,7 @@ impl PartialEq for QuorumServer {
             && self.role == other.role
             && self.client == other.client
             && self.secure_client == other.secure_client
-            && self.sorted() == other.sorted()
+            && self.sorted_addresses() == other.sorted_addresses()
     }
 }
 
@@ -119,9 +119,9 @@ impl Eq for QuorumServer {}
 /// in brackets and without `::`.
 impl fmt::Display for QuorumServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, (host, data, election)) in self.sorted().into_iter().enumerate() {
+        for (i, (host, data, election)) in self.sorted_addresses().into_iter().enumerate() {
             let bar = if i > 0 { "|" } else { "" };
-            write!(f, "{bar}{}:{data}:{election}", bracketed(host))?;
+            write!(f, "{bar}{}:{data}:{election}", format_host(host))?;
         }
         f.write_str(match self.role {
             Role::Participant => ":participant",
@@ -132,7 +132,7 @@ impl fmt::Display for QuorumServer {
         for client in &clients[..given.map_or(0, |last| last + 1)] {
             f.write_str(";")?;
             if let Some((host, port)) = client {
-                write!(f, "{}:{port}", bracketed(host))?;
+                write!(f, "{}:{port}", format_host(host))?;
             }
         }
         Ok(())
@@ -142,8 +142,8 @@ impl fmt::Display for QuorumServer {
 type ServerAddress = (String, u16, u16);
 
 /// `host:port:port[:role]`
-fn one_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
-    let fields = host_and_fields(text).ok_or(FORM)?;
+fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
+    let fields = split_fields(text).ok_or(FORM)?;
     let [host, data, election, kind @ ..] = fields.as_slice() else {
         return Err(FORM.to_owned());
     };
@@ -164,20 +164,20 @@ fn one_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
         }
         _ => return Err(FORM.to_owned()),
     };
-    Ok(((named(host), data, election), role))
+    Ok(((host_or_localhost(host), data, election), role))
 }
 
-fn client_address(text: &str) -> Option<(String, u16)> {
-    let fields = host_and_fields(text)?;
+fn parse_client_address(text: &str) -> Option<(String, u16)> {
+    let fields = split_fields(text)?;
     match fields.as_slice() {
         [port] => Some(("0.0.0.0".to_owned(), port.parse().ok()?)),
-        [host, port] => Some((named(host), port.parse().ok()?)),
+        [host, port] => Some((host_or_localhost(host), port.parse().ok()?)),
         _ => None,
     }
 }
 
 /// To Java no name is the name of the loopback address.
-fn named(host: &str) -> String {
+fn host_or_localhost(host: &str) -> String {
     match host {
         "" => "localhost".to_owned(),
         host => host.to_owned(),
@@ -185,7 +185,7 @@ fn named(host: &str) -> String {
 }
 
 /// Splits at colons, an IPv6 address in brackets being one field.
-pub(super) fn host_and_fields(text: &str) -> Option<Vec<&str>> {
+pub(super) fn split_fields(text: &str) -> Option<Vec<&str>> {
     let text = text.trim_end_matches(':');
     let Some(rest) = text.strip_prefix('[') else {
         return Some(text.split(':').collect());
@@ -199,7 +199,7 @@ pub(super) fn host_and_fields(text: &str) -> Option<Vec<&str>> {
 }
 
 /// A host as Java prints it before a port.
-pub(super) fn bracketed(host: &str) -> String {
+pub(super) fn format_host(host: &str) -> String {
     match host.parse::<IpAddr>() {
         Ok(IpAddr::V6(ip)) => match ip.to_ipv4_mapped() {
             Some(ip) => ip.to_string(),

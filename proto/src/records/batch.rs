@@ -390,11 +390,11 @@ pub fn set_max_timestamp(batch: &mut [u8], kind: TimestampType, max_timestamp: i
     }
     batch[ATTRIBUTES_V2..ATTRIBUTES_V2 + 2].copy_from_slice(&new.to_be_bytes());
     batch[MAX_TIMESTAMP..MAX_TIMESTAMP + 8].copy_from_slice(&max_timestamp.to_be_bytes());
-    seal_v2(batch);
+    write_v2_crc(batch);
 }
 
 /// Writes a v2 batch's CRC.
-pub(super) fn seal_v2(batch: &mut [u8]) {
+pub(super) fn write_v2_crc(batch: &mut [u8]) {
     let crc = crc32c::crc32c(&batch[ATTRIBUTES_V2..]);
     batch[CRC_V2..CRC_V2 + 4].copy_from_slice(&crc.to_be_bytes());
 }

@@ -56,7 +56,7 @@ pub struct BatchBuilder {
     max_timestamp: i64,
 }
 
-fn field(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+fn write_field(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         None => varint::write_i32(out, -1),
         Some(bytes) => {
@@ -143,12 +143,12 @@ impl BatchBuilder {
         out.push(0);
         varint::write_i64(out, timestamp_delta);
         varint::write_i32(out, delta);
-        field(out, key);
-        field(out, value);
+        write_field(out, key);
+        write_field(out, value);
         varint::write_i32(out, header_count);
         for header in headers {
-            field(out, Some(header.key));
-            field(out, header.value);
+            write_field(out, Some(header.key));
+            write_field(out, header.value);
         }
         self.last_delta = delta;
         self.count += 1;

@@ -141,9 +141,9 @@ pub fn decompress(
 ) -> Result<(), RecordsError> {
     let failed = |e: std::io::Error| RecordsError::undecodable(format!("{}: {e}", codec.name()));
     match codec {
-        Compression::None => bounded(input, limit, out).map_err(failed)?,
+        Compression::None => read_bounded(input, limit, out).map_err(failed)?,
         Compression::Gzip => {
-            bounded(flate2::bufread::MultiGzDecoder::new(input), limit, out).map_err(failed)?
+            read_bounded(flate2::bufread::MultiGzDecoder::new(input), limit, out).map_err(failed)?
         }
         Compression::Snappy => return snappy::decompress(input, limit, out),
         Compression::Lz4 => return lz4::decompress(input, magic == 0, limit, out),
@@ -154,7 +154,7 @@ pub fn decompress(
             decoder
                 .window_log_max((limit.max(1).ilog2() + 1).clamp(21, 27))
                 .map_err(failed)?;
-            bounded(decoder, limit, out).map_err(failed)?;
+            read_bounded(decoder, limit, out).map_err(failed)?;
         }
     }
     if out.len() > limit {
@@ -164,7 +164,7 @@ pub fn decompress(
 }
 
 /// Reads one byte more than allowed at most, so that the caller sees the excess.
-fn bounded(source: impl Read, limit: usize, out: &mut Vec<u8>) -> std::io::Result<()> {
+fn read_bounded(source: impl Read, limit: usize, out: &mut Vec<u8>) -> std::io::Result<()> {
     let room = limit.saturating_sub(out.len()) as u64 + 1;
     source.take(room).read_to_end(out)?;
     Ok(())

@@ -16,7 +16,7 @@ pub enum ControlType {
 
 impl ControlType {
     /// From a control record's key: version, type.
-    pub fn of(record: &Record) -> Result<Self, RecordsError> {
+    pub fn from_record(record: &Record) -> Result<Self, RecordsError> {
         let key = record
             .key
             .and_then(|k| k.first_chunk::<4>())
@@ -49,8 +49,8 @@ pub struct EndTxnMarker {
 
 impl EndTxnMarker {
     /// The marker in a control record, or `None` if it is another kind of control record.
-    pub fn of(record: &Record) -> Result<Option<Self>, RecordsError> {
-        let commit = match ControlType::of(record)? {
+    pub fn from_record(record: &Record) -> Result<Option<Self>, RecordsError> {
+        let commit = match ControlType::from_record(record)? {
             ControlType::Commit => true,
             ControlType::Abort => false,
             ControlType::Other(_) => return Ok(None),
@@ -115,6 +115,6 @@ mod tests {
             .next()
             .unwrap()
             .unwrap();
-        assert_eq!(EndTxnMarker::of(&record), Ok(Some(marker)));
+        assert_eq!(EndTxnMarker::from_record(&record), Ok(Some(marker)));
     }
 }

@@ -64,10 +64,10 @@ impl RecordsError {
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
-        Self::faulty(Fault::Other, message)
+        Self::with_fault(Fault::Other, message)
     }
 
-    pub(crate) fn faulty(fault: Fault, message: impl Into<String>) -> Self {
+    pub(crate) fn with_fault(fault: Fault, message: impl Into<String>) -> Self {
         Self::Invalid {
             message: message.into(),
             records: Vec::new(),

@@ -108,7 +108,7 @@ impl Batch<'_> {
         for run in runs {
             match horizon {
                 None => kept.extend_from_slice(&records[run]),
-                Some(horizon) => retime(header, &records[run], horizon, &mut kept)?,
+                Some(horizon) => rebase_timestamps(header, &records[run], horizon, &mut kept)?,
             }
         }
         let mut out = kept;
@@ -193,7 +193,7 @@ impl Batch<'_> {
 }
 
 /// Copies records so that their times count from `base`.
-fn retime(
+fn rebase_timestamps(
     header: &BatchHeader,
     records: &[u8],
     base: i64,

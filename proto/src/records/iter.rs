@@ -191,7 +191,7 @@ impl<'a> RecordIter<'a> {
         Self(Inner::Legacy(messages))
     }
 
-    fn step(&mut self) -> Result<Option<Record<'a>>, RecordsError> {
+    fn next_record(&mut self) -> Result<Option<Record<'a>>, RecordsError> {
         match &mut self.0 {
             Inner::Done => Ok(None),
             Inner::Legacy(messages) => messages.next_record(),
@@ -252,7 +252,7 @@ impl<'a> Iterator for RecordIter<'a> {
     type Item = Result<Record<'a>, RecordsError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let step = self.step();
+        let step = self.next_record();
         if !matches!(step, Ok(Some(_))) {
             self.0 = Inner::Done;
         }

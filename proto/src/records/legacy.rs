@@ -49,7 +49,7 @@ pub(super) fn records<'s, 'a: 's>(
             header.magic
         )));
     }
-    let (_, value) = key_value(batch)?;
+    let (_, value) = read_key_value(batch)?;
     let value = value.ok_or_else(|| {
         RecordsError::invalid(format!(
             "Found invalid compressed record set with null value (magic = {})",
@@ -108,7 +108,7 @@ impl<'a> InnerMessages<'a> {
             }
             message.check_crc()?;
         }
-        let (key, value) = key_value(&message)?;
+        let (key, value) = read_key_value(&message)?;
         Ok(Some(Record {
             offset: header.offset.wrapping_add(self.wrapper.base),
             timestamp: self.wrapper.log_append_time.unwrap_or(header.max_timestamp),
@@ -123,7 +123,7 @@ impl<'a> InnerMessages<'a> {
 
 type KeyValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-fn key_value<'a>(message: &Batch<'a>) -> Result<KeyValue<'a>, RecordsError> {
+fn read_key_value<'a>(message: &Batch<'a>) -> Result<KeyValue<'a>, RecordsError> {
     let mut rest = &message.bytes[if message.header.magic == 0 { 18 } else { 26 }..];
     let mut field = || -> Result<Option<&'a [u8]>, RecordsError> {
         let (len, tail) = rest

@@ -93,10 +93,10 @@ pub(super) fn decompress(
     if !ignore_header_checksum && checksum != (xxh32(hashed) >> 8) as u8 {
         return Err(corrupt("frame descriptor is corrupted"));
     }
-    blocks(input, flags & 0x10 != 0, block_max, limit, out)
+    decompress_blocks(input, flags & 0x10 != 0, block_max, limit, out)
 }
 
-fn blocks(
+fn decompress_blocks(
     input: &mut &[u8],
     checksums: bool,
     block_max: usize,

@@ -4,7 +4,7 @@
 use super::RecordsError;
 use crate::xerial::{self, BlockError, HEADER, MAGIC};
 
-fn failed(error: BlockError, limit: usize) -> RecordsError {
+fn to_records_error(error: BlockError, limit: usize) -> RecordsError {
     match error {
         BlockError::TooLarge => RecordsError::TooLarge { limit },
         BlockError::FalseLength => RecordsError::undecodable(error.to_string()),
@@ -15,7 +15,7 @@ fn failed(error: BlockError, limit: usize) -> RecordsError {
 pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), RecordsError> {
     out.extend_from_slice(HEADER);
     let compressed = xerial::Encoder::default().compress(input, out);
-    compressed.map_err(|error| failed(error, usize::MAX))
+    compressed.map_err(|error| to_records_error(error, usize::MAX))
 }
 
 pub(super) fn decompress(
@@ -23,7 +23,8 @@ pub(super) fn decompress(
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), RecordsError> {
-    let mut block = |bytes| xerial::decompress(bytes, limit, out).map_err(|e| failed(e, limit));
+    let mut block =
+        |bytes| xerial::decompress(bytes, limit, out).map_err(|e| to_records_error(e, limit));
     if !input.starts_with(MAGIC) {
         return block(input);
     }

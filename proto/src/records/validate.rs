@@ -61,7 +61,7 @@ pub struct Validated {
 
 impl Validated {
     /// Gives the batch its place in the log; the checksum does not cover that.
-    pub fn place(&mut self, offset: i64, leader_epoch: i32) {
+    pub fn assign_offset(&mut self, offset: i64, leader_epoch: i32) {
         self.header.offset = offset;
         self.header.leader_epoch = leader_epoch;
         self.head[..8].copy_from_slice(&offset.to_be_bytes());
@@ -106,7 +106,7 @@ impl Validator<'_> {
                     "Batch magic {} is not the same as the first batch's magic byte {} in topic partition {}",
                     batch.header.magic, first.header.magic, self.partition
                 );
-                return Err(RecordsError::faulty(Fault::Magic, what));
+                return Err(RecordsError::with_fault(Fault::Magic, what));
             }
             let codec = batch.header.compression()?;
             if codec != Compression::None {
@@ -121,9 +121,9 @@ impl Validator<'_> {
         }
         let whole = records.slice(..batches.position());
         let validated = if first.header.magic >= 2 {
-            self.v2(&first, whole, source, next_offset, scratch)?
+            self.validate_v2(&first, whole, source, next_offset, scratch)?
         } else {
-            self.legacy(
+            self.validate_legacy(
                 &whole,
                 self.compression.unwrap_or(source),
                 next_offset,
@@ -164,7 +164,7 @@ impl Validator<'_> {
         if !client || h.magic < 2 {
             return Ok(());
         }
-        let invalid = |what: String| Err(RecordsError::faulty(Fault::Offset, what));
+        let invalid = |what: String| Err(RecordsError::with_fault(Fault::Offset, what));
         if h.last_offset_delta < 0 {
             let (base, last) = (h.offset, h.last_offset());
             return invalid(format!(
@@ -199,7 +199,7 @@ impl Validator<'_> {
         Ok(())
     }
 
-    fn v2(
+    fn validate_v2(
         &self,
         batch: &Batch,
         whole: Bytes,
@@ -220,13 +220,13 @@ impl Validator<'_> {
         let in_place =
             !verdict.gaps && (source == target || source == Compression::None && old.is_control());
         if !in_place {
-            let options = self.options(&old, target, next_offset);
+            let options = self.batch_options(&old, target, next_offset);
             let mut builder = BatchBuilder::with_capacity(options, whole.len() + 128);
             for record in batch.records(scratch, self.decompressed_max)? {
                 let r = record?;
                 builder.append(r.timestamp, r.key, r.value, r.headers.iter());
             }
-            return rebuilt(builder);
+            return finish_rebuild(builder);
         }
         let mut header = BatchHeader {
             offset: next_offset,
@@ -253,7 +253,7 @@ impl Validator<'_> {
         })
     }
 
-    fn legacy(
+    fn validate_legacy(
         &self,
         whole: &Bytes,
         target: Compression,
@@ -289,10 +289,15 @@ impl Validator<'_> {
                 builder.append(r.timestamp, r.key, r.value, r.headers.iter());
             }
         }
-        rebuilt(builder)
+        finish_rebuild(builder)
     }
 
-    fn options(&self, old: &BatchHeader, target: Compression, next_offset: i64) -> BatchOptions {
+    fn batch_options(
+        &self,
+        old: &BatchHeader,
+        target: Compression,
+        next_offset: i64,
+    ) -> BatchOptions {
         BatchOptions {
             base_offset: next_offset,
             compression: target,
@@ -339,7 +344,7 @@ impl Validator<'_> {
             verdict.max_timestamp = Some(timestamp);
         }
         if self.compacted && record.key.is_none() {
-            verdict.refuse(index, || {
+            verdict.reject_record(index, || {
                 format!(
                     "Compacted topic cannot accept message without key in topic partition {}",
                     self.partition
@@ -353,7 +358,7 @@ impl Validator<'_> {
                 let earliest = self.now.saturating_sub(self.timestamp_before_max_ms);
                 let latest = self.now.saturating_add(self.timestamp_after_max_ms);
                 verdict.bad_timestamp = true;
-                verdict.refuse(index, || {
+                verdict.reject_record(index, || {
                     format!(
                         "Timestamp {timestamp} of message with offset {} is out of range. The timestamp should be within [{earliest}, {latest}]",
                         record.offset
@@ -362,7 +367,7 @@ impl Validator<'_> {
             }
         } else if header.timestamp_type() == TimestampType::LogAppendTime {
             verdict.bad_timestamp = true;
-            verdict.refuse(index, || {
+            verdict.reject_record(index, || {
                 format!(
                     "Invalid timestamp type in message at offset {}. Producer should not set timestamp type to LogAppendTime.",
                     record.offset
@@ -373,7 +378,7 @@ impl Validator<'_> {
 }
 
 impl Verdict {
-    fn refuse(&mut self, index: i64, why: impl FnOnce() -> String) {
+    fn reject_record(&mut self, index: i64, why: impl FnOnce() -> String) {
         self.refused += 1;
         if self.errors.len() < MAX_REPORTED_ERRORS {
             self.errors.push(RecordError {
@@ -418,7 +423,7 @@ impl Verdict {
     }
 }
 
-fn rebuilt(builder: BatchBuilder) -> Result<Validated, RecordsError> {
+fn finish_rebuild(builder: BatchBuilder) -> Result<Validated, RecordsError> {
     let bytes = Bytes::from(builder.build()?);
     let header = BatchHeader::parse(&bytes)?
         .ok_or_else(|| RecordsError::invalid("Record batch has no records"))?;
@@ -494,7 +499,7 @@ mod tests {
                 .validate(&bytes, 0, &mut Vec::new())
                 .unwrap()
                 .unwrap();
-            later.place(77, 5);
+            later.assign_offset(77, 5);
             assert_eq!((later.header, later.head), (v.header, v.head));
             let stored = stored(&v);
             let got = Batch::first(&stored).unwrap().unwrap();

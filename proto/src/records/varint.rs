@@ -10,7 +10,7 @@ fn truncated() -> RecordsError {
     RecordsError::invalid("record ends inside a varint")
 }
 
-fn unsigned(bytes: &[u8], at: &mut usize, max: usize) -> Result<u64, RecordsError> {
+fn read_unsigned(bytes: &[u8], at: &mut usize, max: usize) -> Result<u64, RecordsError> {
     let mut value = 0u64;
     for i in 0..max {
         let byte = *bytes.get(*at).ok_or_else(truncated)?;
@@ -32,7 +32,7 @@ pub(super) fn read_i32(bytes: &[u8], at: &mut usize) -> Result<i32, RecordsError
             *at += 1;
             u32::from(b)
         }
-        _ => unsigned(bytes, at, 5)? as u32,
+        _ => read_unsigned(bytes, at, 5)? as u32,
     };
     Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
 }
@@ -45,7 +45,7 @@ pub(super) fn read_i64(bytes: &[u8], at: &mut usize) -> Result<i64, RecordsError
             *at += 1;
             u64::from(b)
         }
-        _ => unsigned(bytes, at, 10)?,
+        _ => read_unsigned(bytes, at, 10)?,
     };
     Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
 }

@@ -3,7 +3,7 @@
 
 use md5::{Digest, Md5};
 
-use super::{SaslError, is_same, private, text};
+use super::{SaslError, constant_time_eq, lossy_text, private_error};
 
 pub const MECHANISM: &str = "DIGEST-MD5";
 
@@ -53,17 +53,17 @@ impl DigestServer {
 
     pub fn read(self, response: &[u8]) -> Result<Login, SaslError> {
         if response.len() > MAX_RESPONSE_BYTES {
-            return private("DIGEST-MD5: the client's response is too long");
+            return private_error("DIGEST-MD5: the client's response is too long");
         }
         let all = Directives::read(response)?;
         let required = |name| {
             all.get(name)?.map_or_else(
-                || private(format!("DIGEST-MD5: the client sent no {name}")),
+                || private_error(format!("DIGEST-MD5: the client sent no {name}")),
                 Ok,
             )
         };
         let (user, cnonce, response) = (
-            text(required("username")?).into_owned(),
+            lossy_text(required("username")?).into_owned(),
             required("cnonce")?.to_owned(),
             required("response")?.to_owned(),
         );
@@ -71,20 +71,20 @@ impl DigestServer {
             .get("charset")?
             .is_some_and(|charset| charset != b"utf-8")
         {
-            return private("DIGEST-MD5: the client sent an unknown charset");
+            return private_error("DIGEST-MD5: the client sent an unknown charset");
         }
         if required("realm")? != self.service.host.as_bytes() {
-            return private("DIGEST-MD5: the client sent another realm");
+            return private_error("DIGEST-MD5: the client sent another realm");
         }
         if required("nonce")? != self.nonce.as_bytes() {
-            return private("DIGEST-MD5: the client sent another nonce");
+            return private_error("DIGEST-MD5: the client sent another nonce");
         }
         if all.get("qop")?.is_some_and(|qop| qop != b"auth") {
-            return private("DIGEST-MD5: the client wants a protection that is not offered");
+            return private_error("DIGEST-MD5: the client wants a protection that is not offered");
         }
-        let uri = text(required("digest-uri")?).into_owned();
+        let uri = lossy_text(required("digest-uri")?).into_owned();
         if !uri.eq_ignore_ascii_case(&self.service.uri()) {
-            return private("DIGEST-MD5: the client means another service");
+            return private_error("DIGEST-MD5: the client means another service");
         }
         let authzid = all.get("authzid")?.map(<[u8]>::to_owned);
         let exchange = Exchange {
@@ -117,17 +117,17 @@ impl Login {
     /// The identity that the client asks for. ZooKeeper ignores it for clients; between servers it must equal the user.
     pub fn authzid(&self) -> String {
         let authzid = self.exchange.authzid.as_deref();
-        authzid.map_or_else(|| self.user.clone(), |name| text(name).into_owned())
+        authzid.map_or_else(|| self.user.clone(), |name| lossy_text(name).into_owned())
     }
 
     /// Compares with the user's password, `None` for an unknown user. The bytes are the server's last message.
     pub fn check(&self, password: Option<&str>) -> Result<Vec<u8>, SaslError> {
         let Some(password) = password else {
-            return private("DIGEST-MD5: the user is unknown");
+            return private_error("DIGEST-MD5: the user is unknown");
         };
         let expected = self.exchange.digest("AUTHENTICATE", &self.user, password);
-        if !is_same(expected.as_bytes(), &self.response) {
-            return private("DIGEST-MD5: the password is wrong");
+        if !constant_time_eq(expected.as_bytes(), &self.response) {
+            return private_error("DIGEST-MD5: the password is wrong");
         }
         let answer = self.exchange.digest("", &self.user, password);
         Ok(format!("rspauth={answer}").into_bytes())
@@ -142,7 +142,7 @@ pub struct DigestClient {
 
 impl DigestClient {
     /// Takes the server's first message. The bytes are the client's answer.
-    pub fn answer(
+    pub fn answer_challenge(
         self,
         challenge: &[u8],
         user: &str,
@@ -150,22 +150,24 @@ impl DigestClient {
         nonce: &str,
     ) -> Result<(DigestProof, Vec<u8>), SaslError> {
         if challenge.len() > MAX_CHALLENGE_BYTES {
-            return private("DIGEST-MD5: the server's challenge is too long");
+            return private_error("DIGEST-MD5: the server's challenge is too long");
         }
         let all = Directives::read(challenge)?;
         if all.get("algorithm")? != Some(b"md5-sess") {
-            return private("DIGEST-MD5: the server wants another algorithm than md5-sess");
+            return private_error("DIGEST-MD5: the server wants another algorithm than md5-sess");
         }
         let offered = all.get("qop")?.unwrap_or(b"auth");
         let is_auth = |one: &[u8]| one.trim_ascii() == b"auth";
         if !offered.split(|b| *b == b',').any(is_auth) {
-            return private("DIGEST-MD5: the server wants a protection that is not supported");
+            return private_error(
+                "DIGEST-MD5: the server wants a protection that is not supported",
+            );
         }
         let Some(server_nonce) = all.get("nonce")? else {
-            return private("DIGEST-MD5: the server sent no nonce");
+            return private_error("DIGEST-MD5: the server sent no nonce");
         };
         // Of several the first counts.
-        let realm = text(all.first("realm").unwrap_or_default()).into_owned();
+        let realm = lossy_text(all.first("realm").unwrap_or_default()).into_owned();
         let exchange = Exchange {
             realm,
             uri: self.service.uri(),
@@ -178,20 +180,20 @@ impl DigestClient {
         if all.get("charset")?.is_some() {
             out.extend_from_slice(b"charset=utf-8,");
         }
-        quote(&mut out, "username", user.as_bytes());
+        write_directive(&mut out, "username", user.as_bytes());
         if !exchange.realm.is_empty() {
-            quote(&mut out, "realm", exchange.realm.as_bytes());
+            write_directive(&mut out, "realm", exchange.realm.as_bytes());
         }
-        quote(&mut out, "nonce", server_nonce);
+        write_directive(&mut out, "nonce", server_nonce);
         out.extend_from_slice(b"nc=00000001,");
-        quote(&mut out, "cnonce", nonce.as_bytes());
-        quote(&mut out, "digest-uri", exchange.uri.as_bytes());
+        write_directive(&mut out, "cnonce", nonce.as_bytes());
+        write_directive(&mut out, "digest-uri", exchange.uri.as_bytes());
         let response = exchange.digest("AUTHENTICATE", user, password);
         out.extend_from_slice(format!("maxbuf=65536,response={response},qop=auth,").as_bytes());
-        quote(&mut out, "authzid", user.as_bytes());
+        write_directive(&mut out, "authzid", user.as_bytes());
         out.pop();
         if out.len() > MAX_RESPONSE_BYTES {
-            return private("DIGEST-MD5: the user's name is too long");
+            return private_error("DIGEST-MD5: the user's name is too long");
         }
         Ok((DigestProof(exchange.digest("", user, password)), out))
     }
@@ -210,17 +212,17 @@ impl DigestProof {
     /// Takes the server's last message.
     pub fn check(self, message: &[u8]) -> Result<(), SaslError> {
         if message.len() > MAX_CHALLENGE_BYTES {
-            return private("DIGEST-MD5: the server's last message is too long");
+            return private_error("DIGEST-MD5: the server's last message is too long");
         }
         match Directives::read(message)?.get("rspauth")? {
-            Some(digest) if is_same(digest, self.0.as_bytes()) => Ok(()),
-            _ => private("DIGEST-MD5: the server does not know the password"),
+            Some(digest) if constant_time_eq(digest, self.0.as_bytes()) => Ok(()),
+            _ => private_error("DIGEST-MD5: the server does not know the password"),
         }
     }
 }
 
 /// `NAME="VALUE",`
-fn quote(out: &mut Vec<u8>, name: &str, value: &[u8]) {
+fn write_directive(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b"=\"");
     for &b in value {
@@ -280,7 +282,7 @@ struct Directives(Vec<(String, Vec<u8>)>);
 
 impl Directives {
     fn read(message: &[u8]) -> Result<Self, SaslError> {
-        Self::parse(message).map_or_else(|| private("DIGEST-MD5: a message is malformed"), Ok)
+        Self::parse(message).map_or_else(|| private_error("DIGEST-MD5: a message is malformed"), Ok)
     }
 
     fn parse(message: &[u8]) -> Option<Self> {
@@ -335,7 +337,7 @@ impl Directives {
     /// One that may stand only once.
     fn get(&self, name: &str) -> Result<Option<&[u8]>, SaslError> {
         if self.0.iter().filter(|(known, _)| known == name).count() > 1 {
-            return private(format!("DIGEST-MD5: {name} was sent twice"));
+            return private_error(format!("DIGEST-MD5: {name} was sent twice"));
         }
         Ok(self.first(name))
     }

@@ -69,7 +69,7 @@ impl<'a> Jwt<'a> {
     }
 
     /// The elements of a claim that is a text or a list of them.
-    fn texts(&self, claim: &str) -> Vec<&str> {
+    fn claim_strings(&self, claim: &str) -> Vec<&str> {
         match self.claims.get(claim) {
             Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
             one => Vec::from_iter(one.and_then(Value::as_str)),
@@ -106,7 +106,7 @@ impl ClaimRules {
     }
 
     fn check_parties(&self, token: &Jwt<'_>) -> Result<(), String> {
-        let audiences = token.texts("aud");
+        let audiences = token.claim_strings("aud");
         let is_for_us = match self.audiences.is_empty() {
             true => token.claims.get("aud").is_none_or(Value::is_null),
             false => self.audiences.iter().any(|one| audiences.contains(&&**one)),
@@ -128,7 +128,7 @@ impl ClaimRules {
     }
 
     fn check_scope(&self, token: &Jwt<'_>) -> Result<(), String> {
-        let scope = token.texts(&self.scope_claim).into_iter();
+        let scope = token.claim_strings(&self.scope_claim).into_iter();
         let mut scope: Vec<&str> = scope.map(str::trim).collect();
         scope.sort_unstable();
         if scope.first() == Some(&"") || scope.windows(2).any(|pair| pair[0] == pair[1]) {

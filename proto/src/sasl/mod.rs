@@ -63,11 +63,11 @@ pub enum SaslError {
     Private(Cow<'static, str>),
 }
 
-fn public<T>(text: impl Into<Cow<'static, str>>) -> Result<T, SaslError> {
+fn public_error<T>(text: impl Into<Cow<'static, str>>) -> Result<T, SaslError> {
     Err(SaslError::Public(text.into()))
 }
 
-fn private<T>(text: impl Into<Cow<'static, str>>) -> Result<T, SaslError> {
+fn private_error<T>(text: impl Into<Cow<'static, str>>) -> Result<T, SaslError> {
     Err(SaslError::Private(text.into()))
 }
 
@@ -77,13 +77,13 @@ pub fn nonce(random: &[u8; 24]) -> String {
 }
 
 /// Compares in constant time for slices of one length.
-pub fn is_same(a: &[u8], b: &[u8]) -> bool {
+pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     let differences = a.iter().zip(b).fold(0, |all, (a, b)| all | (a ^ b));
     a.len() == b.len() && std::hint::black_box(differences) == 0
 }
 
 /// The message as text, as Java reads it: what is no UTF-8 becomes U+FFFD.
-fn text(message: &[u8]) -> Cow<'_, str> {
+fn lossy_text(message: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(message)
 }
 
@@ -92,7 +92,7 @@ fn check_authzid(authzid: &str, user: &str) -> Result<(), SaslError> {
     if authzid.is_empty() || authzid == user {
         return Ok(());
     }
-    public(
+    public_error(
         "Authentication failed: Client requested an authorization id that is different from username",
     )
 }

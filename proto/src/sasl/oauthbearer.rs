@@ -1,7 +1,7 @@
 //! OAUTHBEARER (RFC 7628): the client shows a token, and a refused one costs another round trip. Mirrors Kafka's
 //! `OAuthBearerSaslClient`, `OAuthBearerSaslServer` and `OAuthBearerClientInitialResponse`.
 
-use super::{SaslError, private, public, text};
+use super::{SaslError, lossy_text, private_error, public_error};
 
 pub const MECHANISM: &str = "OAUTHBEARER";
 
@@ -16,12 +16,14 @@ impl OauthClient {
     /// `extensions` are names of letters with values of visible ASCII. The bytes are the first message.
     pub fn new(token: &str, extensions: &[(&str, &str)]) -> Result<(Self, Vec<u8>), SaslError> {
         if !is_token(token) {
-            return private("The token is empty, or has other characters than those of base64");
+            return private_error(
+                "The token is empty, or has other characters than those of base64",
+            );
         }
         let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
         for (name, value) in extensions {
             if *name == "auth" || !is_extension(name, value) {
-                return private(format!("Extension name {name} or its value is invalid"));
+                return private_error(format!("Extension name {name} or its value is invalid"));
             }
             message.extend([name, "=", value, "\u{1}"]);
         }
@@ -46,9 +48,9 @@ pub struct Bearer {
 impl Bearer {
     pub fn read(message: &[u8]) -> Result<Self, SaslError> {
         const WRONG: &str = "Invalid OAUTHBEARER client first message";
-        let message = text(message);
-        let Some((authzid, pairs)) = split(&message) else {
-            return private(WRONG);
+        let message = lossy_text(message);
+        let Some((authzid, pairs)) = split_message(&message) else {
+            return private_error(WRONG);
         };
         let mut bearer = Self {
             token: String::new(),
@@ -62,20 +64,22 @@ impl Bearer {
                     "auth" => auth = Some(value),
                     _ => bearer.extensions.push((name.to_owned(), value.to_owned())),
                 },
-                _ => return private(WRONG),
+                _ => return private_error(WRONG),
             }
         }
         let Some(auth) = auth else {
-            return private("Invalid OAUTHBEARER client first message: 'auth' not specified");
+            return private_error("Invalid OAUTHBEARER client first message: 'auth' not specified");
         };
         match auth.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
                 token.trim_start_matches(' ').clone_into(&mut bearer.token);
             }
-            _ => return private("Invalid scheme in OAUTHBEARER client first message"),
+            _ => return private_error("Invalid scheme in OAUTHBEARER client first message"),
         }
         if !is_token(&bearer.token) {
-            return private("Invalid OAUTHBEARER client first message: invalid 'auth' format");
+            return private_error(
+                "Invalid OAUTHBEARER client first message: invalid 'auth' format",
+            );
         }
         Ok(bearer)
     }
@@ -85,7 +89,7 @@ impl Bearer {
         if self.authzid.is_empty() || self.authzid == principal {
             return Ok(());
         }
-        public(format!(
+        public_error(format!(
             "Authentication failed: Client requested an authorization id ({}) that is different from the token's principal name ({principal})",
             self.authzid
         ))
@@ -93,7 +97,7 @@ impl Bearer {
 }
 
 /// The name that the client wants, and all pairs, each with its separator.
-fn split(message: &str) -> Option<(&str, &str)> {
+fn split_message(message: &str) -> Option<(&str, &str)> {
     let (authzid, pairs) = message.strip_prefix("n,")?.split_once(',')?;
     let authzid = match authzid {
         "" => "",
@@ -158,9 +162,9 @@ impl TokenRefusal {
     }
 
     /// Takes what the client sends next: the confirmation, which ends the exchange with the error, or another token.
-    pub fn next(self, message: &[u8]) -> Result<Bearer, SaslError> {
+    pub fn handle_reply(self, message: &[u8]) -> Result<Bearer, SaslError> {
         if message == [SEPARATOR as u8] {
-            return public(self.json());
+            return public_error(self.json());
         }
         Bearer::read(message)
     }

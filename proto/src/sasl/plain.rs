@@ -1,6 +1,6 @@
 //! PLAIN (RFC 4616): user and password in one message. Mirrors Kafka's `PlainSaslServer`.
 
-use super::{SaslError, check_authzid, is_same, public, text};
+use super::{SaslError, check_authzid, constant_time_eq, lossy_text, public_error};
 
 pub const MECHANISM: &str = "PLAIN";
 
@@ -18,19 +18,19 @@ pub struct Login {
 
 impl Login {
     pub fn read(message: &[u8]) -> Result<Self, SaslError> {
-        let message = text(message);
+        let message = lossy_text(message);
         let parts: Vec<&str> = message.splitn(4, '\0').collect();
         let [authzid, user, password] = parts[..] else {
-            return public(format!(
+            return public_error(format!(
                 "Invalid SASL/PLAIN response: expected 3 tokens, got {}",
                 parts.len()
             ));
         };
         if user.is_empty() {
-            return public("Authentication failed: username not specified");
+            return public_error("Authentication failed: username not specified");
         }
         if password.is_empty() {
-            return public("Authentication failed: password not specified");
+            return public_error("Authentication failed: password not specified");
         }
         Ok(Self {
             authzid: authzid.to_owned(),
@@ -46,8 +46,10 @@ impl Login {
     /// Compares with the user's password, `None` for an unknown user. The result is the user; the server answers with
     /// an empty message.
     pub fn check(self, password: Option<&str>) -> Result<String, SaslError> {
-        if !password.is_some_and(|known| is_same(known.as_bytes(), self.password.as_bytes())) {
-            return public("Authentication failed: Invalid username or password");
+        if !password
+            .is_some_and(|known| constant_time_eq(known.as_bytes(), self.password.as_bytes()))
+        {
+            return public_error("Authentication failed: Invalid username or password");
         }
         check_authzid(&self.authzid, &self.user)?;
         Ok(self.user)

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
 use sha2::{Digest, Sha256, Sha512};
 
-use super::{SaslError, check_authzid, is_same, private, text};
+use super::{SaslError, check_authzid, constant_time_eq, lossy_text, private_error};
 
 /// The extension of clients that log in with a delegation token's id and HMAC.
 const TOKEN_AUTH: &str = "tokenauth";
@@ -66,8 +66,8 @@ impl Mechanism {
     /// HMAC with the mechanism's hash function.
     pub fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
         match self {
-            Self::Sha256 => once(keyed::<Hmac<Sha256>>(key), data),
-            Self::Sha512 => once(keyed::<Hmac<Sha512>>(key), data),
+            Self::Sha256 => compute_mac(keyed_mac::<Hmac<Sha256>>(key), data),
+            Self::Sha512 => compute_mac(keyed_mac::<Hmac<Sha512>>(key), data),
         }
     }
 
@@ -75,26 +75,26 @@ impl Mechanism {
     pub fn salted_password(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         let password = password.as_bytes();
         match self {
-            Self::Sha256 => salted(&keyed::<Hmac<Sha256>>(password), salt, iterations),
-            Self::Sha512 => salted(&keyed::<Hmac<Sha512>>(password), salt, iterations),
+            Self::Sha256 => iterate_mac(&keyed_mac::<Hmac<Sha256>>(password), salt, iterations),
+            Self::Sha512 => iterate_mac(&keyed_mac::<Hmac<Sha512>>(password), salt, iterations),
         }
     }
 }
 
-fn keyed<M: Mac + hmac::digest::KeyInit>(key: &[u8]) -> M {
+fn keyed_mac<M: Mac + hmac::digest::KeyInit>(key: &[u8]) -> M {
     <M as Mac>::new_from_slice(key).expect("HMAC takes keys of any length")
 }
 
-fn once<M: Mac>(mut mac: M, data: &[u8]) -> Vec<u8> {
+fn compute_mac<M: Mac>(mut mac: M, data: &[u8]) -> Vec<u8> {
     mac.update(data);
     mac.finalize().into_bytes().to_vec()
 }
 
-fn salted<M: Mac + Clone>(mac: &M, salt: &[u8], iterations: u32) -> Vec<u8> {
-    let mut round = once(mac.clone(), &[salt, &1_u32.to_be_bytes()].concat());
+fn iterate_mac<M: Mac + Clone>(mac: &M, salt: &[u8], iterations: u32) -> Vec<u8> {
+    let mut round = compute_mac(mac.clone(), &[salt, &1_u32.to_be_bytes()].concat());
     let mut result = round.clone();
     for _ in 1..iterations {
-        round = once(mac.clone(), &round);
+        round = compute_mac(mac.clone(), &round);
         xor(&mut result, &round);
     }
     result
@@ -118,11 +118,16 @@ pub struct ScramCredential {
 impl ScramCredential {
     pub fn new(mechanism: Mechanism, password: &str, salt: Vec<u8>, iterations: u32) -> Self {
         let salted = mechanism.salted_password(password, &salt, iterations);
-        Self::of_salted(mechanism, &salted, salt, iterations)
+        Self::from_salted(mechanism, &salted, salt, iterations)
     }
 
     /// From the salted password, as AlterUserScramCredentials has it.
-    pub fn of_salted(mechanism: Mechanism, salted: &[u8], salt: Vec<u8>, iterations: u32) -> Self {
+    pub fn from_salted(
+        mechanism: Mechanism,
+        salted: &[u8],
+        salt: Vec<u8>,
+        iterations: u32,
+    ) -> Self {
         let client_key = mechanism.hmac(salted, b"Client Key");
         Self {
             salt,
@@ -166,13 +171,13 @@ struct Attributes<'a>(std::iter::Peekable<std::str::Split<'a, char>>);
 
 impl<'a> Attributes<'a> {
     /// `None` for a message with what is no ASCII.
-    fn of(message: &'a str) -> Option<Self> {
+    fn parse(message: &'a str) -> Option<Self> {
         let is_ascii = message.bytes().all(|b| (1..=0x7f).contains(&b));
         is_ascii.then(|| Self(message.split(',').peekable()))
     }
 
     /// The value of the next attribute, if that is its name.
-    fn take(&mut self, name: &str) -> Option<&'a str> {
+    fn take_value(&mut self, name: &str) -> Option<&'a str> {
         let value = |part: &&'a str| part.strip_prefix(name)?.strip_prefix('=');
         let found = self.0.peek().and_then(value)?;
         self.0.next();
@@ -180,13 +185,13 @@ impl<'a> Attributes<'a> {
     }
 
     fn nonce(&mut self) -> Option<&'a str> {
-        let nonce = self.take("r")?;
+        let nonce = self.take_value("r")?;
         let printable = !nonce.is_empty() && nonce.bytes().all(|b| b.is_ascii_graphic());
         printable.then_some(nonce)
     }
 
-    fn bytes(&mut self, name: &str) -> Option<Vec<u8>> {
-        STANDARD.decode(self.take(name)?).ok()
+    fn take_base64(&mut self, name: &str) -> Option<Vec<u8>> {
+        STANDARD.decode(self.take_value(name)?).ok()
     }
 
     /// All that are left, each a word and a value.
@@ -213,8 +218,10 @@ pub struct ClientFirst {
 
 impl ClientFirst {
     pub fn read(message: &[u8]) -> Result<Self, SaslError> {
-        Self::parse(&text(message))
-            .map_or_else(|| private("Invalid SCRAM client first message format"), Ok)
+        Self::parse(&lossy_text(message)).map_or_else(
+            || private_error("Invalid SCRAM client first message format"),
+            Ok,
+        )
     }
 
     fn parse(message: &str) -> Option<Self> {
@@ -223,10 +230,10 @@ impl ClientFirst {
             "" => String::new(),
             named => decode_name(named.strip_prefix("a=")?)?,
         };
-        let mut parts = Attributes::of(bare)?;
+        let mut parts = Attributes::parse(bare)?;
         // reserved for extensions that have to be understood; Java reads over it
-        parts.take("m");
-        let user = decode_name(parts.take("n")?)?;
+        parts.take_value("m");
+        let user = decode_name(parts.take_value("n")?)?;
         let nonce = parts.nonce()?.to_owned();
         let is_token = |(name, value): &(&str, &str)| {
             *name == TOKEN_AUTH && value.eq_ignore_ascii_case("true")
@@ -258,7 +265,7 @@ impl ClientFirst {
         server_nonce: &str,
     ) -> Result<(ScramServer, Vec<u8>), SaslError> {
         let Some(credential) = credential else {
-            return private(if self.is_token {
+            return private_error(if self.is_token {
                 "Token Authentication failed: Invalid tokenId"
             } else {
                 "Authentication failed: Invalid user credentials"
@@ -266,7 +273,7 @@ impl ClientFirst {
         };
         check_authzid(&self.authzid, &self.user)?;
         if credential.iterations < Mechanism::MIN_ITERATIONS {
-            return private(format!(
+            return private_error(format!(
                 "Iterations {} is less than the minimum {} for {}",
                 credential.iterations,
                 Mechanism::MIN_ITERATIONS,
@@ -299,22 +306,22 @@ pub struct ScramServer {
 impl ScramServer {
     /// Checks that the client knows the password. The bytes are the server's last answer.
     pub fn finish(self, message: &[u8]) -> Result<Vec<u8>, SaslError> {
-        let message = text(message);
-        let Some((before, nonce, proof)) = client_final(&message) else {
-            return private("Invalid SCRAM client final message format");
+        let message = lossy_text(message);
+        let Some((before, nonce, proof)) = parse_client_final(&message) else {
+            return private_error("Invalid SCRAM client final message format");
         };
         // librdkafka 2.0 repeats its own part in front, and Apache's broker accepts that. The proof covers all of it.
         if !nonce.ends_with(&self.nonce) {
-            return private("Invalid client nonce in the final client message.");
+            return private_error("Invalid client nonce in the final client message.");
         }
         let (mechanism, credential) = (self.mechanism, self.credential);
         let messages = format!("{},{before}", self.messages);
         let mut client_key = mechanism.hmac(&credential.stored_key, messages.as_bytes());
         xor(&mut client_key, &proof);
         let is_proved = proof.len() == client_key.len()
-            && is_same(&mechanism.hash(&client_key), &credential.stored_key);
+            && constant_time_eq(&mechanism.hash(&client_key), &credential.stored_key);
         if !is_proved {
-            return private("Invalid client credentials");
+            return private_error("Invalid client credentials");
         }
         let signature = mechanism.hmac(&credential.server_key, messages.as_bytes());
         Ok(format!("v={}", STANDARD.encode(signature)).into_bytes())
@@ -322,10 +329,10 @@ impl ScramServer {
 }
 
 /// Splits the message into the part before the proof, the nonce in that part, and the proof.
-fn client_final(message: &str) -> Option<(&str, &str, Vec<u8>)> {
+fn parse_client_final(message: &str) -> Option<(&str, &str, Vec<u8>)> {
     let (before, proof) = message.rsplit_once(",p=")?;
-    let mut parts = Attributes::of(before)?;
-    parts.bytes("c")?;
+    let mut parts = Attributes::parse(before)?;
+    parts.take_base64("c")?;
     let nonce = parts.nonce()?;
     parts.extensions()?;
     Some((before, nonce, STANDARD.decode(proof).ok()?))
@@ -364,15 +371,15 @@ impl ScramClient {
 
     /// Takes the server's first message. The bytes are the proof that the client knows the password.
     pub fn prove(self, message: &[u8]) -> Result<(ScramProof, Vec<u8>), SaslError> {
-        let message = text(message);
-        let Some((nonce, salt, iterations)) = server_first(&message) else {
-            return private("Invalid SCRAM server first message format");
+        let message = lossy_text(message);
+        let Some((nonce, salt, iterations)) = parse_server_first(&message) else {
+            return private_error("Invalid SCRAM server first message format");
         };
         if !nonce.starts_with(&self.nonce) {
-            return private("Invalid server nonce: does not start with client nonce");
+            return private_error("Invalid server nonce: does not start with client nonce");
         }
         if !(Mechanism::MIN_ITERATIONS..=MAX_CLIENT_ITERATIONS).contains(&iterations) {
-            return private(format!(
+            return private_error(format!(
                 "Requested iterations {iterations} is not between the minimum {} for {} and {MAX_CLIENT_ITERATIONS}",
                 Mechanism::MIN_ITERATIONS,
                 self.mechanism.name()
@@ -393,12 +400,12 @@ impl ScramClient {
     }
 }
 
-fn server_first(message: &str) -> Option<(&str, Vec<u8>, u32)> {
-    let mut parts = Attributes::of(message)?;
-    parts.take("m");
+fn parse_server_first(message: &str) -> Option<(&str, Vec<u8>, u32)> {
+    let mut parts = Attributes::parse(message)?;
+    parts.take_value("m");
     let nonce = parts.nonce()?;
-    let salt = parts.bytes("s")?;
-    let iterations = parts.take("i")?;
+    let salt = parts.take_base64("s")?;
+    let iterations = parts.take_value("i")?;
     parts.extensions()?;
     let is_number = iterations.bytes().all(|b| b.is_ascii_digit());
     let iterations = iterations.parse().ok().filter(|_| is_number)?;
@@ -411,15 +418,15 @@ pub struct ScramProof(Vec<u8>);
 impl ScramProof {
     /// Takes the server's last message.
     pub fn check(self, message: &[u8]) -> Result<(), SaslError> {
-        let message = text(message);
+        let message = lossy_text(message);
         if let Some(error) = message.strip_prefix("e=") {
-            return private(format!("The server refused the login: {error}"));
+            return private_error(format!("The server refused the login: {error}"));
         }
-        let signature = Attributes::of(&message).and_then(|mut parts| parts.bytes("v"));
+        let signature = Attributes::parse(&message).and_then(|mut parts| parts.take_base64("v"));
         match signature {
-            None => private("Invalid SCRAM server final message format"),
-            Some(signature) if is_same(&signature, &self.0) => Ok(()),
-            Some(_) => private("Invalid server signature in server final message"),
+            None => private_error("Invalid SCRAM server final message format"),
+            Some(signature) if constant_time_eq(&signature, &self.0) => Ok(()),
+            Some(_) => private_error("Invalid server signature in server final message"),
         }
     }
 }

@@ -126,7 +126,7 @@ fn digest(user: &str, password: &str, known: Option<&str>) -> Result<(), SaslErr
     let service = Service::CLIENTS;
     let (server, challenge) = DigestServer::new(service, "s");
     let client = DigestClient { service };
-    let (proof, response) = client.answer(&challenge, user, password, "c")?;
+    let (proof, response) = client.answer_challenge(&challenge, user, password, "c")?;
     let login = server.read(&response)?;
     assert_eq!((login.user(), &*login.authzid()), (user, user));
     proof.check(&login.check(known)?)
@@ -147,7 +147,7 @@ fn digest_md5_refuses_other_services_and_repetitions() {
         let client = DigestClient {
             service: Service::CLIENTS,
         };
-        let (_, response) = client.answer(&challenge, "a", "p", "c").unwrap();
+        let (_, response) = client.answer_challenge(&challenge, "a", "p", "c").unwrap();
         let response = change(String::from_utf8(response).unwrap());
         server.read(response.as_bytes())?.check(Some("p"))
     };
@@ -190,7 +190,7 @@ fn oauthbearer_shows_a_token_and_confirms_a_refusal() {
     let json = "{\"status\":\"insufficient_scope\", \"scope\":\"[x, y]\"}";
     assert_eq!(refusal.message(), json.as_bytes());
     let confirmed = client.answer(&refusal.message()).unwrap();
-    let error = refusal.next(&confirmed).err().unwrap();
+    let error = refusal.handle_reply(&confirmed).err().unwrap();
     assert_eq!(error, SaslError::Public(json.into()));
     let (client, _) = OauthClient::new("a.b.", &[]).unwrap();
     assert!(client.answer(b"").is_none());

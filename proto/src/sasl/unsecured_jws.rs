@@ -57,38 +57,40 @@ impl UnsecuredValidator {
     }
 
     pub fn check(&self, token: &str, now_ms: i64) -> Result<ValidToken, TokenRefusal> {
-        let claims = claims(token)?;
+        let claims = decode_claims(token)?;
         let number = |name: &str| match claims.get(name) {
             None => Ok(None),
             Some(Value::Number(number)) => Ok(number.as_f64()),
-            Some(_) => invalid(format!("The '{name}' claim is no number")),
+            Some(_) => invalid_token(format!("The '{name}' claim is no number")),
         };
         let principal = match claims.get(&self.principal_claim) {
-            None => return invalid(format!("Required claim missing: {}", self.principal_claim)),
+            None => {
+                return invalid_token(format!("Required claim missing: {}", self.principal_claim));
+            }
             Some(Value::Number(_) | Value::Array(_)) => {
-                return invalid(format!("The {} claim is no text", self.principal_claim));
+                return invalid_token(format!("The {} claim is no text", self.principal_claim));
             }
             Some(value) => as_text(value),
         };
         if principal.trim().is_empty() {
-            return invalid(format!(
+            return invalid_token(format!(
                 "No principal name in JWT claim: {}",
                 self.principal_claim
             ));
         }
         let Some(expires) = number("exp")? else {
-            return invalid("No expiration time in JWT".to_owned());
+            return invalid_token("No expiration time in JWT".to_owned());
         };
         let issued = number("iat")?;
         let skew_ms = f64::from(self.clock_skew_ms);
         if issued.is_some_and(|issued| issued * 1000.0 > now_ms as f64 + skew_ms) {
-            return invalid("The token is from the future".to_owned());
+            return invalid_token("The token is from the future".to_owned());
         }
         if now_ms as f64 - skew_ms >= expires * 1000.0 {
-            return invalid("The token has expired".to_owned());
+            return invalid_token("The token has expired".to_owned());
         }
         if issued.is_some_and(|issued| expires <= issued) {
-            return invalid("The token expires before it was issued".to_owned());
+            return invalid_token("The token expires before it was issued".to_owned());
         }
         self.check_scope(&claims)?;
         Ok(ValidToken {
@@ -102,7 +104,7 @@ impl UnsecuredValidator {
             None => Vec::new(),
             Some(Value::Array(all)) => all.iter().map(as_text).collect(),
             Some(Value::Number(_)) => {
-                return invalid(format!("The {} claim is no text", self.scope_claim));
+                return invalid_token(format!("The {} claim is no text", self.scope_claim));
             }
             // one text is one element to Java, whatever blanks it has
             Some(one) => vec![as_text(one)],
@@ -128,15 +130,17 @@ fn as_text(value: &Value) -> String {
     }
 }
 
-fn invalid<T>(reason: String) -> Result<T, TokenRefusal> {
+fn invalid_token<T>(reason: String) -> Result<T, TokenRefusal> {
     Err(TokenRefusal::invalid(reason))
 }
 
 /// `HEADER.CLAIMS.`, both JSON in base64.
-fn claims(token: &str) -> Result<Map<String, Value>, TokenRefusal> {
+fn decode_claims(token: &str) -> Result<Map<String, Value>, TokenRefusal> {
     let token = Jwt::read(token)?;
     if token.header("alg") != Some("none") || !token.signature.is_empty() {
-        return invalid("The token is signed, and only unsigned ones are accepted here".to_owned());
+        return invalid_token(
+            "The token is signed, and only unsigned ones are accepted here".to_owned(),
+        );
     }
     Ok(token.claims)
 }
@@ -194,7 +198,7 @@ impl UnsecuredLogin {
     }
 
     /// Writes a token that is issued at this time.
-    pub fn token(&self, now_ms: i64) -> String {
+    pub fn issue_token(&self, now_ms: i64) -> String {
         let (mut claims, now) = (self.claims.clone(), now_ms as f64 / 1000.0);
         let expires = now + f64::from(self.lifetime_seconds);
         claims.insert("exp".to_owned(), expires.into());

@@ -144,14 +144,14 @@ impl Metric {
     }
 
     /// Returns this metric with one more label.
-    pub fn labelled(mut self, name: &str, value: &str) -> Self {
+    pub fn with_label(mut self, name: &str, value: &str) -> Self {
         self.label.push(LabelPair::new(name, value));
         self
     }
 }
 
 impl MetricFamily {
-    pub fn of(name: &str, help: &str, kind: MetricType, metric: Vec<Metric>) -> Self {
+    pub fn with_metrics(name: &str, help: &str, kind: MetricType, metric: Vec<Metric>) -> Self {
         Self {
             name: Some(name.to_owned()),
             help: Some(help.to_owned()),
@@ -161,7 +161,7 @@ impl MetricFamily {
     }
 
     pub fn counter(name: &str, help: &str, value: f64) -> Self {
-        Self::of(
+        Self::with_metrics(
             name,
             help,
             MetricType::Counter,
@@ -170,11 +170,11 @@ impl MetricFamily {
     }
 
     pub fn gauge(name: &str, help: &str, value: f64) -> Self {
-        Self::of(name, help, MetricType::Gauge, vec![Metric::gauge(value)])
+        Self::with_metrics(name, help, MetricType::Gauge, vec![Metric::gauge(value)])
     }
 
     pub fn summary(name: &str, help: &str, count: u64, sum: f64, quantiles: &[(f64, f64)]) -> Self {
         let metric = Metric::summary(count, sum, quantiles);
-        Self::of(name, help, MetricType::Summary, vec![metric])
+        Self::with_metrics(name, help, MetricType::Summary, vec![metric])
     }
 }

@@ -31,7 +31,7 @@ pub fn write_delimited(families: &[MetricFamily], out: &mut BytesMut) {
 }
 
 /// Leaves the samples that are asked for by name (`/metrics?name[]=NAME`); all when no name is given.
-pub fn select(families: &mut Vec<MetricFamily>, names: &[&str]) {
+pub fn retain_named(families: &mut Vec<MetricFamily>, names: &[&str]) {
     if names.is_empty() {
         return;
     }
@@ -54,7 +54,10 @@ pub fn select(families: &mut Vec<MetricFamily>, names: &[&str]) {
 }
 
 /// Families in the format that a request's `Accept` header prefers, and its `Content-Type`.
-pub fn negotiate(accept: Option<&str>, families: &[MetricFamily]) -> (&'static str, BytesMut) {
+pub fn encode_for_accept(
+    accept: Option<&str>,
+    families: &[MetricFamily],
+) -> (&'static str, BytesMut) {
     let mut out = BytesMut::new();
     if prefers_protobuf(accept.unwrap_or_default()) {
         write_delimited(families, &mut out);
@@ -114,7 +117,7 @@ mod tests {
     fn text_is_what_prometheus_reads() {
         let mut text = String::new();
         let mut families = families();
-        families.push(MetricFamily::of(
+        families.push(MetricFamily::with_metrics(
             "reads",
             "help \\ with\nlines",
             MetricType::Counter,
@@ -152,7 +155,7 @@ mod tests {
     fn the_accept_header_decides() {
         let prometheus_with_protobuf = "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited;q=0.7,application/openmetrics-text;version=1.0.0;q=0.6,text/plain;version=0.0.4;q=0.5,*/*;q=0.4";
         assert_eq!(
-            negotiate(Some(prometheus_with_protobuf), &[]).0,
+            encode_for_accept(Some(prometheus_with_protobuf), &[]).0,
             PROTOBUF_TYPE
         );
         for accept in [
@@ -165,7 +168,7 @@ mod tests {
                 "text/plain;q=0.9,application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited;q=0.1",
             ),
         ] {
-            assert_eq!(negotiate(accept, &[]).0, TEXT_TYPE, "{accept:?}");
+            assert_eq!(encode_for_accept(accept, &[]).0, TEXT_TYPE, "{accept:?}");
         }
     }
 }

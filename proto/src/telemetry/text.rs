@@ -38,7 +38,7 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
         .or_else(|| metric.gauge.as_ref().map(|gauge| gauge.value))
         .or_else(|| metric.untyped.as_ref().map(|untyped| untyped.value));
     if let Some(value) = single {
-        sample(
+        write_sample(
             name,
             "",
             &metric.label,
@@ -49,42 +49,55 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
     }
     if let Some(summary) = &metric.summary {
         for quantile in &summary.quantile {
-            let rank = number(quantile.quantile.unwrap_or_default());
+            let rank = format_number(quantile.quantile.unwrap_or_default());
             let extra = Some(("quantile", rank.as_str()));
             let value = quantile.value.unwrap_or_default();
-            sample(name, "", &metric.label, extra, value, out);
+            write_sample(name, "", &metric.label, extra, value, out);
         }
         let (count, sum) = (summary.sample_count, summary.sample_sum);
-        totals(name, metric, count, sum, out);
+        write_totals(name, metric, count, sum, out);
     }
     if let Some(histogram) = &metric.histogram {
         for bucket in &histogram.bucket {
-            let bound = number(bucket.upper_bound.unwrap_or(f64::INFINITY));
+            let bound = format_number(bucket.upper_bound.unwrap_or(f64::INFINITY));
             let extra = Some(("le", bound.as_str()));
-            let count = real(bucket.cumulative_count);
-            sample(name, "_bucket", &metric.label, extra, count, out);
+            let count = count_as_f64(bucket.cumulative_count);
+            write_sample(name, "_bucket", &metric.label, extra, count, out);
         }
         let (count, sum) = (histogram.sample_count, histogram.sample_sum);
-        totals(name, metric, count, sum, out);
+        write_totals(name, metric, count, sum, out);
     }
 }
 
-fn totals(name: &str, metric: &Metric, count: Option<u64>, sum: Option<f64>, out: &mut String) {
+fn write_totals(
+    name: &str,
+    metric: &Metric,
+    count: Option<u64>,
+    sum: Option<f64>,
+    out: &mut String,
+) {
     if count.is_some() {
-        sample(name, "_count", &metric.label, None, real(count), out);
+        write_sample(
+            name,
+            "_count",
+            &metric.label,
+            None,
+            count_as_f64(count),
+            out,
+        );
     }
     if let Some(sum) = sum {
-        sample(name, "_sum", &metric.label, None, sum, out);
+        write_sample(name, "_sum", &metric.label, None, sum, out);
     }
 }
 
 /// A count as Prometheus keeps all values; exact up to 2^53.
 #[allow(clippy::cast_precision_loss, reason = "the format knows only doubles")]
-fn real(count: Option<u64>) -> f64 {
+fn count_as_f64(count: Option<u64>) -> f64 {
     count.unwrap_or_default() as f64
 }
 
-fn sample(
+fn write_sample(
     name: &str,
     suffix: &str,
     labels: &[LabelPair],
@@ -108,11 +121,11 @@ fn sample(
         out.push_str("\",");
     }
     out.push_str(if first { " " } else { "} " });
-    out.push_str(&number(value));
+    out.push_str(&format_number(value));
     out.push('\n');
 }
 
-fn number(value: f64) -> String {
+fn format_number(value: f64) -> String {
     if value == f64::INFINITY {
         return "+Inf".to_owned();
     }

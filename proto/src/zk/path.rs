@@ -35,7 +35,7 @@ fn check(path: &str, sequential: bool) -> Result<(), PathError> {
         return Err(PathError::NoLeadingSlash);
     }
     if sequential {
-        return characters(path, true);
+        return check_characters(path, true);
     }
     if path.len() == 1 {
         return Ok(());
@@ -43,7 +43,7 @@ fn check(path: &str, sequential: bool) -> Result<(), PathError> {
     if path.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
-    characters(path, false)
+    check_characters(path, false)
 }
 
 /// Whether all characters are ordinary ones and no name begins with a dot or has none: then nothing is wrong
@@ -57,7 +57,7 @@ fn is_plain(path: &str) -> bool {
 }
 
 /// `more`: a digit follows the last character.
-fn characters(path: &str, more: bool) -> Result<(), PathError> {
+fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
     if is_plain(path) {
         return Ok(());
     }

@@ -179,7 +179,9 @@ mod tests {
             let service = Service::CLIENTS;
             let client = DigestClient { service };
             let challenge = logins.challenge(ConnId(7));
-            let (proof, answer) = client.answer(&challenge, user, password, "n").unwrap();
+            let (proof, answer) = client
+                .answer_challenge(&challenge, user, password, "n")
+                .unwrap();
             // The nonce is that of its own connection.
             assert!(logins.check(ConnId(8), &answer).is_err());
             let (ids, message) = logins.check(ConnId(7), &answer)?;

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use proto::config_lint::{Unit, number_meant};
+use proto::config_lint::{Unit, intended_number};
 use proto::zk::stat::Stat;
 use proto::zk::watch::EventType;
 use service_common::local_time::LocalTime;
@@ -57,7 +57,7 @@ pub(super) fn event(event: &ZkEvent) -> String {
 
 /// Suggests a number for text that cannot be parsed, where that is clear; Java's message precedes it.
 pub(super) fn instead(text: &str, unit: Unit) -> String {
-    let number = number_meant(text, unit);
+    let number = intended_number(text, unit);
     number.map_or_else(String::new, |number| {
         format!(" (write {number} for {text})")
     })

@@ -17,7 +17,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use proto::properties::{escaped, natural_lines, unmarked};
+use proto::properties::{escape_value, natural_lines, strip_bom_to_latin_1};
 
 use super::quorum::QuorumConfig;
 
@@ -86,7 +86,7 @@ fn lines(quorum: &QuorumConfig, version: bool) -> String {
 /// zoo.cfg without the lines that the dynamic file has, and with that file's name. Comments stay, unlike in
 /// Java, and so do letters of any encoding.
 fn edited(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec<u8> {
-    let text = unmarked(file);
+    let text = strip_bom_to_latin_1(file);
     let mut out = Vec::with_capacity(text.len());
     let mut dropping = false;
     let mut continued = false;
@@ -105,7 +105,7 @@ fn edited(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec<u8> {
             out.push(b'\n');
         }
     }
-    let named = escaped(&dynamic.display().to_string());
+    let named = escape_value(&dynamic.display().to_string());
     out.extend(format!("dynamicConfigFile={named}\n").into_bytes());
     out
 }

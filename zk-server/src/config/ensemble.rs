@@ -146,7 +146,7 @@ fn dynamic_members(
     multi: bool,
 ) -> Result<QuorumConfig, ConfigError> {
     set.check_dynamic(file);
-    if let Some(place) = file.place("version") {
+    if let Some(place) = file.location_of("version") {
         return Err(ConfigError::invalid(format!(
             "{place}: dynamic file shouldn't have version inside: take the line out."
         )));
@@ -181,7 +181,7 @@ fn version_of(file: &Path) -> i64 {
 /// Whether these servers make an ensemble (Java: `parseDynamicConfig`, `isDistributed`).
 fn judge(set: &mut Settings, quorum: &QuorumConfig) -> Result<bool, ConfigError> {
     let standalone = set.bool("standaloneEnabled");
-    let voters = quorum.voters();
+    let voters = quorum.voter_count();
     let refuse = |place: String, why: &str| Err(ConfigError::invalid(format!("{place}: {why}.")));
     if voters == 0 && !standalone {
         return refuse(

@@ -23,7 +23,7 @@ use super::settings::{Config, Sources};
 pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigError> {
     let text = read(path)?;
     let cfg = parse(path, &text)?;
-    let dynamic = match cfg.trimmed("dynamicConfigFile") {
+    let dynamic = match cfg.trimmed_value("dynamicConfigFile") {
         Some(name) => {
             let name = Path::new(name);
             let text = read(name).map_err(|error| not_found(error, &cfg))?;
@@ -36,7 +36,7 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
         _ => None,
     };
     let myid = myid(&cfg)?;
-    let no_data_dir = match cfg.trimmed("dataDir") {
+    let no_data_dir = match cfg.trimmed_value("dataDir") {
         Some(dir) if myid.is_none() => no_folder(Path::new(dir)),
         _ => None,
     };
@@ -79,13 +79,13 @@ pub fn value(path: &Path, key: &str) -> Result<Option<String>, ConfigError> {
     let cfg = parse(path, &read(path)?)?;
     match key {
         "myid" => Ok(myid(&cfg)?.map(|text| trim(&text).to_owned())),
-        key => Ok(cfg.trimmed(key).map(str::to_owned)),
+        key => Ok(cfg.trimmed_value(key).map(str::to_owned)),
     }
 }
 
 /// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
 fn left_behind(cfg: &Properties, key: &str) -> Option<String> {
-    let (place, text) = (cfg.place(key)?, cfg.trimmed(key)?);
+    let (place, text) = (cfg.location_of(key)?, cfg.trimmed_value(key)?);
     let former = text.trim();
     let has_data = former != text && Path::new(former).join("version-2").exists();
     has_data.then(|| {
@@ -99,7 +99,7 @@ fn left_behind(cfg: &Properties, key: &str) -> Option<String> {
 /// With what explains that `dynamicConfigFile` names no file: an accent in its name, a comment behind it.
 fn not_found(mut error: ConfigError, cfg: &Properties) -> ConfigError {
     let place = cfg
-        .place("dynamicConfigFile")
+        .location_of("dynamicConfigFile")
         .map(|place| place.to_string());
     let place = place.unwrap_or_default();
     for warning in misreadings(cfg) {
@@ -132,7 +132,7 @@ fn parse(path: &Path, text: &[u8]) -> Result<Properties, ConfigError> {
 /// Reads the JAAS file, if one is named.
 fn jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, ConfigError> {
     const KEY: &str = "java.security.auth.login.config";
-    let (path, source) = match (flags.get(KEY), cfg.trimmed(KEY)) {
+    let (path, source) = match (flags.get(KEY), cfg.trimmed_value(KEY)) {
         (Some((path, source)), _) => (path, source),
         (None, Some(path)) => (path, "zoo.cfg"),
         (None, None) => return Ok(None),
@@ -159,7 +159,7 @@ fn jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, ConfigEr
 
 /// The first line of `myid`; a standalone server needs none.
 fn myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
-    let Some(dir) = cfg.trimmed("dataDir") else {
+    let Some(dir) = cfg.trimmed_value("dataDir") else {
         return Ok(None);
     };
     let path = Path::new(dir).join("myid");

@@ -1,8 +1,10 @@
 //! Lays zoo.cfg over the system properties as Java does, and reads typed values out of the result.
 //! A line `KEY=value` that zoo.cfg does not know becomes the property `zookeeper.KEY`.
 
-use proto::config_lint::{Shape, Stray, Unit, invisible_key, misread, number_meant, visible_key};
-use proto::properties::{Place, Properties, Repeated, decode_long, nearest};
+use proto::config_lint::{
+    Shape, Stray, Unit, intended_key, intended_number, invisible_key_warning, lint_value,
+};
+use proto::properties::{Place, Properties, Repeated, decode_long, nearest_key};
 use proto::text::{is_word, trim};
 
 use super::error::ConfigError;
@@ -276,10 +278,10 @@ impl Settings {
         self.warnings.extend(misreadings(file));
         self.warnings.extend(repeated(file));
         for property in file.iter() {
-            let meant = visible_key(property).filter(|key| keys::find(key).is_some());
+            let meant = intended_key(property).filter(|key| keys::find(key).is_some());
             if let Some(key) = meant {
                 let (source, line) = (file.source(), property.line);
-                let what = invisible_key(property, &key);
+                let what = invisible_key_warning(property, &key);
                 self.warnings
                     .push(format!("{source}, line {line}: {what}."));
             }
@@ -344,17 +346,17 @@ impl Settings {
 
     fn unknown(&mut self, name: &str) {
         let property = self.cfg.iter().find(|p| trim(&p.key) == name);
-        let meant = property.and_then(|p| Some((p, visible_key(p)?)));
+        let meant = property.and_then(|p| Some((p, intended_key(p)?)));
         if let Some((property, key)) = meant.filter(|(_, key)| keys::find(key).is_some()) {
             let (source, line) = (self.cfg.source(), property.line);
-            let what = invisible_key(property, &key);
+            let what = invisible_key_warning(property, &key);
             self.warnings
                 .push(format!("{source}, line {line}: {what}."));
             return;
         }
         let place = self
             .cfg
-            .place(name)
+            .location_of(name)
             .map_or_else(|| self.cfg.source().to_string(), |place| place.to_string());
         let bare = name.strip_prefix("zookeeper.").unwrap_or(name);
         let intended = keys::all().find(|key| key.name.eq_ignore_ascii_case(bare));
@@ -368,7 +370,7 @@ impl Settings {
                 "{place}: {name} names no server of an ensemble: write {}, with a dot.",
                 name.replacen("server", "server.", 1)
             )),
-            None => match nearest(bare, names) {
+            None => match nearest_key(bare, names) {
                 Some(key) => self.warnings.push(format!(
                     "{place}: {name} is not a key of ZooKeeper and has no effect: did you mean {key}?"
                 )),
@@ -476,7 +478,7 @@ pub(super) fn misreadings(file: &Properties) -> Vec<String> {
             false => Shape::One,
         };
         let (source, line) = (file.source(), property.line);
-        let found = misread(property, shape).into_iter();
+        let found = lint_value(property, shape).into_iter();
         warnings.extend(found.map(|what| format!("{source}, line {line}: {what}.")));
     }
     warnings
@@ -503,7 +505,7 @@ fn stray(text: &str) -> String {
 
 /// The number to write, where one is meant.
 fn instead(name: &str, text: &str) -> String {
-    let number = number_meant(text, Unit::of_key(name));
+    let number = intended_number(text, Unit::from_key(name));
     number.map_or_else(String::new, |number| format!(", {number}"))
 }
 

@@ -209,7 +209,7 @@ pub(super) fn quorum_auth(
             account,
             service: Service::parse(&set.text("quorum.auth.kerberos.servicePrincipal")),
         }),
-        false => Login::of_module(&learner).map(PeerLogin::Password),
+        false => Login::from_module(&learner).map(PeerLogin::Password),
     };
     let login = match set.bool(LEARNER) {
         true => Some(login.map_err(|why| {

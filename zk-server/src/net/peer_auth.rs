@@ -105,8 +105,12 @@ async fn send_password(
     if challenge.status == AuthStatus::Error {
         return Err("it refuses DIGEST-MD5: its log has the reason".to_owned());
     }
-    let answer =
-        DigestClient { service }.answer(&challenge.token, user, password, &random_nonce()?);
+    let answer = DigestClient { service }.answer_challenge(
+        &challenge.token,
+        user,
+        password,
+        &random_nonce()?,
+    );
     let (proof, response) = answer.map_err(|why| why.to_string())?;
     send(stream, AuthStatus::InProgress, &response).await?;
     let last = receive(stream, buffer).await?;

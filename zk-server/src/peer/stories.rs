@@ -295,8 +295,8 @@ fn a_configuration_proposed_before_uptodate_is_in_its_file_when_it_is_logged() {
     let packets = [
         QuorumPacket::leader_info(5),
         QuorumPacket::new(PacketType::Diff, 0),
-        QuorumPacket::with(PacketType::NewLeader, 5 << 32, first.into_bytes()),
-        QuorumPacket::with(PacketType::Proposal, logged.0, proposal),
+        QuorumPacket::with_data(PacketType::NewLeader, 5 << 32, first.into_bytes()),
+        QuorumPacket::with_data(PacketType::Proposal, logged.0, proposal),
         QuorumPacket::new(PacketType::UpToDate, -1),
     ];
     for packet in packets {
@@ -340,7 +340,7 @@ fn inapplicable_transaction_is_not_logged() {
     for packet in [
         QuorumPacket::leader_info(5),
         QuorumPacket::new(PacketType::Diff, zxid),
-        QuorumPacket::with(PacketType::Proposal, zxid, record),
+        QuorumPacket::with_data(PacketType::Proposal, zxid, record),
         QuorumPacket::new(PacketType::Commit, zxid),
     ] {
         let discovers = packet.kind == PacketType::LeaderInfo;

@@ -312,7 +312,7 @@ impl ObserverMaster {
             observer.sent += 1;
             observer.last_zxid = zxid;
             let packet = match leader {
-                None => QuorumPacket::with(PacketType::Inform, zxid, record.clone()),
+                None => QuorumPacket::with_data(PacketType::Inform, zxid, record.clone()),
                 Some(leader) => QuorumPacket::inform_and_activate(zxid, leader, record),
             };
             send(link, packet, out);

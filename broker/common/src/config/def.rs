@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use proto::config_lint::{Unit, number_meant};
+use proto::config_lint::{Unit, intended_number};
 use proto::text::{is_word, trim};
 
 /// The type of a value (ConfigDef.Type).
@@ -271,7 +271,7 @@ impl Key {
         let number = |min: i64, max: i64, name: &str| {
             let number = text.parse::<i64>().ok().filter(|n| (min..=max).contains(n));
             number.map(Value::Number).ok_or_else(|| {
-                let meant = number_meant(text, Unit::of_key(self.name));
+                let meant = intended_number(text, Unit::from_key(self.name));
                 match meant.filter(|n| (min..=max).contains(n)) {
                     Some(meant) => format!("Not a number of type {name}: write {meant}"),
                     None => format!("Not a number of type {name}"),

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::config_lint::{Shape, invisible_key, misread, visible_key};
-use proto::properties::{Properties, Property, nearest};
+use proto::config_lint::{Shape, intended_key, invisible_key_warning, lint_value};
+use proto::properties::{Properties, Property, nearest_key};
 use proto::text::trim;
 
 use super::authorizer;
@@ -78,8 +78,8 @@ impl Settings {
         };
         let (mut file, mut overrides) = (self.file.clone(), self.overrides.clone());
         let done = file
-            .replace(expand)
-            .and_then(|()| overrides.replace(expand));
+            .replace_values(expand)
+            .and_then(|()| overrides.replace_values(expand));
         done.map_err(|(key, why)| self.invalid(&key, why))?;
         (self.file, self.overrides) = (file, overrides);
         Ok(self)
@@ -140,7 +140,11 @@ impl Settings {
         if self.dynamic_broker.contains_key(name) || self.dynamic_default.contains_key(name) {
             return "dynamic broker configuration (kafka-configs)".into();
         }
-        let place = |name| self.overrides.place(name).or_else(|| self.file.place(name));
+        let place = |name| {
+            self.overrides
+                .location_of(name)
+                .or_else(|| self.file.location_of(name))
+        };
         let place = place(name).or_else(|| place(twin(name)?));
         place.map_or_else(|| self.file.source().to_string(), |place| place.to_string())
     }
@@ -198,11 +202,11 @@ impl Settings {
         let written = self.names().into_iter();
         let unknown = written.filter(|name| keys::broker_key(name).is_none());
         let all = self.file.iter();
-        let hidden = all.filter(|property| visible_key(property).as_deref() == Some(name));
+        let hidden = all.filter(|property| intended_key(property).as_deref() == Some(name));
         if let Some(property) = hidden.last() {
             let place = self.place(&property.key);
-            problem = format!("{place}: {}", invisible_key(property, name));
-        } else if let Some(meant) = nearest(name, unknown) {
+            problem = format!("{place}: {}", invisible_key_warning(property, name));
+        } else if let Some(meant) = nearest_key(name, unknown) {
             let place = self.place(meant);
             problem = format!("{place} has {meant}, which is not a key of Kafka; {problem}");
         }
@@ -232,7 +236,7 @@ impl Settings {
             _ => Shape::One,
         };
         let property = self.overrides.get(name).or_else(|| self.file.get(name));
-        property.map_or_else(Vec::new, |property| misread(property, shape))
+        property.map_or_else(Vec::new, |property| lint_value(property, shape))
     }
 
     /// Every name that the operator set, in any layer.
@@ -333,19 +337,23 @@ impl Settings {
             ));
         }
         let hidden = self.file.get(name).and_then(|property| {
-            let key = visible_key(property)?;
-            keys::broker_key(&key).map(|key| invisible_key(property, key.name))
+            let key = intended_key(property)?;
+            keys::broker_key(&key).map(|key| invisible_key_warning(property, key.name))
         });
         let known = keys::broker_keys()
             .map(|key| key.name)
             .chain(authorizer::KEYS);
         hidden.or_else(|| {
-            Some(match nearest(listener_key(name).unwrap_or(name), known) {
-                Some(key) => {
-                    format!("{name} is not a key of Kafka and has no effect: did you mean {key}?")
-                }
-                None => format!("{name} is not a key of Kafka; kept, and unused"),
-            })
+            Some(
+                match nearest_key(listener_key(name).unwrap_or(name), known) {
+                    Some(key) => {
+                        format!(
+                            "{name} is not a key of Kafka and has no effect: did you mean {key}?"
+                        )
+                    }
+                    None => format!("{name} is not a key of Kafka; kept, and unused"),
+                },
+            )
         })
     }
 

@@ -74,7 +74,7 @@ pub(super) fn cleaner<'a>(
         let of_dir = |dir: &Path| {
             let of = figures.uncleanable.get(dir).copied().unwrap_or_default();
             // quoted, as in the name of Java's MBean
-            Metric::gauge(value(of)).labelled("logDirectory", &format!("\"{}\"", dir.display()))
+            Metric::gauge(value(of)).with_label("logDirectory", &format!("\"{}\"", dir.display()))
         };
         let name = format!("kafka_log_logcleanermanager_{name}");
         out.gauges(&name, help, dirs.clone().map(of_dir).collect());

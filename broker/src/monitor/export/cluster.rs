@@ -35,7 +35,7 @@ pub(super) fn brokers(broker: &Broker, out: &mut Out) {
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let counts = topics.iter().map(|topic| {
         let count = count_of(topic.partitions.len());
-        Metric::gauge(count).labelled("topic", &topic.name)
+        Metric::gauge(count).with_label("topic", &topic.name)
     });
     out.gauges(
         "kafka_topic_partitions",

@@ -154,7 +154,7 @@ fn queues(figures: &Figures, out: &mut Out) {
         count_of(figures.events),
     );
     let each = figures.channels.iter().map(|(broker, waiting)| {
-        Metric::gauge(count_of(*waiting)).labelled("broker_id", &broker.to_string())
+        Metric::gauge(count_of(*waiting)).with_label("broker_id", &broker.to_string())
     });
     out.gauges(
         "kafka_controller_controllerchannelmanager_queuesize",

@@ -15,9 +15,9 @@ pub(super) async fn fetchers(broker: &Broker, out: &mut Out) {
     let lags = reports.iter().flat_map(|(name, report)| {
         report.lags.iter().map(move |(at, behind)| {
             Metric::gauge(lag(*behind))
-                .labelled("clientId", name)
-                .labelled("topic", &at.topic)
-                .labelled("partition", &at.partition.to_string())
+                .with_label("clientId", name)
+                .with_label("topic", &at.topic)
+                .with_label("partition", &at.partition.to_string())
         })
     });
     out.gauges(
@@ -48,7 +48,7 @@ pub(super) async fn fetchers(broker: &Broker, out: &mut Out) {
         ),
     ] {
         let name = format!("kafka_server_replicafetchermanager_{name}");
-        let metric = Metric::gauge(value).labelled("clientId", "Replica");
+        let metric = Metric::gauge(value).with_label("clientId", "Replica");
         out.gauges(&name, help, vec![metric]);
     }
 }

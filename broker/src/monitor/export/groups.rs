@@ -14,14 +14,14 @@ pub(super) fn groups(all: &[GroupLag], out: &mut Out) {
     let (mut members, mut offsets, mut offset_sums) = (Vec::new(), Vec::new(), Vec::new());
     let (mut lags, mut lag_sums) = (Vec::new(), Vec::new());
     for group in all {
-        let of_group = |value| Metric::gauge(value).labelled("consumergroup", &group.group_id);
+        let of_group = |value| Metric::gauge(value).with_label("consumergroup", &group.group_id);
         members.push(of_group(count_of(group.members)));
         for (topic, partitions) in &group.topics {
-            let of_topic = |value| of_group(value).labelled("topic", topic);
+            let of_topic = |value| of_group(value).with_label("topic", topic);
             let (mut offset_sum, mut lag_sum) = (0, 0);
             for one in partitions {
                 let of_partition = |value| {
-                    of_topic(signed(value)).labelled("partition", &one.partition.to_string())
+                    of_topic(signed(value)).with_label("partition", &one.partition.to_string())
                 };
                 // -1 as Kafka Exporter has it: no offset is committed
                 offsets.push(of_partition(one.committed.unwrap_or(-1)));

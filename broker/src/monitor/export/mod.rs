@@ -71,7 +71,8 @@ impl Out {
 
     fn family(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
         if !metrics.is_empty() {
-            self.0.push(MetricFamily::of(name, help, kind, metrics));
+            self.0
+                .push(MetricFamily::with_metrics(name, help, kind, metrics));
         }
     }
 
@@ -84,7 +85,7 @@ impl Out {
                 .zip(histogram.quantiles)
                 .map(|((rank, _), value)| {
                     let metric = labelled(Metric::gauge(value), &histogram.labels);
-                    metric.labelled("quantile", rank)
+                    metric.with_label("quantile", rank)
                 })
         });
         let recent = format!("{help}; percentiles of the last minutes");
@@ -119,7 +120,7 @@ struct Histogram {
 }
 
 fn labelled(metric: Metric, labels: &[(&'static str, String)]) -> Metric {
-    labels
-        .iter()
-        .fold(metric, |metric, (name, value)| metric.labelled(name, value))
+    labels.iter().fold(metric, |metric, (name, value)| {
+        metric.with_label(name, value)
+    })
 }

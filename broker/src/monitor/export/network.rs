@@ -29,7 +29,7 @@ fn connections(broker: &Broker, out: &mut Out) {
     let mut blocked = Vec::new();
     for (name, meters) in broker.metrics.listeners.all() {
         let (in_all, gone) = meters.counts();
-        let labelled = |metric: Metric| metric.labelled("listener", &name);
+        let labelled = |metric: Metric| metric.with_label("listener", &name);
         open.push(labelled(Metric::gauge(real(in_all - gone))));
         accepted.push(labelled(Metric::counter(real(in_all))));
         closed.push(labelled(Metric::counter(real(gone))));
@@ -57,7 +57,7 @@ fn certificates(broker: &Broker, out: &mut Out) {
     let listeners = broker.metrics.listeners.all();
     let days = listeners.iter().filter_map(|(name, meters)| {
         let days = meters.certificate_days_left()?;
-        Some(Metric::gauge(days as f64).labelled("listener", name))
+        Some(Metric::gauge(days as f64).with_label("listener", name))
     });
     let days: Vec<Metric> = days.collect();
     if !days.is_empty() {
@@ -97,7 +97,7 @@ fn threads(broker: &Broker, out: &mut Out) {
     let each = idle
         .iter()
         .enumerate()
-        .map(|(at, share)| Metric::gauge(*share).labelled("networkProcessor", &at.to_string()));
+        .map(|(at, share)| Metric::gauge(*share).with_label("networkProcessor", &at.to_string()));
     out.gauges(
         "kafka_network_processor_idlepercent",
         "Share of its time that a network thread idles, 0 to 1",

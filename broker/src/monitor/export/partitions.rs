@@ -85,7 +85,7 @@ async fn directories(broker: &Broker, out: &mut Out) {
     let each = dirs.iter().map(|(dir, failed)| {
         // quoted, as in the name of Java's MBean
         let name = format!("\"{}\"", dir.display());
-        Metric::gauge(f64::from(u8::from(*failed))).labelled("logDirectory", &name)
+        Metric::gauge(f64::from(u8::from(*failed))).with_label("logDirectory", &name)
     });
     out.gauges(
         "kafka_log_logmanager_logdirectoryoffline",
@@ -102,7 +102,7 @@ async fn space(broker: &Broker, out: &mut Out) {
     let each = |value: fn(&(u64, u64)) -> u64| {
         let metrics = dirs.iter().map(|(dir, space)| {
             let name = format!("\"{}\"", dir.display());
-            Metric::gauge(real(value(space))).labelled("logDirectory", &name)
+            Metric::gauge(real(value(space))).with_label("logDirectory", &name)
         });
         metrics.collect()
     };
@@ -120,8 +120,8 @@ async fn space(broker: &Broker, out: &mut Out) {
 
 pub(super) fn of_partition(value: f64, topic: &str, partition: i32) -> Metric {
     Metric::gauge(value)
-        .labelled("topic", topic)
-        .labelled("partition", &partition.to_string())
+        .with_label("topic", topic)
+        .with_label("partition", &partition.to_string())
 }
 
 fn logs(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {

@@ -59,9 +59,9 @@ pub(super) fn quotas(broker: &Broker, out: &mut Out) {
         let metrics = found.filter_map(|figures| {
             let value = Some(figure(figures)).filter(|value| !value.is_nan())?;
             let metric = Metric::gauge(value)
-                .labelled("resource", &format!("{:?}", figures.kind))
-                .labelled("user", &figures.user)
-                .labelled("clientId", &figures.client);
+                .with_label("resource", &format!("{:?}", figures.kind))
+                .with_label("user", &figures.user)
+                .with_label("clientId", &figures.client);
             Some(metric)
         });
         out.gauges(

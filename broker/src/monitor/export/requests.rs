@@ -29,8 +29,8 @@ pub(super) fn requests(broker: &Broker, out: &mut Out) {
         for (version, count) in &figures.versions {
             counts.push(
                 Metric::counter(real(*count))
-                    .labelled("request", figures.request)
-                    .labelled("version", &version.to_string()),
+                    .with_label("request", figures.request)
+                    .with_label("version", &version.to_string()),
             );
         }
     }
@@ -52,8 +52,8 @@ pub(super) fn requests(broker: &Broker, out: &mut Out) {
     let errors = broker.metrics.requests.error_figures();
     let errors = errors.into_iter().map(|(request, code, count)| {
         Metric::counter(real(count))
-            .labelled("request", request)
-            .labelled("error", &code.to_string())
+            .with_label("request", request)
+            .with_label("error", &code.to_string())
     });
     let help = "Error codes in answers, NONE included, by API";
     out.counters(&format!("{PREFIX}_errors_total"), help, errors.collect());

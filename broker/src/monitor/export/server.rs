@@ -104,7 +104,7 @@ fn waiting(broker: &Broker, out: &mut Out) {
         let (requests, partitions) = meter.now();
         let of = |n: i64| {
             let n = real(u64::try_from(n).unwrap_or(0));
-            Metric::gauge(n).labelled("delayedOperation", name)
+            Metric::gauge(n).with_label("delayedOperation", name)
         };
         operations.push(of(requests));
         watched.push(of(partitions));
@@ -122,7 +122,7 @@ fn waiting(broker: &Broker, out: &mut Out) {
     out.counters(
         "kafka_server_delayedfetchmetrics_expires_total",
         "Fetches that waited as long as they wanted",
-        vec![expires.labelled("fetcherType", "consumer")],
+        vec![expires.with_label("fetcherType", "consumer")],
     );
 }
 
@@ -221,11 +221,9 @@ pub(super) fn topics(broker: &Broker, out: &mut Out) {
     let topics = stats.topics();
     for (name, help, value) in METERS {
         let mut metrics = vec![Metric::counter(real(value(stats.all())))];
-        metrics.extend(
-            topics.iter().map(|(topic, meters)| {
-                Metric::counter(real(value(meters))).labelled("topic", topic)
-            }),
-        );
+        metrics.extend(topics.iter().map(|(topic, meters)| {
+            Metric::counter(real(value(meters))).with_label("topic", topic)
+        }));
         let name = format!("kafka_server_brokertopicmetrics_{name}_total");
         out.family(&name, help, MetricType::Counter, metrics);
     }

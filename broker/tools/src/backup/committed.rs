@@ -51,7 +51,7 @@ impl Survey {
             let header = batch.header;
             if header.is_control() {
                 let marker = records(&batch, 0, &mut scratch)?.next().transpose()?;
-                let kind = marker.as_ref().map(ControlType::of).transpose()?;
+                let kind = marker.as_ref().map(ControlType::from_record).transpose()?;
                 // Compaction empties a marker only after it has removed the transaction's records.
                 if let Some(transaction) = open.remove(&header.producer_id) {
                     survey.end(transaction, kind == Some(ControlType::Commit));

@@ -14,7 +14,7 @@ use super::facts::{Certificate, Kind};
 pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
     let store = |name: &str| {
         let value = |end: &str| {
-            let value = file.trimmed(&format!("{prefix}{name}.{end}"));
+            let value = file.trimmed_value(&format!("{prefix}{name}.{end}"));
             value.filter(|value| !value.is_empty()).map(str::to_owned)
         };
         let in_file = value("passwordPath").map(|path| Password::File(path.into()));

@@ -79,7 +79,9 @@ pub(crate) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
         )));
     };
     // members that were changed while the ensemble ran
-    let dynamic = properties.trimmed("dynamicConfigFile").map(str::to_owned);
+    let dynamic = properties
+        .trimmed_value("dynamicConfigFile")
+        .map(str::to_owned);
     if let Some(members) = dynamic.and_then(|file| read(&file).ok()) {
         for member in members.iter() {
             properties.set(member.key.clone(), member.value.clone(), 0);

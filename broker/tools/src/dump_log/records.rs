@@ -302,14 +302,16 @@ fn print_record(
 
 fn print_control(record: &Record<'_>, out: &mut impl Write) -> Result<(), Stop> {
     let unreadable = |e: RecordsError| Stop::File(Failure(e.to_string()));
-    match EndTxnMarker::of(record).map_err(unreadable)? {
+    match EndTxnMarker::from_record(record).map_err(unreadable)? {
         Some(marker) => {
             let kind = if marker.commit { "COMMIT" } else { "ABORT" };
             let epoch = marker.coordinator_epoch;
             write!(out, " endTxnMarker: {kind} coordinatorEpoch: {epoch}")?;
         }
         None => {
-            if let ControlType::Other(number) = ControlType::of(record).map_err(unreadable)? {
+            if let ControlType::Other(number) =
+                ControlType::from_record(record).map_err(unreadable)?
+            {
                 write!(out, " controlType: UNKNOWN({number})")?;
             }
         }

@@ -1,7 +1,7 @@
 //! Times as the flags of `kafka-consumer-groups` write them (Java: `Utils.getDateTime`,
 //! `Duration.parse`), and shorter where that is clear: `7d`, `2026-12-20T10:00`.
 
-use proto::config_lint::{Unit, number_meant};
+use proto::config_lint::{Unit, intended_number};
 
 use crate::Failure;
 
@@ -106,7 +106,7 @@ pub(super) fn duration(text: &str) -> Result<i64, Failure> {
     if let Some(ms) = parse_duration(text) {
         return Ok(ms);
     }
-    let short = number_meant(text, Unit::Time(1.0));
+    let short = intended_number(text, Unit::Time(1.0));
     match short.filter(|_| text.ends_with(char::is_alphabetic)) {
         Some(ms) => {
             let seconds = ms / 1000;

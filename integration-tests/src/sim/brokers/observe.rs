@@ -104,7 +104,7 @@ impl World {
             let mut scratch = Vec::new();
             let record = batch.records(&mut scratch, 1 << 20).ok();
             let record = record.and_then(|mut all| all.next()?.ok());
-            let marker = record.and_then(|record| EndTxnMarker::of(&record).ok()?);
+            let marker = record.and_then(|record| EndTxnMarker::from_record(&record).ok()?);
             if let Some(EndTxnMarker { commit, .. }) = marker {
                 self.see(&Seen::Ends {
                     partition,

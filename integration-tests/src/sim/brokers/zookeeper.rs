@@ -258,10 +258,10 @@ impl World {
         let now = self.now / MS;
         if let Some(link) = self.sessions.get_mut(&id) {
             match tried {
-                Tried::Connected => link.session.connected(now),
+                Tried::Connected => link.session.on_connected(now),
                 _ => {
                     link.conn = None;
-                    link.session.disconnected(now);
+                    link.session.on_disconnected(now);
                 }
             }
         }
@@ -288,7 +288,7 @@ impl World {
         if let Some(link) = self.sessions.get_mut(&id) {
             link.conn = None;
             link.input.clear();
-            link.session.disconnected(now);
+            link.session.on_disconnected(now);
         }
         self.drive(id);
     }

@@ -117,7 +117,7 @@ impl World {
         let newcomer = (!outside.is_empty()).then(|| *rng.pick(&outside));
         let votes = member.role == Role::Participant;
         // One damaged server must not be too much.
-        let spare = config.voters() > 3;
+        let spare = config.voter_count() > 3;
         let participant = |id| (id, line(id, 2888, "participant"));
         match (rng.below(6), newcomer) {
             (0, Some(id)) => {

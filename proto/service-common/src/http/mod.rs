@@ -98,8 +98,8 @@ impl Response {
     pub fn metrics(request: &Request, mut families: Vec<MetricFamily>) -> Self {
         let names = request.query.iter().filter(|(name, _)| name == "name[]");
         let names: Vec<&str> = names.map(|(_, value)| value.as_str()).collect();
-        telemetry::select(&mut families, &names);
-        let (kind, body) = telemetry::negotiate(request.accept.as_deref(), &families);
+        telemetry::retain_named(&mut families, &names);
+        let (kind, body) = telemetry::encode_for_accept(request.accept.as_deref(), &families);
         Self::new(200, kind, body.freeze())
     }
 

@@ -473,7 +473,7 @@ impl Connection {
     ) -> Result<(i32, Vec<Segment>), CallError> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let client_id = Some(self.options.client_id.clone());
-        let frame = frame::request(version, id, client_id, request)
+        let frame = frame::encode_request(version, id, client_id, request)
             .map_err(|error| CallError::Encode { api: R::KEY, error })?;
         Ok((id, frame.into_segments()))
     }

@@ -432,7 +432,7 @@ fn is_abort(
     scratch: &mut Vec<u8>,
 ) -> Result<bool, proto::records::RecordsError> {
     match batch.records(scratch, MAX_BATCH)?.next() {
-        Some(record) => Ok(ControlType::of(&record?)? == ControlType::Abort),
+        Some(record) => Ok(ControlType::from_record(&record?)? == ControlType::Abort),
         None => Ok(false),
     }
 }

@@ -467,7 +467,7 @@ impl<'a> Exchange<'a> {
     async fn call<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
         self.next_id += 1;
         let client_id = Some(self.client_id.clone());
-        let frame = frame::request(version, self.next_id, client_id, request);
+        let frame = frame::encode_request(version, self.next_id, client_id, request);
         let frame = frame.map_err(io::Error::other)?.into_bytes();
         let answer = self.exchange(&frame.unwrap_or_default()).await?;
         let (_, answer) = frame::read_response::<R>(&answer, version).map_err(io::Error::other)?;

@@ -135,7 +135,7 @@ impl TokenSource {
     /// Gets a token, and returns the first message of a login. An error of the kind `InvalidData` is final.
     pub async fn begin(&self) -> io::Result<(OauthClient, Vec<u8>)> {
         let token = match &self.origin {
-            Origin::Unsecured(login) => Ok(login.token(now_ms())),
+            Origin::Unsecured(login) => Ok(login.issue_token(now_ms())),
             Origin::File(file) => {
                 let text = file.read(None).await;
                 text.map(|text| trim(&String::from_utf8_lossy(&text)).to_owned())

@@ -84,7 +84,7 @@ impl LoginProperties {
             client.kerberos = Some(KerberosLogin { account, server });
             return Ok(());
         }
-        let login = Login::of_module(module).map_err(invalid)?;
+        let login = Login::from_module(module).map_err(invalid)?;
         if self.is_fips {
             return Err(format!(
                 "zookeeper.fips-mode=true forbids the login by DIGEST-MD5 that {path} asks for: take one of them out"

@@ -333,7 +333,7 @@ impl Task {
             Woken::Step(step) => self.step(now, step),
             Woken::Probed(read_write) => {
                 self.probe = None;
-                self.session.probed(now, read_write);
+                self.session.on_probe_result(now, read_write);
             }
             Woken::EventRoom | Woken::Timeout => {}
         }
@@ -350,14 +350,14 @@ impl Task {
     fn step(&mut self, now: u64, step: Step) {
         match step {
             Step::LookedUp(Ok(found)) => {
-                self.session.looked_up(now);
+                self.session.on_lookup_done(now);
                 self.connection = Connection::Dialing(Box::pin(dial(found, self.tls.clone())));
             }
             Step::Dialed(Ok(stream)) => {
                 tracing::debug!(peer = ?stream.peer_addr().ok(), "connected to ZooKeeper");
                 let Some(KerberosLogin { account, server }) = &self.kerberos else {
                     self.open(stream);
-                    return self.session.connected(now);
+                    return self.session.on_connected(now);
                 };
                 let service = server.of(&self.host, stream.peer_addr().ok().map(|at| at.ip()));
                 let begun = ClientExchange::begin(account.clone(), service);
@@ -368,7 +368,7 @@ impl Task {
                 let (stream, exchange) = *ticket;
                 let exchange: Box<dyn Exchange> = Box::new(exchange);
                 self.open(stream);
-                self.session.connected_with(now, Some(exchange));
+                self.session.on_connected_with(now, Some(exchange));
             }
             Step::Ticket(Err(error)) if error.is_transient => {
                 self.failed(error);
@@ -425,7 +425,7 @@ impl Task {
 
     fn drop_connection(&mut self, now: u64) {
         self.connection = Connection::None;
-        self.session.disconnected(now);
+        self.session.on_disconnected(now);
     }
 
     /// Does what the machine asks for.
@@ -448,7 +448,7 @@ impl Task {
                     self.reach.dialing(&server);
                     self.answered = false;
                     self.host.clone_from(&server.host);
-                    self.session.looking_up();
+                    self.session.on_lookup_started();
                     self.connection = Connection::LookingUp(Box::pin(look_up(server)));
                 }
                 Event::HangUp => {

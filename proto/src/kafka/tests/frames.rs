@@ -59,7 +59,8 @@ fn file_regions_and_large_records_are_not_copied() {
             Records::Null,
             Records::Bytes(Bytes::from_static(b"small")),
         ];
-        let frame = frame::response(ApiKey::Fetch, version, 9, &fetched(parts)).expect("fits");
+        let frame =
+            frame::encode_response(ApiKey::Fetch, version, 9, &fetched(parts)).expect("fits");
         let pieces = frame.segments();
         assert_eq!(pieces.len(), 5, "{pieces:?}");
         let Segment::Bytes(shared) = &pieces[1] else {
@@ -80,7 +81,7 @@ fn file_regions_and_large_records_are_not_copied() {
         ];
         let plain = fetched(parts);
         let body = ResponseBody::from(plain.clone());
-        let copied = frame::response_body(version, 9, &body).expect("fits");
+        let copied = frame::encode_response_body(version, 9, &body).expect("fits");
         assert_eq!(copied.into_bytes().expect("no file"), flat);
         assert_eq!(
             frame::read_response::<FetchRequest>(&Bytes::from(flat).slice(4..), version),
@@ -104,7 +105,7 @@ fn a_request_is_read_back_and_its_records_are_slices_of_the_frame() {
         ..Default::default()
     };
     for version in [3, 9] {
-        let frame = frame::request(version, 5, Some("me".into()), &request)
+        let frame = frame::encode_request(version, 5, Some("me".into()), &request)
             .expect("fits")
             .into_bytes()
             .expect("no file");
@@ -213,7 +214,7 @@ fn text_over_the_limit_is_refused_both_ways() {
 fn throttle_time_is_sent_where_the_version_has_it() {
     let told = |version: i16| {
         let (throttled, body) = (ThrottleTime(250), HeartbeatResponse::default());
-        let frame = frame::response_counted(ApiKey::Heartbeat, version, 9, throttled, &body);
+        let frame = frame::encode_response_counted(ApiKey::Heartbeat, version, 9, throttled, &body);
         let frame = frame.expect("fits").0.into_bytes().expect("no file");
         let read = frame::read_response_throttled::<HeartbeatRequest>(&frame.slice(4..), version);
         let (_, throttled, body) = read.expect("a response");

@@ -126,7 +126,7 @@ pub(super) fn slice_of(frame: &Bytes, part: &[u8]) -> Bytes {
     frame.slice_ref(part)
 }
 
-fn strings(list: Vec<&str>) -> Vec<String> {
+fn to_strings(list: Vec<&str>) -> Vec<String> {
     list.into_iter().map(str::to_owned).collect()
 }
 
@@ -202,7 +202,7 @@ pub(super) fn create_op(mode: CreateMode, stat: bool) -> OpCode {
     }
 }
 
-fn call<T>(
+fn new_call<T>(
     op: OpCode,
     path: Option<&str>,
     body: Vec<u8>,
@@ -245,7 +245,7 @@ impl Calls {
     fn path_call<T>(&self, op: OpCode, path: &str, decode: Decode<T>) -> Result<Call<T>, Error> {
         let server_path = self.server_path(path)?;
         let body = PathRequest { path: &server_path }.to_vec();
-        Ok(call(op, Some(path), body, None, decode))
+        Ok(new_call(op, Some(path), body, None, decode))
     }
 
     fn watch_call<T>(
@@ -263,10 +263,10 @@ impl Calls {
         }
         .to_vec();
         let registration = registration.map(|register| register(server_path.into_owned()));
-        Ok(call(op, Some(path), body, registration, decode))
+        Ok(new_call(op, Some(path), body, registration, decode))
     }
 
-    pub(super) fn acl<'a>(&self, path: &str, acl: &'a [OwnedAcl]) -> Cow<'a, [OwnedAcl]> {
+    pub(super) fn effective_acl<'a>(&self, path: &str, acl: &'a [OwnedAcl]) -> Cow<'a, [OwnedAcl]> {
         match self.acls {
             Some(acls) => Cow::Owned(acls(path)),
             None => Cow::Borrowed(acl),
@@ -290,7 +290,7 @@ impl Calls {
             return Err(NO_ACL);
         }
         let server_path = self.chroot.to_server(path);
-        let acl = self.acl(path, acl);
+        let acl = self.effective_acl(path, acl);
         let (path, acl, flags): (&str, _, _) = (&server_path, borrow_acl(&acl), mode.flag());
         Ok(if mode.is_ttl() {
             CreateTtlRequest {
@@ -328,7 +328,13 @@ impl Calls {
                 .to_client(PathResponse::from_bytes(body)?.path)
                 .to_owned())
         };
-        Ok(call(create_op(mode, false), Some(path), body, None, decode))
+        Ok(new_call(
+            create_op(mode, false),
+            Some(path),
+            body,
+            None,
+            decode,
+        ))
     }
 
     /// As [`Self::create`], with the Stat of the new znode (servers from 3.5 on).
@@ -345,7 +351,13 @@ impl Calls {
             let reply = Create2Response::from_bytes(body)?;
             Ok((chroot.to_client(reply.path).to_owned(), reply.stat))
         };
-        Ok(call(create_op(mode, true), Some(path), body, None, decode))
+        Ok(new_call(
+            create_op(mode, true),
+            Some(path),
+            body,
+            None,
+            decode,
+        ))
     }
 
     /// `version` -1 stands for any, here and below.
@@ -360,7 +372,13 @@ impl Calls {
             version,
         }
         .to_vec();
-        Ok(call(OpCode::Delete, Some(path), body, None, decode_nothing))
+        Ok(new_call(
+            OpCode::Delete,
+            Some(path),
+            body,
+            None,
+            decode_nothing,
+        ))
     }
 
     /// The Stat, or the error `NoNode` if the znode does not exist.
@@ -382,7 +400,7 @@ impl Calls {
         }
         .to_vec();
         let registration = watch.then(|| Registration::Data(CONFIG_NODE.to_owned()));
-        call(
+        new_call(
             OpCode::GetData,
             Some(CONFIG_NODE),
             body,
@@ -404,7 +422,13 @@ impl Calls {
             version,
         }
         .to_vec();
-        Ok(call(OpCode::SetData, Some(path), body, None, decode_stat))
+        Ok(new_call(
+            OpCode::SetData,
+            Some(path),
+            body,
+            None,
+            decode_stat,
+        ))
     }
 
     pub fn get_acl(&self, path: &str) -> Result<Call<(Vec<OwnedAcl>, Stat)>, Error> {
@@ -426,7 +450,13 @@ impl Calls {
             version,
         }
         .to_vec();
-        Ok(call(OpCode::SetAcl, Some(path), body, None, decode_stat))
+        Ok(new_call(
+            OpCode::SetAcl,
+            Some(path),
+            body,
+            None,
+            decode_stat,
+        ))
     }
 
     /// The names of the children, in no order, and the Stat.
@@ -438,7 +468,7 @@ impl Calls {
         let register = watch.then_some(Registration::Child as fn(_) -> _);
         self.watch_call(OpCode::GetChildren2, path, register, |_, body| {
             let reply = GetChildren2Response::from_bytes(body)?;
-            Ok((strings(reply.children), reply.stat))
+            Ok((to_strings(reply.children), reply.stat))
         })
     }
 
@@ -453,9 +483,17 @@ impl Calls {
     pub fn get_ephemerals(&self, prefix: &str) -> Result<Call<Vec<String>>, Error> {
         path::validate(prefix)?;
         let body = PathRequest { path: prefix }.to_vec();
-        Ok(call(OpCode::GetEphemerals, None, body, None, |_, body| {
-            Ok(strings(GetEphemeralsResponse::from_bytes(body)?.ephemerals))
-        }))
+        Ok(new_call(
+            OpCode::GetEphemerals,
+            None,
+            body,
+            None,
+            |_, body| {
+                Ok(to_strings(
+                    GetEphemeralsResponse::from_bytes(body)?.ephemerals,
+                ))
+            },
+        ))
     }
 
     /// Waits until the server has seen what the leader has.
@@ -478,7 +516,7 @@ impl Calls {
         } else {
             Registration::Persistent(owned)
         };
-        Ok(call(
+        Ok(new_call(
             OpCode::AddWatch,
             Some(path),
             body,
@@ -507,7 +545,7 @@ impl Calls {
             local,
         };
         let op = OpCode::RemoveWatches;
-        Ok(call(
+        Ok(new_call(
             op,
             Some(path),
             body,
@@ -518,7 +556,7 @@ impl Calls {
 
     /// The schemes and users that the server knows this connection by: (scheme, user).
     pub fn who_am_i(&self) -> Call<Vec<(String, String)>> {
-        call(OpCode::WhoAmI, None, Vec::new(), None, |_, body| {
+        new_call(OpCode::WhoAmI, None, Vec::new(), None, |_, body| {
             let reply = WhoAmIResponse::from_bytes(body)?;
             let own = |c: &crate::zk::response::ClientInfo<'_>| {
                 (c.auth_scheme.to_owned(), c.user.to_owned())
@@ -543,12 +581,12 @@ impl Calls {
             cur_config_id: from_config,
         }
         .to_vec();
-        call(OpCode::Reconfig, None, body, None, decode_data)
+        new_call(OpCode::Reconfig, None, body, None, decode_data)
     }
 
     /// All of `ops` or none; or, when all of them read, each for itself.
     pub fn multi(&self, ops: &[Op]) -> Result<Call<Vec<OpResult>>, Error> {
         let (op, body) = multi::encode(self, ops)?;
-        Ok(call(op, None, body, None, multi::decode))
+        Ok(new_call(op, None, body, None, multi::decode))
     }
 }

@@ -42,7 +42,7 @@ impl fmt::Debug for Login {
 
 impl Login {
     /// Reads a login module. The error is the end of a sentence about its section.
-    pub fn of_module(module: &LoginModule) -> Result<Self, &'static str> {
+    pub fn from_module(module: &LoginModule) -> Result<Self, &'static str> {
         match (module.option("username"), module.option("password")) {
             (Some(user), Some(password)) => Ok(Self {
                 user: user.to_owned(),
@@ -96,7 +96,7 @@ impl Exchange for DigestExchange {
             return Err("the server has no JAAS file with users, or wants no login".to_owned());
         }
         let (service, Login { user, password }) = (Service::CLIENTS, &self.login);
-        let answer = DigestClient { service }.answer(token, user, password, &self.nonce);
+        let answer = DigestClient { service }.answer_challenge(token, user, password, &self.nonce);
         let (proof, response) = answer.map_err(|why| why.to_string())?;
         self.proof = Some(proof);
         Ok(Some(response))

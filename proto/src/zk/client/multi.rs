@@ -113,7 +113,7 @@ impl Op {
                 ttl,
                 ..
             } => {
-                let acl = calls.acl(self.path(), acl);
+                let acl = calls.effective_acl(self.path(), acl);
                 let (data, acl, flags) = (data.as_deref(), borrow_acl(&acl), mode.flag());
                 if mode.is_ttl() {
                     let ttl = *ttl;
@@ -196,12 +196,12 @@ pub(super) fn decode(chroot: &Chroot, frame: &Bytes) -> Result<Vec<OpResult>, Re
     let mut r = Reader::new(frame);
     let mut results = Vec::new();
     while let Some(header) = next_header(&mut r)? {
-        results.push(result(chroot, frame, header, &mut r)?);
+        results.push(decode_result(chroot, frame, header, &mut r)?);
     }
     Ok(results)
 }
 
-fn result(
+fn decode_result(
     chroot: &Chroot,
     frame: &Bytes,
     header: MultiHeader,

@@ -57,7 +57,7 @@ impl Queue {
         self.last_xid
     }
 
-    fn frame(&mut self, header: Option<RequestHeader>, body: &[u8]) {
+    fn write_frame(&mut self, header: Option<RequestHeader>, body: &[u8]) {
         let length = body.len() + header.map_or(0, |_| 8);
         (length as i32).write(&mut self.out);
         if let Some(header) = header {
@@ -68,12 +68,12 @@ impl Queue {
 
     /// A frame without a header and a reply of its own kind: the connect request.
     pub(super) fn send_bare(&mut self, body: &[u8]) {
-        self.frame(None, body);
+        self.write_frame(None, body);
     }
 
     /// A request whose reply is known by a special xid: ping and auth.
     pub(super) fn send_special(&mut self, xid: i32, op: OpCode, body: &[u8]) {
-        self.frame(Some(RequestHeader { xid, op: op.code() }), body);
+        self.write_frame(Some(RequestHeader { xid, op: op.code() }), body);
     }
 
     /// Sets watches again.
@@ -104,7 +104,7 @@ impl Queue {
     }
 
     /// The request that a reply with `xid` answers; `Err` holds what was expected instead.
-    pub(super) fn answered(&mut self, xid: i32) -> Result<Then, Option<i32>> {
+    pub(super) fn pop_answered(&mut self, xid: i32) -> Result<Then, Option<i32>> {
         match self.pending.front() {
             Some(pending) if pending.xid == xid => {}
             other => return Err(other.map(|pending| pending.xid)),
@@ -114,25 +114,25 @@ impl Queue {
     }
 
     /// The connection is gone, with what was on its way.
-    pub(super) fn hang_up(&mut self) {
+    pub(super) fn discard_output(&mut self) {
         self.out = Vec::new();
     }
 
     /// The connection is gone before any request was sent, except those of the login.
     pub(super) fn forget_login(&mut self) {
-        self.hang_up();
+        self.discard_output();
         self.pending.clear();
     }
 
     /// Removes and returns all requests, in order.
     pub(super) fn take_all(&mut self) -> Vec<Then> {
-        self.hang_up();
+        self.discard_output();
         let pending = self.pending.drain(..).map(|p| p.then);
         let waiting = self.waiting.drain(..).map(|(_, _, then)| then);
         pending.chain(waiting).collect()
     }
 
-    pub(super) fn take_out(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn take_output(&mut self) -> Option<Vec<u8>> {
         (!self.out.is_empty()).then(|| std::mem::take(&mut self.out))
     }
 }

@@ -156,9 +156,9 @@ impl Session {
 
     /// Sends a request; its answer comes as [`Event::Reply`] with this `id`, whatever happens.
     pub fn submit(&mut self, now: u64, id: u64, mut request: Request) {
-        if let Some(code) = self.refusal() {
+        if let Some(code) = self.rejection_code() {
             let then = Then::from((id, &mut request));
-            self.fail(then, code);
+            self.fail_request(then, code);
             return;
         }
         let then = Then::from((id, &mut request));
@@ -197,7 +197,7 @@ impl Session {
             }
             Phase::Dialing { .. } | Phase::Handshake { .. } | Phase::LoggingIn { .. } => {
                 // A look-up has no end that the session knows.
-                self.looked_up(now);
+                self.on_lookup_done(now);
                 self.queue
                     .wait(OpCode::CloseSession, Vec::new(), Then::Closed);
             }
@@ -210,28 +210,28 @@ impl Session {
     // ---- what happens to the socket ------------------------------------------------------------
 
     /// The driver looks up the name of the server that [`Event::Dial`] has named. That does not count in the time
-    /// for the connection, which begins with [`Self::looked_up`].
-    pub fn looking_up(&mut self) {
+    /// for the connection, which begins with [`Self::on_lookup_done`].
+    pub fn on_lookup_started(&mut self) {
         if let Phase::Dialing { since } = &mut self.phase {
             *since = None;
         }
     }
 
-    pub fn looked_up(&mut self, now: u64) {
+    pub fn on_lookup_done(&mut self, now: u64) {
         if let Phase::Dialing { since } = &mut self.phase {
             since.get_or_insert(now);
         }
     }
 
     /// The connection that [`Event::Dial`] asked for stands.
-    pub fn connected(&mut self, now: u64) {
+    pub fn on_connected(&mut self, now: u64) {
         let login = self.config.login.as_ref();
         let exchange = login.map(|login| login.begin(&mut self.random));
-        self.connected_with(now, exchange);
+        self.on_connected_with(now, exchange);
     }
 
-    /// Like [`Self::connected`], with a login that the driver has begun.
-    pub fn connected_with(&mut self, now: u64, exchange: Option<Box<dyn Exchange>>) {
+    /// Like [`Self::on_connected`], with a login that the driver has begun.
+    pub fn on_connected_with(&mut self, now: u64, exchange: Option<Box<dyn Exchange>>) {
         if !matches!(self.phase, Phase::Dialing { .. }) {
             return;
         }
@@ -257,9 +257,9 @@ impl Session {
     }
 
     /// The connection, or the attempt at one, is gone.
-    pub fn disconnected(&mut self, now: u64) {
+    pub fn on_disconnected(&mut self, now: u64) {
         if !matches!(self.phase, Phase::Waiting { .. } | Phase::Dead) {
-            self.lost(now, false);
+            self.on_connection_lost(now, false);
         }
     }
 
@@ -274,7 +274,7 @@ impl Session {
             };
             let length = match usize::try_from(i32::from_be_bytes(*length)) {
                 Ok(length) if length <= self.config.max_frame => length,
-                _ => return self.lost(now, true),
+                _ => return self.on_connection_lost(now, true),
             };
             if input.len() < 4 + length {
                 return;
@@ -283,24 +283,24 @@ impl Session {
             let frame = input.split_to(length).freeze();
             self.last_received = now;
             let read = match self.phase {
-                Phase::Handshake { .. } => self.connect_reply(now, &frame),
-                _ => self.reply(now, &frame),
+                Phase::Handshake { .. } => self.on_connect_reply(now, &frame),
+                _ => self.on_reply(now, &frame),
             };
             if read.is_err() {
-                return self.lost(now, true);
+                return self.on_connection_lost(now, true);
             }
         }
     }
 
     /// Applies the result of a probe.
-    pub fn probed(&mut self, now: u64, read_write: bool) {
+    pub fn on_probe_result(&mut self, now: u64, read_write: bool) {
         let Some(index) = self.probe.take() else {
             return;
         };
         if read_write && self.states == States::ConnectedReadOnly {
             self.found = Some(index);
             self.probe_interval = MIN_PROBE_MS;
-            self.lost(now, true);
+            self.on_connection_lost(now, true);
         }
     }
 
@@ -311,7 +311,7 @@ impl Session {
         let own = match self.phase {
             Phase::Dead => return None,
             Phase::Waiting { until } => until,
-            Phase::Dialing { since: None } => return self.expiry(),
+            Phase::Dialing { since: None } => return self.expiry_deadline(),
             Phase::Dialing { since: Some(since) } => since + self.dial_timeout(),
             Phase::Handshake { since } | Phase::LoggingIn { since, .. } => {
                 since + self.connect_timeout()
@@ -327,25 +327,25 @@ impl Session {
                     .min(probe)
             }
         };
-        Some(self.expiry().map_or(own, |expiry| own.min(expiry)))
+        Some(self.expiry_deadline().map_or(own, |expiry| own.min(expiry)))
     }
 
     pub fn handle_timeout(&mut self, now: u64) {
-        if self.phase != Phase::Dead && self.expiry().is_some_and(|expiry| now >= expiry) {
+        if self.phase != Phase::Dead && self.expiry_deadline().is_some_and(|expiry| now >= expiry) {
             return self.finish(States::Closed, SessionState::Expired);
         }
         match self.phase {
             Phase::Waiting { until } if now >= until => self.dial(now),
             Phase::Dialing { since: Some(since) } if now >= since + self.dial_timeout() => {
-                self.lost(now, true);
+                self.on_connection_lost(now, true);
             }
             Phase::Handshake { since } | Phase::LoggingIn { since, .. }
                 if now >= since + self.connect_timeout() =>
             {
-                self.lost(now, true);
+                self.on_connection_lost(now, true);
             }
             Phase::Established if now >= self.last_received + self.read_timeout() => {
-                self.lost(now, true);
+                self.on_connection_lost(now, true);
             }
             Phase::Established => {
                 if now >= self.next_ping() {
@@ -367,12 +367,12 @@ impl Session {
         let share = self.connect_timeout();
         match self.config.servers.len() {
             0 | 1 => share,
-            _ => share.min(MIN_DIAL_MS << self.rounds().min(8)),
+            _ => share.min(MIN_DIAL_MS << self.failed_rounds().min(8)),
         }
     }
 
     /// Number of failed attempts with every server.
-    fn rounds(&self) -> u32 {
+    fn failed_rounds(&self) -> u32 {
         self.failures / self.config.servers.len().max(1) as u32
     }
 
@@ -388,7 +388,7 @@ impl Session {
         self.last_sent + early.clamp(1, MAX_PING_INTERVAL_MS)
     }
 
-    fn expiry(&self) -> Option<u64> {
+    fn expiry_deadline(&self) -> Option<u64> {
         (self.config.expire_when_silent && self.credentials.id != 0)
             .then(|| self.last_received + self.timeout_ms * 4 / 3)
     }
@@ -397,7 +397,7 @@ impl Session {
         if self.states != States::ConnectedReadOnly || now < self.next_probe {
             return;
         }
-        let index = self.take_server();
+        let index = self.next_server_index();
         self.probe = Some(index);
         self.events
             .push_back(Event::Probe(self.config.servers[index].clone()));
@@ -409,7 +409,7 @@ impl Session {
 
     /// Bytes for the socket.
     pub fn poll_transmit(&mut self) -> Option<Vec<u8>> {
-        self.queue.take_out()
+        self.queue.take_output()
     }
 
     pub fn poll_event(&mut self) -> Option<Event> {
@@ -418,7 +418,7 @@ impl Session {
 
     // ---- inside --------------------------------------------------------------------------------
 
-    fn refusal(&self) -> Option<ErrorCode> {
+    fn rejection_code(&self) -> Option<ErrorCode> {
         match self.states {
             States::AuthFailed => Some(ErrorCode::AuthFailed),
             States::Closed => Some(ErrorCode::SessionExpired),
@@ -426,7 +426,7 @@ impl Session {
         }
     }
 
-    fn take_server(&mut self) -> usize {
+    fn next_server_index(&mut self) -> usize {
         let index = self.next_server % self.config.servers.len();
         self.next_server = index + 1;
         index
@@ -435,7 +435,7 @@ impl Session {
     fn dial(&mut self, now: u64) {
         let index = match self.found.take() {
             Some(index) => index,
-            None => self.take_server(),
+            None => self.next_server_index(),
         };
         self.phase = Phase::Dialing { since: Some(now) };
         self.events
@@ -447,7 +447,7 @@ impl Session {
         self.random.next() % below.max(1)
     }
 
-    fn notify(&mut self, state: SessionState) {
+    fn notify_state(&mut self, state: SessionState) {
         if self.notified != state {
             self.notified = state;
             self.events.push_back(Event::State(state));
@@ -455,7 +455,7 @@ impl Session {
     }
 
     /// The connection is of no use any more: fails what was asked through it, tries the next.
-    fn lost(&mut self, now: u64, hang_up: bool) {
+    fn on_connection_lost(&mut self, now: u64, hang_up: bool) {
         if hang_up {
             self.events.push_back(Event::HangUp);
         }
@@ -474,11 +474,11 @@ impl Session {
             self.queue.forget_login();
         } else {
             for then in self.queue.take_all() {
-                self.fail(then, ErrorCode::ConnectionLoss);
+                self.fail_request(then, ErrorCode::ConnectionLoss);
             }
         }
-        self.notify(SessionState::Disconnected);
-        let most = (MIN_BACKOFF_MS << self.rounds().min(8)).min(MAX_BACKOFF_MS);
+        self.notify_state(SessionState::Disconnected);
+        let most = (MIN_BACKOFF_MS << self.failed_rounds().min(8)).min(MAX_BACKOFF_MS);
         let wait = if self.found.is_some() {
             0
         } else {
@@ -500,14 +500,14 @@ impl Session {
             _ => ErrorCode::SessionExpired,
         };
         for then in self.queue.take_all() {
-            self.fail(then, code);
+            self.fail_request(then, code);
         }
-        self.notify(state);
+        self.notify_state(state);
     }
 
-    fn fail(&mut self, then: Then, code: ErrorCode) {
+    fn fail_request(&mut self, then: Then, code: ErrorCode) {
         if let Then::Reply { id, registration } = then {
-            self.answer(id, registration, 0, Err(code));
+            self.complete_call(id, registration, 0, Err(code));
         }
     }
 
@@ -523,7 +523,7 @@ impl Session {
     }
 
     /// `ConnectResponse`; servers before 3.4 end without `readOnly`.
-    fn connect_reply(&mut self, now: u64, frame: &Bytes) -> Result<(), crate::buf::ReadError> {
+    fn on_connect_reply(&mut self, now: u64, frame: &Bytes) -> Result<(), crate::buf::ReadError> {
         let mut r = Reader::new(frame);
         let _protocol_version = i32::read(&mut r)?;
         let timeout = i32::read(&mut r)?;
@@ -584,21 +584,21 @@ impl Session {
         for index in 0..self.auth.len() {
             self.send_auth(index);
         }
-        for (op, body) in self.watches.requests(self.last_zxid) {
+        for (op, body) in self.watches.set_watches_requests(self.last_zxid) {
             self.queue.send_set_watches(op, &body);
         }
         self.queue.send_waiting();
         if read_only {
             self.states = States::ConnectedReadOnly;
             self.next_probe = now + self.probe_interval;
-            self.notify(SessionState::ConnectedReadOnly);
+            self.notify_state(SessionState::ConnectedReadOnly);
         } else {
             self.states = States::Connected;
-            self.notify(SessionState::SyncConnected);
+            self.notify_state(SessionState::SyncConnected);
         }
     }
 
-    fn reply(&mut self, now: u64, frame: &Bytes) -> Result<(), crate::buf::ReadError> {
+    fn on_reply(&mut self, now: u64, frame: &Bytes) -> Result<(), crate::buf::ReadError> {
         let mut r = Reader::new(frame);
         let header = ReplyHeader::read(&mut r)?;
         match header.xid {
@@ -611,12 +611,12 @@ impl Session {
             }
             xid::NOTIFICATION => {
                 let event = WatcherEvent::read(&mut r)?;
-                self.notification(&event, header.zxid);
+                self.on_notification(&event, header.zxid);
                 return Ok(());
             }
             _ => {}
         }
-        let Ok(then) = self.queue.answered(header.xid) else {
+        let Ok(then) = self.queue.pop_answered(header.xid) else {
             return Err(crate::buf::ReadError::Invalid("xid of a reply"));
         };
         if header.zxid > 0 {
@@ -638,13 +638,13 @@ impl Session {
                     Some(code) => Err(code),
                     None => Err(ErrorCode::SystemError),
                 };
-                self.answer(id, registration, header.zxid, result);
+                self.complete_call(id, registration, header.zxid, result);
             }
         }
         Ok(())
     }
 
-    fn notification(&mut self, event: &WatcherEvent<'_>, zxid: i64) {
+    fn on_notification(&mut self, event: &WatcherEvent<'_>, zxid: i64) {
         let Some(kind) = EventType::from_code(event.event_type) else {
             return;
         };
@@ -670,7 +670,7 @@ impl Session {
     }
 
     /// Hands an answer over, after what it means for the watches.
-    fn answer(
+    fn complete_call(
         &mut self,
         id: u64,
         registration: Option<Registration>,

@@ -102,7 +102,7 @@ impl Story {
     fn establish(&mut self) -> Vec<u8> {
         self.wait();
         assert!(matches!(self.events().last(), Some(Event::Dial(_))));
-        self.session.connected(self.now);
+        self.session.on_connected(self.now);
         let mut sent = self.sent();
         assert_eq!(sent.len(), 1);
         self.accept_session(6000, 0x42, false);
@@ -181,7 +181,7 @@ fn a_lost_connection_fails_requests_and_sets_watches_again() {
     assert_eq!(s.sent().len(), 2);
     s.answer(1, 77, ErrorCode::NoNode, b"");
     s.session.add_auth(s.now, "digest", Some(b"a:b"));
-    s.session.disconnected(s.now);
+    s.session.on_disconnected(s.now);
     let events = s.events();
     assert_eq!(
         events[1..],
@@ -203,7 +203,7 @@ fn a_lost_connection_fails_requests_and_sets_watches_again() {
             port: 2
         })]
     );
-    s.session.connected(s.now);
+    s.session.on_connected(s.now);
     let connect = s.sent().remove(0);
     let request = ConnectRequest::from_bytes(&connect).unwrap();
     assert_eq!((request.session_id, request.last_zxid_seen), (0x42, 77));
@@ -277,14 +277,14 @@ fn look_up_does_not_count_in_the_time_for_a_connection() {
     let mut s = Story::new(config());
     s.wait();
     assert!(matches!(s.events()[..], [Event::Dial(_)]));
-    s.session.looking_up();
+    s.session.on_lookup_started();
     assert_eq!(s.session.poll_timeout(), None);
     s.session.handle_timeout(30_000);
     assert_eq!(s.events(), []);
-    s.session.looked_up(30_000);
+    s.session.on_lookup_done(30_000);
     assert_eq!(s.session.poll_timeout(), Some(31_000));
     // A session that closes waits no longer for a look-up than for a connection.
-    s.session.looking_up();
+    s.session.on_lookup_started();
     s.session.close(31_000);
     assert_eq!(s.session.poll_timeout(), Some(32_000));
 }
@@ -296,8 +296,8 @@ fn a_request_waits_until_every_server_has_been_tried() {
     let tried = |s: &mut Story| {
         s.wait();
         assert!(matches!(s.events()[..], [Event::Dial(_)]));
-        s.session.connected(s.now);
-        s.session.disconnected(s.now);
+        s.session.on_connected(s.now);
+        s.session.on_disconnected(s.now);
         s.events()
     };
     assert_eq!(tried(&mut s), []);
@@ -309,7 +309,7 @@ fn a_request_waits_until_every_server_has_been_tried() {
     assert_eq!(tried(&mut s), [lost]);
     s.submit(2, OpCode::Exists, None);
     s.wait();
-    s.session.connected(s.now);
+    s.session.on_connected(s.now);
     s.accept_session(6000, 0x42, false);
     let frames = s.sent().len();
     assert_eq!(
@@ -331,7 +331,7 @@ fn an_expired_session_is_reported_once() {
     s.submit(1, OpCode::Exists, None);
     s.wait();
     s.events();
-    s.session.connected(s.now);
+    s.session.on_connected(s.now);
     let connect = s.sent().remove(0);
     assert_eq!(ConnectRequest::from_bytes(&connect).unwrap().session_id, 9);
     s.accept_session(0, 0, false);
@@ -364,11 +364,11 @@ fn silent_sessions_expire_here_when_asked_to() {
         ..config()
     });
     s.establish();
-    s.session.disconnected(s.now);
+    s.session.on_disconnected(s.now);
     s.events();
     while !s.session.is_dead() {
         s.wait();
-        s.session.disconnected(s.now);
+        s.session.on_disconnected(s.now);
     }
     assert_eq!(s.now, 8000);
     assert_eq!(
@@ -432,7 +432,7 @@ fn a_read_only_session_moves_to_a_read_write_server() {
     });
     s.wait();
     s.events();
-    s.session.connected(s.now);
+    s.session.on_connected(s.now);
     s.sent();
     s.accept_session(6000, 0x42, true);
     assert_eq!(s.events(), [Event::State(SessionState::ConnectedReadOnly)]);
@@ -445,7 +445,7 @@ fn a_read_only_session_moves_to_a_read_write_server() {
             port: 2
         })]
     );
-    s.session.probed(s.now, true);
+    s.session.on_probe_result(s.now, true);
     s.events();
     s.wait();
     assert_eq!(
@@ -455,7 +455,7 @@ fn a_read_only_session_moves_to_a_read_write_server() {
             port: 2
         })]
     );
-    s.session.connected(s.now);
+    s.session.on_connected(s.now);
     // The read-only server's session is not known to the others.
     let connect = s.sent().remove(0);
     assert_eq!(ConnectRequest::from_bytes(&connect).unwrap().session_id, 0);
@@ -487,7 +487,7 @@ fn removing_watches_tells_which() {
     s.answer(2, 1, ErrorCode::Ok, b"");
     s.submit(3, OpCode::RemoveWatches, Some(remove(true)));
     s.events();
-    s.session.disconnected(s.now);
+    s.session.on_disconnected(s.now);
     let events = s.events();
     assert!(matches!(&events[0], Event::Watch(e)
         if e.path == "/x" && e.state == SessionState::Disconnected && e.zxid == -1));
@@ -511,14 +511,14 @@ proptest::proptest! {
             s.submit(1, OpCode::GetData, Some(Registration::Data("/app".into())));
         } else {
             s.wait();
-            s.session.connected(s.now);
+            s.session.on_connected(s.now);
         }
         for chunk in chunks {
             s.receive(&chunk);
             let mut raw = BytesMut::from(&chunk[..]);
             s.session.handle_bytes(s.now, &mut raw);
         }
-        s.session.disconnected(s.now);
+        s.session.on_disconnected(s.now);
         proptest::prop_assert!(s.session.poll_timeout().is_some() || s.session.is_dead());
     }
 

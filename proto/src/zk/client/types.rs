@@ -121,7 +121,7 @@ pub enum Event {
     Dial(Server),
     /// Drop the connection or the attempt.
     HangUp,
-    /// Ask this server by `isro` whether it is read-write: `Session::probed`.
+    /// Ask this server by `isro` whether it is read-write: `Session::on_probe_result`.
     Probe(Server),
     State(SessionState),
     Watch(WatchedEvent),

@@ -117,11 +117,11 @@ impl Watches {
         };
         one_shot
             || self.persistent.contains(path)
-            || (event != EventType::NodeChildrenChanged && self.covered(path))
+            || (event != EventType::NodeChildrenChanged && self.has_recursive_watch(path))
     }
 
     /// A recursive watch covers its path and all below it.
-    fn covered(&self, path: &str) -> bool {
+    fn has_recursive_watch(&self, path: &str) -> bool {
         if self.recursive.is_empty() {
             return false;
         }
@@ -139,7 +139,7 @@ impl Watches {
 
     /// Requests that set every watch again on a server that has seen `relative_zxid`. Those
     /// without persistent watches are of the kind that servers before 3.6 know.
-    pub fn requests(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
+    pub fn set_watches_requests(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
         let kinds = [
             &self.data,
             &self.exist,
@@ -239,7 +239,7 @@ mod tests {
             w.register(Registration::Data(format!("/{i:0>99}")), ErrorCode::Ok);
         }
         w.register(Registration::Persistent("/p".into()), ErrorCode::Ok);
-        let requests = w.requests(7);
+        let requests = w.set_watches_requests(7);
         assert_eq!(requests.len(), 4);
         assert!(requests.iter().all(|(_, body)| body.len() < 160 * 1024));
         assert!(

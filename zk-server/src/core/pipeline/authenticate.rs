@@ -42,7 +42,7 @@ impl Server {
         };
         let client = conn.peer;
         let mended = RepairedText::default();
-        let Ok(packet) = AuthPacket::read(&mut Reader::repairing(body, &mended)) else {
+        let Ok(packet) = AuthPacket::read(&mut Reader::with_utf8_repair(body, &mended)) else {
             self.event(Event::Malformed { client });
             return self.close(slot, out);
         };

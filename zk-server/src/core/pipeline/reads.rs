@@ -221,7 +221,7 @@ fn is_read(op: OpCode) -> bool {
 impl Read<'_> {
     fn run(&mut self, op: OpCode, body: &[u8]) -> Result<(), Failed> {
         let mended = RepairedText::default();
-        let r = &mut Reader::repairing(body, &mended);
+        let r = &mut Reader::with_utf8_repair(body, &mended);
         match op {
             OpCode::Exists => self.exists(Jute::read(r)?)?,
             OpCode::GetData => self.get_data(Jute::read(r)?)?,

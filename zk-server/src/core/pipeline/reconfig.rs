@@ -65,7 +65,7 @@ impl Views {
         }
         next.version = zxid;
         let least = if settings.standalone_enabled { 2 } else { 1 };
-        if next.voters() < least {
+        if next.voter_count() < least {
             return Err(ErrorCode::BadArguments);
         }
         let view = View::new(next.clone());
@@ -133,9 +133,9 @@ fn whole(members: &str, settings: &Settings) -> Checked<QuorumConfig> {
     let config = QuorumConfig::from_text("reconfig", lines.as_bytes(), settings.multi_address)
         .map_err(|_| ErrorCode::BadArguments)?;
     // Java takes these for requests that it cannot read.
-    let unreadable = match config.voters() {
-        0 => !settings.standalone_enabled || config.observers() > 0,
-        1 => settings.standalone_enabled && config.observers() > 0,
+    let unreadable = match config.voter_count() {
+        0 => !settings.standalone_enabled || config.observer_count() > 0,
+        1 => settings.standalone_enabled && config.observer_count() > 0,
         _ => false,
     };
     if unreadable {

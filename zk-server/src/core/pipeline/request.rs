@@ -70,7 +70,7 @@ impl<'a> Write<'a> {
         body: &'a [u8],
         mended: &'a RepairedText,
     ) -> Result<Self, ReadError> {
-        let r = &mut Reader::repairing(body, mended);
+        let r = &mut Reader::with_utf8_repair(body, mended);
         Ok(match op {
             OpCode::Create | OpCode::Create2 | OpCode::CreateContainer => create(op, r)?,
             OpCode::CreateTtl => create_ttl(r)?,

@@ -71,7 +71,7 @@ fn acks(peer: &Peer) -> Vec<(String, Sum)> {
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
 fn by_key((server, sum): &(String, Sum), ranks: &[(usize, f64)]) -> Metric {
     let ranks = sum.quantiles(ranks);
-    Metric::summary(sum.count, sum.sum as f64, &ranks).labelled("key", server)
+    Metric::summary(sum.count, sum.sum as f64, &ranks).with_label("key", server)
 }
 
 /// Counters of the core, copied out under its lock.
@@ -220,7 +220,7 @@ impl Figures {
             };
             let all = self.by_server(name).iter();
             let all = all.map(|of| by_key(of, ranks)).collect();
-            MetricFamily::of(name, name, MetricType::Summary, all)
+            MetricFamily::with_metrics(name, name, MetricType::Summary, all)
         });
         gauges
             .chain(counters)

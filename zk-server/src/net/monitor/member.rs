@@ -60,7 +60,10 @@ impl Member {
     /// Gauges that only members of an ensemble have.
     pub(super) fn gauges(&self, net: &Net) -> Vec<(&'static str, Value)> {
         let count = |n: usize| int(n as u64);
-        let mut all = vec![("quorum_size", count(self.status.active.config().voters()))];
+        let mut all = vec![(
+            "quorum_size",
+            count(self.status.active.config().voter_count()),
+        )];
         if let Some(leading) = &self.leading {
             let up_us = net.core.now().mono_us.saturating_sub(leading.began_us);
             all.extend([

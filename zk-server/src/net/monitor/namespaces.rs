@@ -103,22 +103,22 @@ impl NamespaceFigures {
 
     #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
     pub(super) fn families(&self) -> Vec<MetricFamily> {
-        let family = |name, kind, metrics| MetricFamily::of(name, name, kind, metrics);
+        let family = |name, kind, metrics| MetricFamily::with_metrics(name, name, kind, metrics);
         let mut families = Vec::new();
         for (metric, value) in GAUGES {
             let all = self.quotas.iter();
-            let all = all.map(|(name, q)| Metric::gauge(value(q) as f64).labelled("key", name));
+            let all = all.map(|(name, q)| Metric::gauge(value(q) as f64).with_label("key", name));
             families.push(family(metric, MetricType::Gauge, all.collect()));
         }
         let all = self.exceeded();
-        let all = all.map(|(name, times)| Metric::counter(times as f64).labelled("key", name));
+        let all = all.map(|(name, times)| Metric::counter(times as f64).with_label("key", name));
         families.push(family(EXCEEDED, MetricType::Counter, all.collect()));
         for (metric, sum) in SUMS {
             let all = self.traffic.iter().filter_map(|traffic| {
                 let sum = sum(traffic)?;
                 let median = [(0.5, sum.ranks[0] as f64)];
                 let summary = Metric::summary(sum.count, sum.sum as f64, &median);
-                Some(summary.labelled("key", &traffic.name))
+                Some(summary.with_label("key", &traffic.name))
             });
             families.push(family(metric, MetricType::Summary, all.collect()));
         }

@@ -219,7 +219,7 @@ impl Handlers {
                 learner.sent += 1;
                 let packet = match silent.is_empty() {
                     true => QuorumPacket::new(PacketType::Ping, zxid),
-                    false => Touch::packet(zxid, silent.iter().copied()),
+                    false => Touch::ping_reply(zxid, silent.iter().copied()),
                 };
                 send(link, packet, out);
             }

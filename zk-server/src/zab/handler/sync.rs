@@ -150,7 +150,7 @@ impl Handlers {
         config: Bytes,
         out: &mut Vec<Effect>,
     ) {
-        let new_leader = QuorumPacket::with(PacketType::NewLeader, epoch << 32, config);
+        let new_leader = QuorumPacket::with_data(PacketType::NewLeader, epoch << 32, config);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.sent += 1;
             learner.last_zxid = epoch << 32;
@@ -192,7 +192,7 @@ fn send_committed(link: LinkId, history: History, out: &mut Vec<Effect>) {
     for (zxid, record) in history {
         send(
             link,
-            QuorumPacket::with(PacketType::Proposal, zxid, record),
+            QuorumPacket::with_data(PacketType::Proposal, zxid, record),
             out,
         );
         send(link, QuorumPacket::new(PacketType::Commit, zxid), out);

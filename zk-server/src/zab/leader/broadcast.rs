@@ -221,7 +221,7 @@ impl Leader {
                     QuorumPacket::commit_and_activate(zxid, leader)
                 }
                 (Role::Observer, None) => {
-                    QuorumPacket::with(PacketType::Inform, zxid, proposal.record.clone())
+                    QuorumPacket::with_data(PacketType::Inform, zxid, proposal.record.clone())
                 }
                 (Role::Observer, Some(leader)) => {
                     QuorumPacket::inform_and_activate(zxid, leader, &proposal.record)

@@ -29,7 +29,7 @@ impl Proposal {
     }
 
     pub(super) fn packet(&self) -> QuorumPacket {
-        QuorumPacket::with(PacketType::Proposal, self.zxid, self.record.clone())
+        QuorumPacket::with_data(PacketType::Proposal, self.zxid, self.record.clone())
     }
 }
 

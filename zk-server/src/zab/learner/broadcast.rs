@@ -42,7 +42,7 @@ impl Learner {
                 self.proposal(zxid, record, out);
             }
             PacketType::Commit if !observer => self.commit(zxid, None, out),
-            PacketType::CommitAndActivate if !observer => match packet.activation() {
+            PacketType::CommitAndActivate if !observer => match packet.decode_activation() {
                 Ok((leader, _)) => self.commit(zxid, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
@@ -50,7 +50,7 @@ impl Learner {
                 let record = packet.data.unwrap_or_default();
                 self.inform(zxid, record, None, out);
             }
-            PacketType::InformAndActivate if observer => match packet.activation() {
+            PacketType::InformAndActivate if observer => match packet.decode_activation() {
                 Ok((leader, record)) => self.inform(zxid, record, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
@@ -145,7 +145,7 @@ impl Learner {
                 session,
                 timeout_ms,
             });
-            self.send(Touch::packet(zxid, touched), out);
+            self.send(Touch::ping_reply(zxid, touched), out);
         }
     }
 
@@ -179,7 +179,7 @@ impl Learner {
     fn identities(&mut self, ids: &[Identity]) -> Identities {
         let (last, same) = &mut self.proved;
         if **last != *ids {
-            *same = Identities::collect(ids.iter().map(|id| (&*id.scheme, &*id.id)));
+            *same = Identities::from_pairs(ids.iter().map(|id| (&*id.scheme, &*id.id)));
             *last = ids.into();
         }
         same.clone()

@@ -124,7 +124,7 @@ impl Learner {
                 self.sync_proposal(packet.zxid, record, out);
             }
             PacketType::Commit => self.sync_commit(packet.zxid, None, out),
-            PacketType::CommitAndActivate => match packet.activation() {
+            PacketType::CommitAndActivate => match packet.decode_activation() {
                 Ok((leader, _)) => self.sync_commit(packet.zxid, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
@@ -132,7 +132,7 @@ impl Learner {
                 let record = packet.data.unwrap_or_default();
                 self.sync_inform(packet.zxid, record, None, out);
             }
-            PacketType::InformAndActivate => match packet.activation() {
+            PacketType::InformAndActivate => match packet.decode_activation() {
                 Ok((leader, record)) => self.sync_inform(packet.zxid, record, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },

@@ -247,8 +247,8 @@ fn request(op: OpCode) -> QuorumPacket {
         body: Bytes::from_static(b"body"),
     };
     Request::packet(
-        request.data(),
-        Identities::collect([("ip", "10.0.0.7")].into_iter()),
+        request.encode_data(),
+        Identities::from_pairs([("ip", "10.0.0.7")].into_iter()),
     )
 }
 
@@ -313,7 +313,7 @@ fn forwarded_request_reaches_the_server() {
         session: 77,
         timeout_ms: 4000,
     };
-    alone.gets(3, proto::quorum::Touch::packet(z(5, 0), [touch]));
+    alone.gets(3, proto::quorum::Touch::ping_reply(z(5, 0), [touch]));
     assert!(matches!(
         alone.out.last(),
         Some(Effect::Touch { session: 77, .. })
@@ -321,7 +321,7 @@ fn forwarded_request_reaches_the_server() {
     for kind in [Request, Revalidate, Ping] {
         alone.out.clear();
         let mut fresh = Alone::new(view(3, 0), false, &[2, 3], &[]);
-        fresh.gets(2, QuorumPacket::with(kind, 0, &b"short"[..]));
+        fresh.gets(2, QuorumPacket::with_data(kind, 0, &b"short"[..]));
         assert!(matches!(
             fresh.out[..],
             [Effect::Close { link: LinkId(2) }, Effect::Log(_)]

@@ -57,7 +57,10 @@ impl Master {
         master.gets(UP, QuorumPacket::leader_info(6));
         master.done(Epoch::Accepted);
         master.gets(UP, QuorumPacket::new(Diff, z(5, 2)));
-        master.gets(UP, QuorumPacket::with(NewLeader, z(6, 0), Bytes::new()));
+        master.gets(
+            UP,
+            QuorumPacket::with_data(NewLeader, z(6, 0), Bytes::new()),
+        );
         master.done(Epoch::Current);
         assert!(!master.learner.serves_observers());
         master.gets(UP, QuorumPacket::new(UpToDate, -1));
@@ -125,7 +128,7 @@ fn sync(session: i64) -> QuorumPacket {
         op: OpCode::Sync.code(),
         body: Bytes::new(),
     };
-    Request::packet(request.data(), Identities::default())
+    Request::packet(request.encode_data(), Identities::default())
 }
 
 #[test]
@@ -142,7 +145,7 @@ fn observer_gets_missing_transactions_then_every_commit() {
     ];
     assert_eq!(master.sent(OBSERVERS[0]), history);
     master.out.clear();
-    let proposal = QuorumPacket::with(Proposal, z(6, 1), record(z(6, 1)));
+    let proposal = QuorumPacket::with_data(Proposal, z(6, 1), record(z(6, 1)));
     master.gets(UP, proposal);
     assert_eq!(master.sent(OBSERVERS[0]), [], "not committed");
     master.gets(UP, QuorumPacket::new(Commit, z(6, 1)));
@@ -167,12 +170,12 @@ fn an_observer_that_is_ahead_waits_for_its_master() {
     for end in 1..=3 {
         let zxid = z(6, end);
         master.out.clear();
-        master.gets(UP, QuorumPacket::with(Proposal, zxid, record(zxid)));
+        master.gets(UP, QuorumPacket::with_data(Proposal, zxid, record(zxid)));
         assert_eq!(master.sent(OBSERVERS[0]), [], "0x{zxid:x} is not committed");
         master.gets(UP, QuorumPacket::new(Commit, zxid));
         let all = [z(5, 1), z(5, 2), z(6, 1), z(6, 2), z(6, 3)];
         master.db = database(&all[..2 + end as usize], 9);
-        master.gets(UP, QuorumPacket::with(Ping, zxid, Bytes::new()));
+        master.gets(UP, QuorumPacket::with_data(Ping, zxid, Bytes::new()));
         let sent = master.sent(OBSERVERS[0]);
         match end {
             1 => assert_eq!(sent, []),
@@ -266,7 +269,7 @@ fn a_silent_observer_is_left_and_others_are_pinged() {
     assert_eq!(master.sent(OBSERVERS[0]), [(Ping, z(5, 2))]);
     master.out.clear();
     let late = at(9_999);
-    let ping = QuorumPacket::with(Ping, 0, Bytes::new());
+    let ping = QuorumPacket::with_data(Ping, 0, Bytes::new());
     for link in [UP, OBSERVERS[0]] {
         master
             .learner

@@ -211,7 +211,7 @@ impl Alone {
     }
 
     fn proposal(&mut self, zxid: i64) {
-        self.gets(QuorumPacket::with(Proposal, zxid, record(zxid)));
+        self.gets(QuorumPacket::with_data(Proposal, zxid, record(zxid)));
     }
 
     fn commit(&mut self, zxid: i64) {
@@ -298,12 +298,12 @@ fn a_configuration_that_is_only_proposed_is_not_in_force_at_uptodate() {
         let mut alone = Alone::with(settings, z(4, 1));
         alone.gets(QuorumPacket::new(Diff, z(5, 1)));
         let proposal = reconfig(z(5, 1), text);
-        alone.gets(QuorumPacket::with(Proposal, z(5, 1), proposal));
+        alone.gets(QuorumPacket::with_data(Proposal, z(5, 1), proposal));
         if committed {
             alone.commit(z(5, 1));
         }
         let begins = z(5, 0);
-        alone.gets(QuorumPacket::with(NewLeader, begins, &text[..]));
+        alone.gets(QuorumPacket::with_data(NewLeader, begins, &text[..]));
         alone.done(Epoch::Current);
         alone.gets(QuorumPacket::new(UpToDate, -1));
         let activated = |alone: &Alone| {
@@ -400,11 +400,15 @@ fn a_hole_in_what_the_leader_sends_ends_the_role() {
     let mut alone = Alone::new(z(4, 1));
     alone.gets(QuorumPacket::new(Diff, z(4, 2)));
     let broken = Bytes::from_static(b"no transaction");
-    alone.gets(QuorumPacket::with(Proposal, z(4, 2), broken));
+    alone.gets(QuorumPacket::with_data(Proposal, z(4, 2), broken));
     assert!(alone.reason().unwrap().contains("can't be read"));
     let mut alone = Alone::new(z(4, 1));
     alone.gets(QuorumPacket::new(Diff, z(4, 2)));
-    alone.gets(QuorumPacket::with(Proposal, z(4, 2), record_by(z(4, 3), 1)));
+    alone.gets(QuorumPacket::with_data(
+        Proposal,
+        z(4, 2),
+        record_by(z(4, 3), 1),
+    ));
     assert!(alone.reason().is_some(), "the zxid inside is another");
 }
 

@@ -297,7 +297,7 @@ pub(crate) async fn is_no_zookeeper(config: &KafkaConfig, net: &Net) -> StartErr
     }
     // ZooKeeper has answered by then, where it runs
     tokio::time::sleep(Duration::from_secs(2)).await;
-    match wrong_port::brokers_for_zookeeper(connect).await {
+    match wrong_port::kafka_port_hint(connect).await {
         Some(why) => StartError(format!("{place}: zookeeper.connect={connect}: {why}")),
         None => std::future::pending().await,
     }

@@ -77,7 +77,7 @@ const CLASSES: &[(&str, &str)] = &[
 
 /// The logger of a `tracing` target.
 pub fn name_of(target: &str) -> &str {
-    logging::of_module(CLASSES, target).unwrap_or(target)
+    logging::find_by_module(CLASSES, target).unwrap_or(target)
 }
 
 /// Every logger by its name, with its level as Kafka calls it.
@@ -85,7 +85,7 @@ pub fn all(levels: &LogConfig) -> BTreeMap<&'static str, Level> {
     let mut all: BTreeMap<_, _> = CLASSES
         .iter()
         .rev()
-        .map(|(module, class)| (*class, levels.level_of(module)))
+        .map(|(module, class)| (*class, levels.effective_level(module)))
         .collect();
     all.insert(ROOT, levels.level());
     all
@@ -121,7 +121,7 @@ fn change(now: &mut LogConfig, written: &LogConfig, logger: &str, level: Option<
                     .is_some_and(|rest| rest.starts_with("::"))
         });
         for (name, _) in below {
-            let stays = now.level_of(name);
+            let stays = now.effective_level(name);
             now.set_own_level(name, Some(stays));
         }
         now.set_own_level(module, level.or_else(|| written.own_level(module)));
@@ -142,11 +142,17 @@ mod tests {
             "kafka.server.KafkaApis",
             Some(Level::DEBUG),
         );
-        assert_eq!(now.level_of("broker::handlers::metadata"), Level::DEBUG);
-        assert_eq!(now.level_of("broker::handlers::fetch"), Level::INFO);
+        assert_eq!(
+            now.effective_level("broker::handlers::metadata"),
+            Level::DEBUG
+        );
+        assert_eq!(now.effective_level("broker::handlers::fetch"), Level::INFO);
         assert_eq!(all(&now)["kafka.server.KafkaApis"], Level::DEBUG);
         change(&mut now, &written, "kafka.server.KafkaApis", None);
-        assert_eq!(now.level_of("broker::handlers::metadata"), Level::INFO);
+        assert_eq!(
+            now.effective_level("broker::handlers::metadata"),
+            Level::INFO
+        );
         change(
             &mut now,
             &written,
@@ -156,7 +162,7 @@ mod tests {
         change(&mut now, &written, "kafka.network.SocketServer", None);
         assert_eq!(all(&now)["kafka.network.SocketServer"], Level::WARN);
         change(&mut now, &written, ROOT, Some(Level::ERROR));
-        assert_eq!(now.level_of("elsewhere"), Level::ERROR);
+        assert_eq!(now.effective_level("elsewhere"), Level::ERROR);
     }
 
     #[test]

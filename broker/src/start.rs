@@ -84,7 +84,7 @@ fn warn_of(config: &KafkaConfig) {
 
 /// The second part is about the log directories.
 fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
-    let variable = |name: &'static str| Some((name, service_common::console::variable(name)?));
+    let variable = |name: &'static str| Some((name, service_common::console::env_var(name)?));
     let mut others = config.settings.warnings();
     others.extend(config.chroot_warning());
     others.extend(config.selector_warning());
@@ -319,7 +319,7 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
 async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
     config.peer_security = config.read_peer_security().map_err(StartError)?;
     if let Some(tls) = &config.peer_security.tls {
-        tls.live().watch();
+        tls.live().spawn_reloader();
     }
     warn_of(&config);
     info!("starting");
@@ -333,7 +333,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
         .unwrap_or_default();
     let client_config = client_config(&config).map_err(StartError)?;
     if let Some(tls) = &client_config.tls {
-        tls.live().watch();
+        tls.live().spawn_reloader();
     }
     let (client, events) = tokio::select! {
         joined = join_cluster(&config, &client_config, &first_dir) => joined?,

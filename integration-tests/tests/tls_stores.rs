@@ -303,7 +303,7 @@ fn names_are_those_of_java() {
     let valid = texts.map(|text| name::is_valid(text).to_string());
     let ours = certificates.iter().map(|path| {
         let store = StoreSettings::file(path, Password::None).read().unwrap();
-        Summary::of(&store.trusted[0]).unwrap().subject
+        Summary::parse(&store.trusted[0]).unwrap().subject
     });
     let ours: Vec<String> = valid.into_iter().chain(ours).collect();
     let what = texts.iter().chain(&subjects);

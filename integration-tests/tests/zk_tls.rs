@@ -105,8 +105,8 @@ fn runtime() -> tokio::runtime::Runtime {
 /// Waits until the client is connected, or has failed to connect for this reason.
 async fn failure(client: &ZkClient, part: &str) {
     let begun = std::time::Instant::now();
-    while !client.reach().failures().contains(part) {
-        let failures = client.reach().failures();
+    while !client.reach().describe_failures().contains(part) {
+        let failures = client.reach().describe_failures();
         assert!(
             begun.elapsed() < TEST_TIMEOUT,
             "waited for {part:?}: {failures}"
@@ -118,7 +118,11 @@ async fn failure(client: &ZkClient, part: &str) {
 
 async fn connected(client: &ZkClient) {
     let result = client.wait_connected(TEST_TIMEOUT).await;
-    assert!(result.is_ok(), "{result:?}: {}", client.reach().failures());
+    assert!(
+        result.is_ok(),
+        "{result:?}: {}",
+        client.reach().describe_failures()
+    );
 }
 
 fn zkcli(secure: &Secure, who: &str, command: &[&str]) -> String {

@@ -30,7 +30,7 @@ const CLASSES: &[(&str, &str)] = &[
 
 /// The class for a `tracing` target.
 pub fn class(target: &str) -> Cow<'_, str> {
-    match logging::of_module(CLASSES, target) {
+    match logging::find_by_module(CLASSES, target) {
         Some(class) => class.into(),
         None => camel_case(target.rsplit("::").next().unwrap_or(target)).into(),
     }

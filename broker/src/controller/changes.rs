@@ -105,7 +105,7 @@ impl Changes {
         let done = std::mem::take(&mut self.done).into_iter();
         let events = done.map(|(change, partitions)| {
             let (kind, sentence) = change.describe(&partitions);
-            Event::new(kind, &sentence).of_partitions(partitions)
+            Event::new(kind, &sentence).with_partitions(partitions)
         });
         events.collect()
     }
@@ -255,7 +255,7 @@ impl DeletionStep {
                 let verb = if names.len() == 1 { "is" } else { "are" };
                 format!(
                     "{deletion} waits for {}, which {verb} not running. It continues when every replica can be removed.",
-                    text::list(&names, names.len())
+                    text::format_list(&names, names.len())
                 )
             }
             Self::Refused(broker, code) => format!(

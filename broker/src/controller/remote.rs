@@ -187,7 +187,7 @@ impl Remote {
                             }
                             None => return,
                         },
-                        () = connection.until_closed() => break,
+                        () = connection.wait_until_closed() => break,
                     },
                 };
                 match self.send(&connection, &request).await {
@@ -279,7 +279,7 @@ impl Remote {
             ControlRequest::LeaderAndIsr(request) => {
                 let version = connection.version_of::<LeaderAndIsrRequest>()?;
                 let answer = connection
-                    .call_in(version, &leader_and_isr_in(version, request))
+                    .call_with_version(version, &leader_and_isr_in(version, request))
                     .await?;
                 note::<LeaderAndIsrRequest>(id, answer.error_code);
                 let results = assigned(request, answer);
@@ -291,7 +291,7 @@ impl Remote {
             ControlRequest::UpdateMetadata(request) => {
                 let version = connection.version_of::<UpdateMetadataRequest>()?;
                 let answer = connection
-                    .call_in(version, &update_metadata_in(version, request))
+                    .call_with_version(version, &update_metadata_in(version, request))
                     .await?;
                 note::<UpdateMetadataRequest>(id, answer.error_code);
                 Ok(None)
@@ -300,7 +300,7 @@ impl Remote {
                 let version = connection.version_of::<StopReplicaRequest>()?;
                 let mut results = Vec::new();
                 for part in stop_replica_in(version, request) {
-                    let answer = connection.call_in(version, &part).await?;
+                    let answer = connection.call_with_version(version, &part).await?;
                     note::<StopReplicaRequest>(id, answer.error_code);
                     results.extend(removed(&part, answer));
                 }

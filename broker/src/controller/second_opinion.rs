@@ -60,7 +60,7 @@ pub(super) async fn ask(host: String, port: u16, id: i32, security: Security) ->
             client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
             unknown_tags: field(id.to_be_bytes().to_vec()),
         };
-        connection.call_in(WITH_TAGS, &request).await
+        connection.call_with_version(WITH_TAGS, &request).await
     };
     let answer: Result<_, CallError> = timeout(ANSWER_TIMEOUT, asked).await.ok()?;
     let tags = answer.ok()?.unknown_tags;

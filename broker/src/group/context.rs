@@ -87,7 +87,7 @@ impl GroupContext {
 
     /// Logs a step of a rebalance, and adds it to the history. `what` follows the group's name there.
     pub(super) fn log_step(&mut self, group: &Arc<str>, message: String, what: &str) {
-        let sentence = Some(format!("Group {} {what}.", text::name(group)));
+        let sentence = Some(format!("Group {} {what}.", text::format_name(group)));
         let group = group.clone();
         self.out.ask(Notice {
             group,

@@ -55,6 +55,6 @@ fn report(notice: Notice) {
         text::escape(&format!("group {}: {}", notice.group, notice.message))
     );
     if let Some(sentence) = notice.sentence {
-        history::record(Event::new(Kind::Group, &sentence).of_group(&notice.group));
+        history::record(Event::new(Kind::Group, &sentence).with_group(&notice.group));
     }
 }

@@ -390,7 +390,7 @@ impl Group {
                 &format!(
                     "removed {}, which did not join again within the rebalance timeout of {} (max.poll.interval.ms)",
                     self.name_members(&gone),
-                    text::duration(self.rebalance_timeout_ms())
+                    text::format_duration(self.rebalance_timeout_ms())
                 ),
             );
         }
@@ -455,7 +455,7 @@ impl Group {
             ),
             &format!(
                 "has {} in generation {}",
-                text::count(self.members.len(), "member"),
+                text::format_count(self.members.len(), "member"),
                 self.generation
             ),
         );
@@ -544,21 +544,26 @@ impl Group {
             .members
             .get(id)
             .map(|member| member.client_host.trim_start_matches('/'));
-        let at = host.map_or_else(String::new, |host| format!(" at {}", text::name(host)));
-        format!("member {}{at}", text::name(id))
+        let at = host.map_or_else(String::new, |host| {
+            format!(" at {}", text::format_name(host))
+        });
+        format!("member {}{at}", text::format_name(id))
     }
 
     pub(super) fn name_members(&self, ids: &[Arc<str>]) -> String {
         let named = ids.iter().take(MAX_NAMED_MEMBERS);
         let names: Vec<String> = named.map(|id| self.name_member(id)).collect();
-        text::list(&names, ids.len())
+        text::format_list(&names, ids.len())
     }
 
     /// Reason for a rebalance: the action of a member, and the reason that its client has sent (KIP-800).
     pub(super) fn explain(&self, id: &str, what: &str, reason: Option<&str>) -> String {
         let member = self.name_member(id);
         match reason.filter(|reason| !reason.is_empty()) {
-            Some(reason) => format!("{member} {what} (its reason: \"{}\")", text::name(reason)),
+            Some(reason) => format!(
+                "{member} {what} (its reason: \"{}\")",
+                text::format_name(reason)
+            ),
             None => format!("{member} {what}"),
         }
     }

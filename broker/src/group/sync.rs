@@ -223,7 +223,7 @@ impl Group {
             };
             return ctx.timers.set(member.deadline_ms, timer);
         }
-        let timeout = text::duration(member.session_timeout_ms.unsigned_abs().into());
+        let timeout = text::format_duration(member.session_timeout_ms.unsigned_abs().into());
         let what = match member.is_new {
             true => "waited too long for its first rebalance".to_owned(),
             false => format!("sent no heartbeat for its session timeout of {timeout}"),

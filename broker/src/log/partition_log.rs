@@ -164,7 +164,7 @@ impl FlushJob {
         }
         self.dir.as_deref().map_or(Ok(()), file::sync_dir)?;
         if let Some(times) = &self.times {
-            times.took(begun.elapsed());
+            times.record(begun.elapsed());
         }
         Ok(())
     }

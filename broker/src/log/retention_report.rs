@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use service_common::history::text::{self, duration};
+use service_common::history::text::{self, format_duration};
 use service_common::history::{self, Event, Kind, Partitions};
 
 use super::error::LogError;
@@ -57,7 +57,7 @@ impl RetentionReport {
             };
             let mut sentence = format!(
                 "Retention deleted {} ({} bytes) of {}: {why}.",
-                text::count(deleted.segments, "segment"),
+                text::format_count(deleted.segments, "segment"),
                 deleted.bytes,
                 deleted.partitions
             );
@@ -65,14 +65,14 @@ impl RetentionReport {
                 sentence += &format!(" The log starts at offset {}.", deleted.log_start);
             }
             history::record(
-                Event::new(Kind::Retention, &sentence).of_partitions(deleted.partitions),
+                Event::new(Kind::Retention, &sentence).with_partitions(deleted.partitions),
             );
         }
     }
 }
 
 fn retention_ms(ms: i64) -> String {
-    format!("retention.ms={ms} ({})", duration(ms.unsigned_abs()))
+    format!("retention.ms={ms} ({})", format_duration(ms.unsigned_abs()))
 }
 
 impl Log {
@@ -95,7 +95,7 @@ impl Log {
             Kept::Unlimited => format!("retention.ms sets no limit, and {by_size}"),
             Kept::Young { newest_ms } => {
                 let limit = retention_ms(config.retention_ms);
-                let (newest, due) = (text::time(newest_ms), newest_ms.saturating_add(config.retention_ms));
+                let (newest, due) = (text::format_time(newest_ms), newest_ms.saturating_add(config.retention_ms));
                 let remark = if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
                     ". That timestamp is in the future: check the producer's clock, or set message.timestamp.type=LogAppendTime"
                 } else if self.segments.len() == 1 {
@@ -105,13 +105,13 @@ impl Log {
                 };
                 format!(
                     "{by_size}, and its newest record is from {newest}, so {limit} keeps it until {}{remark}",
-                    text::time(due)
+                    text::format_time(due)
                 )
             }
         };
         Ok(format!(
             "{name} has {} ({} bytes) from offset {}, and keeps the oldest: {why}.",
-            text::count(self.segments.len(), "segment"),
+            text::format_count(self.segments.len(), "segment"),
             self.size(),
             self.log_start
         ))

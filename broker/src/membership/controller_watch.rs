@@ -44,7 +44,7 @@ pub(crate) async fn death(client: ZkClient, broker: Arc<Broker>) -> DeadControll
     loop {
         match dialer.connect(&client_id).await {
             Ok(connection) => {
-                connection.until_closed().await;
+                connection.wait_until_closed().await;
                 dialer.lost(&connection);
             }
             Err((_, Sign::Silent)) => {

@@ -133,5 +133,5 @@ pub(super) fn record_expiry(session: i64) {
     let sentence = format!(
         "The ZooKeeper session of this broker expired, so it registers again (zkWhy.sh --session 0x{session:x} has the reason)."
     );
-    history::record(Event::new(Kind::Broker, &sentence).of_session(session));
+    history::record(Event::new(Kind::Broker, &sentence).with_session(session));
 }

@@ -81,13 +81,13 @@ impl Inbox {
     /// Logs once that a connection is lost, and once that it is back.
     fn log_state(&self, state: SessionState, reach: &Reach) {
         let mut own = self.lock();
-        let server = reach.server().unwrap_or_default();
+        let server = reach.connected_server().unwrap_or_default();
         match state {
             SessionState::Disconnected if own.lost.is_none() => {
                 own.lost = Some(Instant::now());
                 warn!(
                     "the connection to ZooKeeper server {server} is lost ({}), reconnecting: producing and consuming continue where partitions have leaders; elections, new topics and configuration changes wait for ZooKeeper",
-                    reach.failures()
+                    reach.describe_failures()
                 );
             }
             SessionState::SyncConnected => {

@@ -60,7 +60,7 @@ pub(crate) async fn connect(
         warn!(
             "no ZooKeeper server answers yet at zookeeper.connect={} ({}); retrying for {} ms",
             config.connect,
-            client.reach().failures(),
+            client.reach().describe_failures(),
             (limit - WARN_AFTER).as_millis()
         );
         waited = client.wait_connected(limit - WARN_AFTER).await;
@@ -71,7 +71,7 @@ pub(crate) async fn connect(
             "no ZooKeeper server answers at zookeeper.connect={} within {} ms ({})",
             config.connect,
             limit.as_millis(),
-            client.reach().failures()
+            client.reach().describe_failures()
         )),
     }
 }
@@ -434,7 +434,7 @@ impl ClusterMembership {
                     }
                     SessionEvent::Changed(path, waited) => {
                         if controllership.active().is_some() {
-                            self.broker.metrics.controller.queued.took(waited);
+                            self.broker.metrics.controller.queued.record(waited);
                         }
                         self.changed(client, &path, &mut changes, &mut controllership, &events).await
                     }

@@ -145,7 +145,7 @@ impl ControllerMeters {
     pub fn ended(&self, task: ControllerTask, took: Duration) {
         let all = ControllerTask::TIMED.iter().zip(&self.times);
         if let Some((_, latency)) = all.into_iter().find(|((of, _), _)| *of == task) {
-            latency.took(took);
+            latency.record(took);
         }
         self.begins(ControllerTask::Idle);
     }

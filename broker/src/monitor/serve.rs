@@ -22,10 +22,10 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     let port = u16::try_from(port).unwrap_or(0);
     let host = config.metrics_http_host.as_str();
     let place = config.settings.place("metrics.http.port");
-    let listener = match service_common::listen::on(host, port).await {
+    let listener = match service_common::listen::bind_host(host, port).await {
         Ok(listener) => listener,
         Err(error) => {
-            let who = service_common::port_holder::of_port(port)
+            let who = service_common::port_holder::find_holder(port)
                 .map_or_else(String::new, |who| format!(", held by {who}"));
             warn!(
                 "The broker runs without metrics for Prometheus: {place}: metrics.http.port={port} \

@@ -98,7 +98,7 @@ impl Entrance {
         }
         let logins = self.logins.as_ref();
         if let Some(validator) = logins.and_then(|logins| logins.settings().oauth.as_ref()) {
-            validator.watch();
+            validator.spawn_key_refresh();
         }
     }
 

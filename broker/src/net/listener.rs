@@ -155,13 +155,13 @@ impl Net {
         for point in &config.listeners {
             let place = || config.settings.place("listeners");
             let listener = addresses(point, &config.listeners)
-                .and_then(|addresses| listen::first(&addresses, &settings.sockets));
+                .and_then(|addresses| listen::bind_first(&addresses, &settings.sockets));
             let listener = listener.map_err(|error| match error.kind() {
                 io::ErrorKind::AddrInUse => BindError::Taken {
                     place: place(),
                     listener: point.to_string(),
                     port: point.port,
-                    by: service_common::port_holder::of_port(point.port)
+                    by: service_common::port_holder::find_holder(point.port)
                         .unwrap_or_else(|| "a process of another user".into()),
                 },
                 io::ErrorKind::AddrNotAvailable => BindError::Elsewhere {
@@ -394,11 +394,11 @@ impl Acceptor {
         let descriptors = &self.shared.descriptors;
         let protected = self.shared.lock().quotas().is_protected(&self.name);
         let room = match protected {
-            true => !descriptors.are_few(&stream),
-            false => descriptors.suffice_for_client(&stream),
+            true => !descriptors.is_crowded(&stream),
+            false => descriptors.has_room_for_client(&stream),
         };
         if !room {
-            if let Some(complaint) = descriptors.complaint() {
+            if let Some(complaint) = descriptors.warning_if_due() {
                 error!("{complaint}, or lower max.connections");
             }
             return;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use service_common::names::canonical_host_name;
-use service_common::tls::{Accepted, Acceptor, ClientAuth, Refusal, Summary, day, ending, finish};
+use service_common::tls::{
+    Accepted, Acceptor, ClientAuth, Refusal, Summary, describe_expiry, finish, format_date,
+};
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
@@ -54,7 +56,7 @@ impl Secure {
     /// Has changed files read again, and certificates that end soon warned about and measured.
     pub(super) fn watch(&self, meters: &ListenerMeters) {
         meters.set_tls(self.acceptor.clone());
-        self.acceptor.live().watch();
+        self.acceptor.live().spawn_reloader();
     }
 
     /// Does the handshake. `None`: the client was turned away, and the log has the reason.
@@ -99,7 +101,7 @@ impl Secure {
             "" => canonical_host_name().ok(),
             host => Some(host.to_owned()),
         });
-        let is_missing = |host: &String| !own.iter().any(|own: &Summary| own.is_for(host));
+        let is_missing = |host: &String| !own.iter().any(|own: &Summary| own.matches_host(host));
         let line = |host: String| {
             format!(
                 "listener {}: clients connect to {host} (advertised.listeners), and the certificate {} is not for that \
@@ -121,7 +123,7 @@ impl Secure {
                 own.subject,
                 own.names.join(" "),
                 own.issuer,
-                day(own.not_after)
+                format_date(own.not_after)
             )
         };
         let mut lines: Vec<String> = live.certificates().iter().map(line).collect();
@@ -137,7 +139,9 @@ impl Secure {
         let own = self.acceptor.live().certificates();
         let days = own.iter().map(|own| (own, own.days_left(now)));
         let soon = days.filter(|(_, days)| *days <= ENDING_DAYS);
-        soon.map(|(own, days)| format!("listener {}: {}", self.listener, ending(own, days)))
-            .collect()
+        soon.map(|(own, days)| {
+            format!("listener {}: {}", self.listener, describe_expiry(own, days))
+        })
+        .collect()
     }
 }

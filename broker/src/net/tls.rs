@@ -81,7 +81,7 @@ impl Tls {
 
     /// Adds the records of these bytes to what the socket is to take.
     pub(super) fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
-        let sealed = self.records.seal(plain, &mut self.sealed);
+        let sealed = self.records.encrypt(plain, &mut self.sealed);
         sealed.map_err(io::Error::other)
     }
 

@@ -422,7 +422,8 @@ impl Fetcher {
         session.fill(version, changes, &mut request);
         let connection = link.connection.clone();
         let asked = Instant::now();
-        let answer = self.answer(async move { connection.call_in(version, &request).await });
+        let answer =
+            self.answer(async move { connection.call_with_version(version, &request).await });
         let answer = answer.await?;
         self.was_interrupted = false;
         let answered = Instant::now();

@@ -94,7 +94,7 @@ async fn ask_epochs(
         topics: topics.collect(),
         ..OffsetForLeaderEpochRequest::default()
     };
-    let answer = connection.call_in(version, &request).await?;
+    let answer = connection.call_with_version(version, &request).await?;
     let mut answers = Vec::new();
     for topic in answer.topics {
         for end in topic.partitions {
@@ -159,7 +159,7 @@ async fn list_offsets(
         topics: topics.collect(),
         ..ListOffsetsRequest::default()
     };
-    let answer = connection.call_in(version, &request).await?;
+    let answer = connection.call_with_version(version, &request).await?;
     let mut found = BTreeMap::new();
     for topic in answer.topics {
         for one in topic.partitions {

@@ -81,7 +81,7 @@ impl IsrReport {
             )
         });
         let event = |(sentence, partitions): (String, Partitions)| {
-            Event::new(Kind::Isr, &sentence).of_partitions(partitions)
+            Event::new(Kind::Isr, &sentence).with_partitions(partitions)
         };
         removed.chain(added).map(event).collect()
     }
@@ -121,7 +121,7 @@ fn is_silent(lagging: &Lagging) -> bool {
 
 fn why_removed(worst: &Lagging) -> String {
     let time = |ms: i64| match seconds(ms) {
-        Some(_) => format!("for {}", text::duration(ms.unsigned_abs())),
+        Some(_) => format!("for {}", text::format_duration(ms.unsigned_abs())),
         None => "since this broker became the leader".to_owned(),
     };
     let behind = worst.records.filter(|records| *records > 0);

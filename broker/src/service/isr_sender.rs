@@ -256,7 +256,7 @@ impl IsrSender {
             topics: topics(wanted, version, &image),
             ..AlterPartitionRequest::default()
         };
-        let response = connection.call_in(version, &request).await?;
+        let response = connection.call_with_version(version, &request).await?;
         if response.error_code != ErrorCode::NONE {
             return Err(Unanswered::Refused(response.error_code));
         }

@@ -34,7 +34,7 @@ pub(super) fn changes(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec
     };
     let ask = |id: i32, kind, what: String| {
         let sentence = format!("{what}. Ask {} for the reason.", broker_name(now, id));
-        Event::new(kind, &sentence).known_to(format!("broker {id}"))
+        Event::new(kind, &sentence).with_server_to_ask(format!("broker {id}"))
     };
     let mut events = Vec::new();
     if controller != me && before.controller_epoch != now.controller_epoch {
@@ -66,7 +66,7 @@ pub(super) fn changes(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec
                 format!("The deletion of {partitions} began"),
             ),
         };
-        events.push(ask(decider, kind, what).of_partitions(partitions));
+        events.push(ask(decider, kind, what).with_partitions(partitions));
     }
     events
 }

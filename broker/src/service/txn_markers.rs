@@ -117,7 +117,7 @@ async fn ask(
     let answered = async {
         let connection = broker.txn_connections.to(broker, leader).await?;
         let version = version_of::<WriteTxnMarkersRequest>(protocol, &connection)?;
-        Ok::<_, Unreachable>(connection.call_in(version, request).await?)
+        Ok::<_, Unreachable>(connection.call_with_version(version, request).await?)
     };
     match answered.await {
         Ok(response) => Some(response.markers),

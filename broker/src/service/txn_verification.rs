@@ -38,7 +38,7 @@ pub(crate) async fn verify(
     let answer = ask(broker, transactional_id, producer, partitions).await;
     let codes = answer.unwrap_or_else(|code| vec![code; partitions.len()]);
     let meters = &broker.metrics.verification;
-    meters.times.took(begun.elapsed());
+    meters.times.record(begun.elapsed());
     let failed = codes.iter().filter(|code| code.is_some()).count();
     meters.failures.add(failed as u64);
     let codes = codes.into_iter().map(|code| match code {
@@ -82,7 +82,7 @@ async fn ask(
         return Ok(vec![ErrorCode::NONE; partitions.len()]);
     }
     let request = request(transactional_id, producer, partitions);
-    let answer = connection.call_in(version, &request).await;
+    let answer = connection.call_with_version(version, &request).await;
     let answer = answer.map_err(|why| unanswered(coordinator, &why))?;
     if answer.error_code != ErrorCode::NONE {
         return Err(answer.error_code);

@@ -19,14 +19,14 @@ pub async fn answer(broker: &Broker, question: &Question) -> Answer {
     let image = broker.metadata.load_full();
     match question {
         Question::Recent => {}
-        Question::Controller => answer.note(&controller(&image)),
-        Question::Group(group) => answer.note(&coordinator(broker, &image, group)),
+        Question::Controller => answer.add_note(&controller(&image)),
+        Question::Group(group) => answer.add_note(&coordinator(broker, &image, group)),
         Question::Topic(topic, partition) => {
             describe_topic(broker, &image, (topic, *partition), &mut answer).await;
-            answer.note(&controller(&image));
+            answer.add_note(&controller(&image));
         }
         Question::Session(_) | Question::Znode(_) | Question::Leader => {
-            answer.note("ZooKeeper's servers record this: ask one with zkWhy.sh.");
+            answer.add_note("ZooKeeper's servers record this: ask one with zkWhy.sh.");
         }
     }
     answer
@@ -46,7 +46,7 @@ fn coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> String {
     let groups = broker.groups.get();
     let partition = groups.and_then(|groups| groups.ask(|machine, _| machine.partition_for(group)));
     let state = partition.and_then(|partition| image.partition(OFFSETS_TOPIC, partition));
-    let group = text::name(group);
+    let group = text::format_name(group);
     match state
         .map(|state| state.leader)
         .filter(|leader| *leader >= 0)
@@ -66,12 +66,12 @@ async fn describe_topic(
     answer: &mut Answer,
 ) {
     let Some(known) = image.topic(topic) else {
-        let topic = text::name(topic);
-        return answer.note(&format!(
+        let topic = text::format_name(topic);
+        return answer.add_note(&format!(
             "Topic {topic} does not exist, or is being deleted."
         ));
     };
-    let count = text::count(known.partitions.len(), "partition");
+    let count = text::format_count(known.partitions.len(), "partition");
     let all = known.partitions.values();
     let states: Vec<_> = all
         .filter(|state| wanted.is_none_or(|index| index == state.index))
@@ -83,7 +83,7 @@ async fn describe_topic(
             id => broker_name(image, id),
         };
         let (replicas, isr) = (&state.replicas, &state.isr);
-        answer.note(&format!(
+        answer.add_note(&format!(
             "{tp} is led by {leader}, with replicas {replicas:?} and ISR {isr:?}."
         ));
         let kept = broker
@@ -91,13 +91,13 @@ async fn describe_topic(
             .with(tp, |hosted| hosted.log.explain_kept(now_ms()));
         // Only a broker with a replica knows its segments.
         if let Ok(Ok(kept)) = kept.await {
-            answer.note(&format!("On broker {}, {kept}", broker.id));
+            answer.add_note(&format!("On broker {}, {kept}", broker.id));
         }
     }
     if states.is_empty() {
-        answer.note(&format!("Topic {topic} has only {count}."));
+        answer.add_note(&format!("Topic {topic} has only {count}."));
     } else if states.len() > MAX_DESCRIBED_PARTITIONS {
-        answer.note(&format!(
+        answer.add_note(&format!(
             "Topic {topic} has {count}: name one to see its state."
         ));
     }

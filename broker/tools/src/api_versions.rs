@@ -51,7 +51,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     for broker in cluster.brokers().to_vec() {
-        let served = cluster.broker(broker.node_id).await;
+        let served = cluster.connect_broker(broker.node_id).await;
         let served = served.map_or_else(
             |error| format!("ERROR: {error}"),
             |connection| shown(connection.versions()),

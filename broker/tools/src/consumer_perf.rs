@@ -117,7 +117,7 @@ async fn test(options: &Options) -> Result<i32, Failure> {
         .show_detailed_stats
         .then_some((interval as i64, &dates));
     let work = consume(&mut consumer, options, &mut read, interval);
-    let ended = match interrupt.or(work).await {
+    let ended = match interrupt.run_until_signal(work).await {
         Ok(done) => done.map(|()| None)?,
         Err(signal) => Some(signal),
     };
@@ -205,7 +205,7 @@ async fn consume(
         if polled.map_err(|e| failed(&e))? {
             last_message = now_ms();
         }
-        let drained = consumer.drain(|message| {
+        let drained = consumer.drain_records(|message| {
             read.add(&message);
             match read.messages < wanted {
                 true => ControlFlow::Continue(()),

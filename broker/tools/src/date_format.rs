@@ -41,7 +41,7 @@ impl DateFormat {
     }
 
     pub(super) fn show(&self, millis: i64) -> String {
-        self.of(&LocalTime::at(millis))
+        self.of(&LocalTime::from_millis(millis))
     }
 
     fn of(&self, time: &LocalTime) -> String {
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn patterns_are_those_of_java() {
         let shown = |pattern: &str| DateFormat::new(pattern).unwrap().show(1_797_884_779_083);
-        let time = LocalTime::at(1_797_884_779_083);
+        let time = LocalTime::from_millis(1_797_884_779_083);
         let (date, _) = time
             .to_string()
             .split_once(',')

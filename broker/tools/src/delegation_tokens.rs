@@ -81,7 +81,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let renewers = principals(&options.renewer_principal)?;
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
-    let broker = cluster.any().await?;
+    let broker = cluster.connect_any().await?;
     match action {
         "create" => create(&broker, options, owners.first(), &renewers).await?,
         "describe" => describe(&broker, &owners).await?,

@@ -110,7 +110,7 @@ async fn partitions(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> 
             .filter(|topic| topic.error_code.is_none());
         topic.map_or(0, |topic| topic.partitions.len() as i32)
     };
-    let known = count(&cluster.metadata(Some(&[topic])).await?);
+    let known = count(&cluster.fetch_metadata(Some(&[topic])).await?);
     if known > 0 {
         return Ok(known);
     }
@@ -143,7 +143,7 @@ async fn partitions(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> 
     }
     let begun = Instant::now();
     while begun.elapsed() < RECORD_TIMEOUT {
-        let known = cluster.metadata(Some(&[topic])).await?;
+        let known = cluster.fetch_metadata(Some(&[topic])).await?;
         let has_leader = |t: &proto::kafka::messages::metadata::MetadataResponseTopic| {
             t.partitions
                 .iter()
@@ -190,7 +190,7 @@ async fn one(
     }
     let latency = begun.elapsed();
     let mut read = Vec::new();
-    let drained = fetcher.drain(&mut |message| {
+    let drained = fetcher.drain_records(&mut |message| {
         read.push(
             message
                 .record

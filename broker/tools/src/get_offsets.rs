@@ -75,7 +75,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let time = time(options.time.as_deref().unwrap_or("latest"))?;
     let config = options.command_config.as_deref();
     let mut cluster = connect(servers.map(String::as_str), config).await?;
-    let metadata = cluster.metadata(None).await?;
+    let metadata = cluster.fetch_metadata(None).await?;
     let mut times = BTreeMap::new();
     for topic in metadata.topics {
         let is_left_out = options.exclude_internal_topics && topic.is_internal;

@@ -82,7 +82,7 @@ pub(super) async fn describe(
     broker: i32,
 ) -> Result<Vec<DescribeLogDirsResult>, Failure> {
     let request = DescribeLogDirsRequest::default();
-    let response = cluster.broker(broker).await?.call(&request).await?;
+    let response = cluster.connect_broker(broker).await?.call(&request).await?;
     if response.error_code.is_some() {
         return Err(Failure(errors::exception(response.error_code)));
     }

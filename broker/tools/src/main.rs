@@ -4,8 +4,8 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    service_common::kerberos::use_config_of(&["KAFKA_OPTS"]);
-    service_common::console::end_with_the_reader();
+    service_common::kerberos::use_config_from_env(&["KAFKA_OPTS"]);
+    service_common::console::exit_on_broken_pipe();
     let mut args = service_common::console::arguments().into_iter();
     let Some(tool) = args.next() else {
         eprintln!("usage: kafka-tools NAME ARGUMENTS (the scripts kafka-*.sh call it)");

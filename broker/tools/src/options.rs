@@ -133,7 +133,7 @@ impl AdminClient {
     /// Waits for a broker that answers.
     pub async fn connect(self) -> Result<Cluster, Failure> {
         let mut cluster = Cluster::new(self.addresses, self.options);
-        cluster.any_within(self.api_timeout).await?;
+        cluster.connect_any_within(self.api_timeout).await?;
         Ok(cluster)
     }
 }
@@ -142,7 +142,7 @@ impl AdminClient {
 pub async fn connect(servers: Option<&str>, config: Option<&str>) -> Result<Cluster, Failure> {
     let client = AdminClient::new(servers, config, Duration::from_secs(60))?;
     let mut cluster = client.connect().await?;
-    cluster.metadata(Some(&[])).await?;
+    cluster.fetch_metadata(Some(&[])).await?;
     Ok(cluster)
 }
 
@@ -155,7 +155,7 @@ impl TopicFilter {
     pub fn new(pattern: &str) -> Result<Self, Failure> {
         let cleaned = pattern.trim().replace(',', "|").replace(' ', "");
         let cleaned = cleaned.trim_matches(|c| c == '"' || c == '\'');
-        JavaRegex::whole(cleaned)
+        JavaRegex::anchored(cleaned)
             .map(Self)
             .map_err(|_| Failure::new(format!("{pattern} is an invalid regex.")))
     }

@@ -191,7 +191,7 @@ impl Settings {
             Some(text) => {
                 vec![parse_value(KEY, text).map_err(|error| Failure(error.to_string()))?]
             }
-            None => jaas::modules_of(&["KafkaClient"])
+            None => jaas::read_login_modules(&["KafkaClient"])
                 .map_err(Failure)?
                 .unwrap_or_default(),
         };
@@ -207,7 +207,7 @@ impl Settings {
                 Mechanism::ALL.map(Mechanism::name).join(", ")
             )),
             LoginError::NoUser => {
-                let (class, options) = Login::template(mechanism);
+                let (class, options) = Login::jaas_template(mechanism);
                 Failure(format!(
                     "the user is missing: write {KEY}={class} required {options};"
                 ))

@@ -162,7 +162,7 @@ async fn listed(
         .collect();
     let mut all = Vec::new();
     for id in brokers {
-        let connection = cluster.broker(id).await.map_err(|e| failed(&e))?;
+        let connection = cluster.connect_broker(id).await.map_err(|e| failed(&e))?;
         let answer = connection.call(request).await.map_err(|e| failed(&e))?;
         if answer.error_code.is_some() {
             return Err(failed(&errors::message(answer.error_code, None)));
@@ -204,7 +204,7 @@ async fn state_of(
     id: &str,
 ) -> Result<Option<(i32, TransactionState)>, Failure> {
     let coordinator = cluster
-        .transaction_coordinator(id, COORDINATOR_TIMEOUT)
+        .find_txn_coordinator(id, COORDINATOR_TIMEOUT)
         .await?;
     let coordinator = coordinator.map_err(|(error, why)| {
         Failure(if why.is_empty() {
@@ -299,7 +299,7 @@ async fn replica(
     if let Some(named) = named {
         return Ok(named);
     }
-    let known = cluster.metadata(Some(&[&*of.topic])).await?;
+    let known = cluster.fetch_metadata(Some(&[&*of.topic])).await?;
     let topic = known
         .topics
         .iter()
@@ -345,7 +345,7 @@ async fn producers(
         topics: topics.collect(),
         ..DescribeProducersRequest::default()
     };
-    let answer = cluster.broker(broker).await?.call(&request).await?;
+    let answer = cluster.connect_broker(broker).await?.call(&request).await?;
     let mut all = Vec::new();
     for topic in answer.topics {
         for one in topic.partitions {
@@ -464,7 +464,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
         markers: vec![marker],
         ..WriteTxnMarkersRequest::default()
     };
-    let answer = cluster.broker(leader).await?.call(&request).await?;
+    let answer = cluster.connect_broker(leader).await?.call(&request).await?;
     let topics = answer.markers.iter().flat_map(|marker| &marker.topics);
     let mut written = topics.flat_map(|topic| &topic.partitions);
     match written.find(|one| one.error_code.is_some()) {
@@ -483,7 +483,7 @@ async fn searched(
 ) -> Result<BTreeMap<i32, Vec<TopicPartition>>, CallError> {
     let topic = options.topic.as_deref();
     let known = cluster
-        .metadata(topic.as_ref().map(std::slice::from_ref))
+        .fetch_metadata(topic.as_ref().map(std::slice::from_ref))
         .await?;
     let mut found: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
     for topic in &known.topics {

@@ -50,13 +50,13 @@ pub async fn connect_with(
         ZkClient::connect(config).map_err(|error| Failure::new(error.to_string()))?;
     let mut waited = client.wait_connected(WARN_AFTER).await;
     if waited.is_err() && client.state().is_alive() {
-        if let Some(mistaken) = wrong_port::brokers_for_zookeeper(hosts).await {
+        if let Some(mistaken) = wrong_port::kafka_port_hint(hosts).await {
             return Err(Failure(mistaken));
         }
         let left = CONNECT_TIMEOUT - WARN_AFTER;
         tracing::warn!(
             "no ZooKeeper server answers yet at {hosts} ({}); retrying for {} ms",
-            client.reach().failures(),
+            client.reach().describe_failures(),
             left.as_millis()
         );
         waited = client.wait_connected(left).await;
@@ -65,7 +65,7 @@ pub async fn connect_with(
         Ok(()) => Ok((client, events)),
         Err(_) => Err(Failure::new(format!(
             "{refusal} ({})",
-            client.reach().failures()
+            client.reach().describe_failures()
         ))),
     }
 }

@@ -189,7 +189,7 @@ fn provenance() -> String {
     let load = read("/proc/loadavg");
     let load: Vec<&str> = load.split(' ').take(3).collect();
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = LocalTime::at(now.map_or(0, |d| d.as_millis() as i64));
+    let now = LocalTime::from_millis(now.map_or(0, |d| d.as_millis() as i64));
     let mut arguments = String::new();
     let mut all = std::env::args().skip(1);
     while let Some(argument) = all.next() {

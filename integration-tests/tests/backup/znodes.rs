@@ -74,7 +74,7 @@ fn mark_time() -> String {
     let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let marked = now().as_millis();
     wait_until("the next millisecond", || now().as_millis() > marked);
-    LocalTime::at(marked as i64).to_string()
+    LocalTime::from_millis(marked as i64).to_string()
 }
 
 fn fill(client: &mut ZkClient) {

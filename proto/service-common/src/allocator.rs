@@ -23,7 +23,7 @@ pub fn release_free_pages() {
 }
 
 /// To be called before anything else is begun. Settings of the operator's own stay in force.
-pub fn give_memory_back() {
+pub fn configure_trimming() {
     let is_set = |name: &str| std::env::var_os(name).is_some();
     if !cfg!(target_env = "gnu")
         || is_set("GLIBC_TUNABLES")

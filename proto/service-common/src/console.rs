@@ -23,7 +23,7 @@ pub fn arguments() -> Vec<String> {
 }
 
 /// A variable of the environment, with U+FFFD for what is not UTF-8.
-pub fn variable(name: &str) -> Option<String> {
+pub fn env_var(name: &str) -> Option<String> {
     let value = std::env::var_os(name)?;
     Some(value.to_string_lossy().into_owned())
 }
@@ -75,10 +75,10 @@ const NOT_PRINTED: &str = "failed printing to ";
 
 /// Makes the tool exit when its output cannot be written: with success if the reader has closed the pipe (`| head -1`,
 /// `| grep -q`), otherwise with 1 and the reason. Other panics stay what they are.
-pub fn end_with_the_reader() {
+pub fn exit_on_broken_pipe() {
     let others = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        let Some(why) = not_printed(panic.payload()) else {
+        let Some(why) = print_failure_text(panic.payload()) else {
             return others(panic);
         };
         if why.contains("Broken pipe") {
@@ -89,7 +89,7 @@ pub fn end_with_the_reader() {
     }));
 }
 
-fn not_printed(payload: &dyn Any) -> Option<&str> {
+fn print_failure_text(payload: &dyn Any) -> Option<&str> {
     let text = match payload.downcast_ref::<String>() {
         Some(text) => text.as_str(),
         None => payload.downcast_ref::<&str>()?,

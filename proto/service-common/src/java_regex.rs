@@ -32,12 +32,12 @@ pub struct JavaRegex(Regex);
 impl JavaRegex {
     /// The error says what is wrong with the pattern.
     pub fn new(pattern: &str) -> Result<Self, String> {
-        let regex = Regex::new(&with_classes(&without_quotes(pattern)));
+        let regex = Regex::new(&translate_classes(&escape_quoted_sections(pattern)));
         regex.map(Self).map_err(|error| error.to_string())
     }
 
     /// One that has to match a whole text.
-    pub fn whole(pattern: &str) -> Result<Self, String> {
+    pub fn anchored(pattern: &str) -> Result<Self, String> {
         // a bracket too many must not close this one
         Self::new(pattern)?;
         Self::new(&format!(r"\A(?:{pattern})\z"))
@@ -65,7 +65,7 @@ impl JavaRegex {
                 break;
             };
             out.push_str(&text[copied..all.start()]);
-            expand(&groups, replacement, &mut out);
+            expand_replacement(&groups, replacement, &mut out);
             copied = all.end();
             // An empty match right behind another counts, unlike elsewhere.
             from = copied;
@@ -86,7 +86,7 @@ impl JavaRegex {
     }
 }
 
-fn expand(groups: &Captures<'_, str>, replacement: &str, out: &mut String) {
+fn expand_replacement(groups: &Captures<'_, str>, replacement: &str, out: &mut String) {
     let mut rest = replacement.chars();
     while let Some(c) = rest.next() {
         match c {
@@ -113,7 +113,7 @@ fn expand(groups: &Captures<'_, str>, replacement: &str, out: &mut String) {
 }
 
 /// Each of Java's names in [`CLASSES`] as what it stands for.
-fn with_classes(pattern: &str) -> String {
+fn translate_classes(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some(at) = rest.find('\\') {
@@ -139,7 +139,7 @@ fn with_classes(pattern: &str) -> String {
 }
 
 /// `\Q...\E` with each character escaped.
-fn without_quotes(pattern: &str) -> String {
+fn escape_quoted_sections(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some((before, quoted)) = rest.split_once(r"\Q") {
@@ -167,14 +167,14 @@ mod tests {
             (r"(\w)\1", "aa", &["ab"]),
             (r"\\w[\w.]+", r"\wa.", &["wwa", r"\wä"]),
         ] {
-            let regex = JavaRegex::whole(pattern).unwrap();
+            let regex = JavaRegex::anchored(pattern).unwrap();
             assert!(regex.is_match(matched), "{pattern} {matched}");
             for other in others {
                 assert!(!regex.is_match(other), "{pattern} {other}");
             }
         }
-        JavaRegex::whole("(").unwrap_err();
-        JavaRegex::whole("a)|(?:b").unwrap_err();
+        JavaRegex::anchored("(").unwrap_err();
+        JavaRegex::anchored("a)|(?:b").unwrap_err();
         assert_eq!(JavaRegex::new(r"\s*;").unwrap().split("a ;b"), ["a", "b"]);
     }
 }

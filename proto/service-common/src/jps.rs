@@ -23,14 +23,14 @@ pub struct Listed {
 }
 
 /// Lists this process with a command line that begins with the main class. A process that cannot be listed still serves.
-pub fn list(command: &str) -> Option<Listed> {
+pub fn register_process(command: &str) -> Option<Listed> {
     let user = User::from_uid(Uid::effective()).ok().flatten()?;
     let folder = Path::new("/tmp").join(format!("hsperfdata_{}", user.name));
-    list_in(&folder, std::process::id(), command).ok()
+    register_in(&folder, std::process::id(), command).ok()
 }
 
-fn list_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
-    own(folder)?;
+fn register_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
+    ensure_own_folder(folder)?;
     remove_stale(folder);
     let path = folder.join(pid.to_string());
     // Of an earlier process with this number.
@@ -40,7 +40,7 @@ fn list_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
     let file = options.custom_flags(libc::O_NOFOLLOW).open(&path)?;
     let mut lock = Flock::lock(file, FlockArg::LockExclusiveNonblock)
         .map_err(|(_, error)| io::Error::from(error))?;
-    let mut data = perf_data(command);
+    let mut data = encode_perf_data(command);
     // `jps` maps whole pages, and takes nothing else
     let page = sysconf(SysconfVar::PAGE_SIZE).ok().flatten();
     let page = page.and_then(|page| usize::try_from(page).ok());
@@ -50,7 +50,7 @@ fn list_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
 }
 
 /// Makes the folder if need be. In `/tmp` it may belong to another user, who could redirect this process to other files.
-fn own(folder: &Path) -> io::Result<()> {
+fn ensure_own_folder(folder: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o755).create(folder) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
@@ -92,7 +92,7 @@ impl Drop for Listed {
 }
 
 /// HotSpot's `PerfDataPrologue` with one `PerfDataEntry`, as `jdk.internal.jvmstat` reads them.
-fn perf_data(command: &str) -> Vec<u8> {
+fn encode_perf_data(command: &str) -> Vec<u8> {
     const PROLOGUE: i32 = 32;
     const ENTRY: i32 = 20;
     const NAME: &[u8] = b"sun.rt.javaCommand\0";
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn the_text_lies_where_the_entry_says() {
-        let bytes = perf_data("kafka.Kafka server.properties");
+        let bytes = encode_perf_data("kafka.Kafka server.properties");
         let int = |at: usize| {
             let four = bytes[at..at + 4].try_into().unwrap();
             i32::from_be_bytes(four) as usize
@@ -166,7 +166,7 @@ mod tests {
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join("4294967295"), "short").unwrap();
         fs::write(folder.join("4294967294"), vec![0; 32 << 10]).unwrap();
-        let listed = list_in(&folder, 4_294_967_293, "Main").unwrap();
+        let listed = register_in(&folder, 4_294_967_293, "Main").unwrap();
         assert_eq!(names(), ["4294967293", "4294967294"]);
         let length = fs::metadata(&listed.path).unwrap().len();
         assert_eq!(length % 4096, 0);
@@ -174,6 +174,6 @@ mod tests {
         assert_eq!(names(), ["4294967294"]);
         // other users may write there
         fs::set_permissions(&folder, std::os::unix::fs::PermissionsExt::from_mode(0o777)).unwrap();
-        assert!(list_in(&folder, 1, "Main").is_err());
+        assert!(register_in(&folder, 1, "Main").is_err());
     }
 }

@@ -60,21 +60,21 @@ impl Descriptors {
     }
 
     /// Whether a client may stay that has come in on this socket.
-    pub fn suffice_for_client(&self, socket: &impl AsRawFd) -> bool {
-        number(socket) < self.limit.saturating_sub(self.kept)
+    pub fn has_room_for_client(&self, socket: &impl AsRawFd) -> bool {
+        fd_number(socket) < self.limit.saturating_sub(self.kept)
     }
 
     /// The descriptor number from which unidentified peers and operators get only a few connections.
-    pub fn crowded_from(&self) -> u64 {
+    pub fn crowded_threshold(&self) -> u64 {
         self.limit.saturating_sub(self.kept / 2)
     }
 
-    pub fn are_few(&self, socket: &impl AsRawFd) -> bool {
-        number(socket) >= self.crowded_from()
+    pub fn is_crowded(&self, socket: &impl AsRawFd) -> bool {
+        fd_number(socket) >= self.crowded_threshold()
     }
 
     /// The warning about clients that are turned away, when it is due.
-    pub fn complaint(&self) -> Option<String> {
+    pub fn warning_if_due(&self) -> Option<String> {
         let mut last_warning = self
             .last_warning
             .lock()
@@ -91,7 +91,7 @@ impl Descriptors {
     }
 }
 
-pub(crate) fn number(socket: &impl AsRawFd) -> u64 {
+pub(crate) fn fd_number(socket: &impl AsRawFd) -> u64 {
     u64::try_from(socket.as_raw_fd()).unwrap_or(0)
 }
 
@@ -108,15 +108,15 @@ mod tests {
     #[test]
     fn the_last_ones_are_kept_and_logged_once() {
         let many = Descriptors::new(65_536, 192);
-        assert_eq!((many.kept, many.crowded_from()), (192, 65_536 - 96));
+        assert_eq!((many.kept, many.crowded_threshold()), (192, 65_536 - 96));
         let few = Descriptors::new(256, 192);
-        assert_eq!((few.kept, few.crowded_from()), (64, 224));
+        assert_eq!((few.kept, few.crowded_threshold()), (64, 224));
         let none = Descriptors::new(3, 192);
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        assert!(many.suffice_for_client(&socket) && !many.are_few(&socket));
-        assert!(!none.suffice_for_client(&socket) && none.are_few(&socket));
-        let warning = many.complaint().unwrap();
+        assert!(many.has_room_for_client(&socket) && !many.is_crowded(&socket));
+        assert!(!none.has_room_for_client(&socket) && none.is_crowded(&socket));
+        let warning = many.warning_if_due().unwrap();
         assert!(warning.contains("65536 files"), "{warning}");
-        assert_eq!(many.complaint(), None);
+        assert_eq!(many.warning_if_due(), None);
     }
 }

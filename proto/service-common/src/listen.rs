@@ -55,7 +55,7 @@ pub fn addresses(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Listens on the first address that can be had.
-pub fn first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpListener> {
+pub fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpListener> {
     let mut last = io::Error::other("the name has no address");
     for address in addresses {
         match listen(*address, options) {
@@ -67,12 +67,12 @@ pub fn first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpListe
 }
 
 /// Listens where a configuration says.
-pub async fn on(host: &str, port: u16) -> io::Result<TcpListener> {
+pub async fn bind_host(host: &str, port: u16) -> io::Result<TcpListener> {
     let addresses = match is_every_interface(host) {
         true => every_interface(port),
         false => resolver::look_up(host, port).await?,
     };
-    first(&addresses, &Options::default())
+    bind_first(&addresses, &Options::default())
 }
 
 /// Listens on one address; `::` takes IPv4 too.
@@ -108,7 +108,7 @@ mod tests {
         let loopbacks: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         let has = |ip: &IpAddr| std::net::TcpListener::bind((*ip, 0)).is_ok();
         for host in ["", "0.0.0.0", "::"] {
-            let listener = on(host, 0).await.unwrap();
+            let listener = bind_host(host, 0).await.unwrap();
             let port = listener.local_addr().unwrap().port();
             for loopback in loopbacks.iter().filter(|ip| has(ip)) {
                 let connected = TcpStream::connect((*loopback, port)).await;
@@ -119,7 +119,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_name_is_the_first_of_its_addresses() {
-        let listener = on("localhost", 0).await.unwrap();
+        let listener = bind_host("localhost", 0).await.unwrap();
         assert_eq!(listener.local_addr().unwrap().ip(), Ipv4Addr::LOCALHOST);
         assert!(!is_every_interface("localhost") && !is_every_interface("127.0.0.1"));
     }

@@ -31,15 +31,15 @@ const DAYS: [&str; 7] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
 
 impl LocalTime {
     /// `millis` since 1970, in the system's time zone.
-    pub fn at(millis: i64) -> Self {
+    pub fn from_millis(millis: i64) -> Self {
         static ZONE: OnceLock<TimeZone> = OnceLock::new();
-        Self::within(
+        Self::in_zone(
             ZONE.get_or_init(|| TimeZone::try_system().unwrap_or(TimeZone::UTC)),
             millis,
         )
     }
 
-    fn within(zone: &TimeZone, millis: i64) -> Self {
+    fn in_zone(zone: &TimeZone, millis: i64) -> Self {
         let (least, most) = (Timestamp::MIN, Timestamp::MAX);
         let millis = millis.clamp(least.as_millisecond(), most.as_millisecond());
         let moment = Timestamp::from_millisecond(millis).unwrap_or(Timestamp::UNIX_EPOCH);
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     fn at(zone: &TimeZone, millis: i64) -> LocalTime {
-        LocalTime::within(zone, millis)
+        LocalTime::in_zone(zone, millis)
     }
 
     #[test]

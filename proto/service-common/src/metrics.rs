@@ -56,7 +56,7 @@ impl Summary {
         self.count += 1;
         self.sum = self.sum.saturating_add(value);
         let buckets = self.buckets.get_or_insert_with(|| Box::new([0; BUCKETS]));
-        let bucket = &mut buckets[index(value)];
+        let bucket = &mut buckets[bucket_index(value)];
         *bucket = bucket.saturating_add(1);
     }
 
@@ -70,7 +70,7 @@ impl Summary {
         self.count += more;
         self.sum = self.sum.saturating_add(value.saturating_mul(more));
         if let Some(buckets) = &mut self.buckets {
-            let bucket = &mut buckets[index(value)];
+            let bucket = &mut buckets[bucket_index(value)];
             *bucket = bucket.saturating_add(u32::try_from(more).unwrap_or(u32::MAX));
         }
     }
@@ -117,7 +117,7 @@ impl Summary {
         for (at, n) in buckets.iter().enumerate() {
             seen += u64::from(*n);
             if seen >= wanted {
-                return upper(at).clamp(self.min, self.max);
+                return bucket_upper_bound(at).clamp(self.min, self.max);
             }
         }
         self.max
@@ -147,7 +147,7 @@ impl Default for Latency {
 
 impl Latency {
     /// Records a duration.
-    pub fn took(&self, time: Duration) {
+    pub fn record(&self, time: Duration) {
         self.times.record(millis(time), self.now_ms(Instant::now()));
     }
 
@@ -215,7 +215,7 @@ impl Recent {
                 bucket.store(0, Ordering::Relaxed);
             }
         }
-        window.buckets[index(value)].fetch_add(1, Ordering::Relaxed);
+        window.buckets[bucket_index(value)].fetch_add(1, Ordering::Relaxed);
     }
 
     pub fn count(&self) -> u64 {
@@ -241,14 +241,17 @@ impl Recent {
             let number = window.number.load(Ordering::Relaxed);
             if number != 0 && (number == now || number + 1 == now) {
                 for (at, bucket) in window.buckets.iter().enumerate() {
-                    summary.record_many(upper(at), bucket.load(Ordering::Relaxed).into());
+                    summary.record_many(
+                        bucket_upper_bound(at),
+                        bucket.load(Ordering::Relaxed).into(),
+                    );
                 }
             }
         }
     }
 }
 
-fn index(value: u64) -> usize {
+fn bucket_index(value: u64) -> usize {
     let small = FINE as u64;
     if value < small {
         return usize::try_from(value).unwrap_or(0);
@@ -259,7 +262,7 @@ fn index(value: u64) -> usize {
 }
 
 /// The largest value of a bucket.
-fn upper(at: usize) -> u64 {
+fn bucket_upper_bound(at: usize) -> u64 {
     if at < FINE {
         return at as u64;
     }
@@ -275,7 +278,7 @@ mod tests {
     #[test]
     fn buckets_hold_their_values() {
         for value in (0..5000).chain([u64::MAX, u64::MAX / 3, 1 << 40]) {
-            let top = upper(index(value));
+            let top = bucket_upper_bound(bucket_index(value));
             assert!(top >= value && top - value <= value / 16, "{value} {top}");
         }
     }

@@ -26,12 +26,12 @@ pub async fn pause(time: Duration) {
 }
 
 /// From now on this thread's pauses are a simulator's, or the system's again.
-pub fn simulate(on: bool) {
+pub fn set_simulated(on: bool) {
     SIMULATED.set(on.then(Vec::new));
 }
 
 /// The simulated pauses that have begun since this was last asked.
-pub fn begun() -> Pauses {
+pub fn take_simulated() -> Pauses {
     SIMULATED.with_borrow_mut(|pauses| pauses.as_mut().map(std::mem::take).unwrap_or_default())
 }
 
@@ -41,10 +41,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_simulator_says_when_a_pause_is_over() {
-        simulate(true);
+        set_simulated(true);
         let pauses = async {
             tokio::task::yield_now().await;
-            begun()
+            take_simulated()
                 .into_iter()
                 .map(|(time, _)| time)
                 .collect::<Vec<_>>()
@@ -52,8 +52,8 @@ mod tests {
         let hour = Duration::from_secs(3600);
         let ((), begun) = tokio::join!(pause(hour), pauses);
         assert_eq!(begun, [hour]);
-        simulate(false);
+        set_simulated(false);
         pause(Duration::from_millis(1)).await;
-        assert!(super::begun().is_empty());
+        assert!(super::take_simulated().is_empty());
     }
 }

@@ -4,14 +4,14 @@
 use std::path::Path;
 
 /// `process 123 (java)`, for a message about a taken port.
-pub fn of_port(port: u16) -> Option<String> {
-    process_of(&listener(port)?)
+pub fn find_holder(port: u16) -> Option<String> {
+    process_of(&listener_inode(port)?)
 }
 
 /// The part of a message that follows "the port is taken": the process that listens there, or whose connection uses the
 /// port. Empty if neither is known.
 pub fn describe(port: u16) -> String {
-    if let Some(inode) = listener(port) {
+    if let Some(inode) = listener_inode(port) {
         return process_of(&inode).map_or_else(String::new, |who| format!(" ({who})"));
     }
     let connected = inode_in_tables(port, |state| state != LISTENS);
@@ -26,20 +26,20 @@ pub fn describe(port: u16) -> String {
 
 /// Whether any process listens on the port.
 pub fn is_listened(port: u16) -> bool {
-    listener(port).is_some()
+    listener_inode(port).is_some()
 }
 
 /// The state of a socket that listens, as the kernel's tables write it.
 const LISTENS: &str = "0A";
 
-fn listener(port: u16) -> Option<String> {
+fn listener_inode(port: u16) -> Option<String> {
     inode_in_tables(port, |state| state == LISTENS)
 }
 
 fn inode_in_tables(port: u16, state: impl Fn(&str) -> bool) -> Option<String> {
     ["/proc/net/tcp", "/proc/net/tcp6"]
         .into_iter()
-        .find_map(|table| inode(&std::fs::read_to_string(table).ok()?, port, &state))
+        .find_map(|table| find_inode(&std::fs::read_to_string(table).ok()?, port, &state))
 }
 
 fn process_of(inode: &str) -> Option<String> {
@@ -63,7 +63,7 @@ fn process_of(inode: &str) -> Option<String> {
 }
 
 /// The inode of a socket of the port in a wanted state. A socket that no process has open has no inode.
-fn inode(table: &str, port: u16, wanted: impl Fn(&str) -> bool) -> Option<String> {
+fn find_inode(table: &str, port: u16, wanted: impl Fn(&str) -> bool) -> Option<String> {
     table.lines().skip(1).find_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let (_, local) = fields.get(1)?.rsplit_once(':')?;
@@ -79,7 +79,7 @@ mod tests {
     fn the_holder_of_a_port_is_found() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let holder = super::of_port(port).unwrap();
+        let holder = super::find_holder(port).unwrap();
         assert!(
             holder.starts_with(&format!("process {} (", std::process::id())),
             "{holder}"

@@ -7,7 +7,7 @@ use proto::telemetry::MetricFamily;
 
 /// Appends the `process_*` families.
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-pub fn families(out: &mut Vec<MetricFamily>) {
+pub fn export_metrics(out: &mut Vec<MetricFamily>) {
     let stat = Stat::read();
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);
     let most = getrlimit(Resource::RLIMIT_NOFILE).map_or(0, |(soft, _)| soft);
@@ -88,8 +88,8 @@ struct Stat {
 impl Stat {
     fn read() -> Self {
         let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        let fields = fields(&text);
-        let field = |at| number(&fields, at);
+        let fields = split_stat(&text);
+        let field = |at| field_number(&fields, at);
         let system = std::fs::read_to_string("/proc/stat").unwrap_or_default();
         let boot = system
             .lines()
@@ -104,18 +104,18 @@ impl Stat {
 }
 
 /// The fields of a `stat` below `/proc` behind the name, which may have blanks: the state is the first.
-fn fields(stat: &str) -> Vec<&str> {
+fn split_stat(stat: &str) -> Vec<&str> {
     let behind_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     behind_name.split_whitespace().collect()
 }
 
-fn number(fields: &[&str], at: usize) -> f64 {
+fn field_number(fields: &[&str], at: usize) -> f64 {
     let field = fields.get(at).and_then(|field| field.parse().ok());
     field.unwrap_or(0.0)
 }
 
 fn cpu_seconds(fields: &[&str]) -> f64 {
-    (number(fields, 11) + number(fields, 12)) / ticks_per_second()
+    (field_number(fields, 11) + field_number(fields, 12)) / ticks_per_second()
 }
 
 fn ticks_per_second() -> f64 {
@@ -141,16 +141,16 @@ pub struct Thread {
 pub fn threads() -> Vec<Thread> {
     let tasks = std::fs::read_dir("/proc/self/task").into_iter().flatten();
     let ids = tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok());
-    let mut threads: Vec<Thread> = ids.filter_map(thread).collect();
+    let mut threads: Vec<Thread> = ids.filter_map(read_thread).collect();
     threads.sort_by_key(|thread| thread.id);
     threads
 }
 
 /// `None` when it has ended.
-fn thread(id: u64) -> Option<Thread> {
+fn read_thread(id: u64) -> Option<Thread> {
     let read = |file: &str| std::fs::read_to_string(format!("/proc/self/task/{id}/{file}"));
     let stat = read("stat").ok()?;
-    let fields = fields(&stat);
+    let fields = split_stat(&stat);
     let waits_in = read("wchan")
         .ok()
         .filter(|name| !name.is_empty() && name != "0");
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn this_process_has_metrics() {
         let mut families = Vec::new();
-        super::families(&mut families);
+        super::export_metrics(&mut families);
         let value = |at: usize| families[at].metric[0].gauge.as_ref().and_then(|g| g.value);
         assert!(value(2).unwrap() > 0.0);
         assert!(value(5).unwrap() > 100_000.0);

@@ -62,7 +62,7 @@ impl Resolver {
         if let Ok(ip) = host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, port)]);
         }
-        let (last, mut answer) = self.ask(host)?;
+        let (last, mut answer) = self.start_lookup(host)?;
         let answered = async {
             match answer.wait_for(Option::is_some).await.as_deref() {
                 Ok(Some(found)) => found.clone(),
@@ -86,7 +86,10 @@ impl Resolver {
     }
 
     /// The last answer of a name, and the next one.
-    fn ask(self: &Arc<Self>, host: &str) -> io::Result<(Option<Arc<[SocketAddr]>>, Answer)> {
+    fn start_lookup(
+        self: &Arc<Self>,
+        host: &str,
+    ) -> io::Result<(Option<Arc<[SocketAddr]>>, Answer)> {
         let mut names = self.lock();
         if names.len() >= MAX_NAMES && !names.contains_key(host) {
             let idle = names.iter().filter(|(_, name)| name.pending.is_none());
@@ -119,14 +122,14 @@ impl Resolver {
                 Ok(found) => Ok(found.into()),
                 Err(error) => Err((error.kind(), error.to_string())),
             };
-            this.answered(&looked_up, &found);
+            this.store_result(&looked_up, &found);
             sender.send_replace(Some(found));
         })?;
         name.pending = Some(answer.clone());
         Ok((name.last.clone(), answer))
     }
 
-    fn answered(&self, host: &str, found: &Found) {
+    fn store_result(&self, host: &str, found: &Found) {
         let mut names = self.lock();
         let Some(name) = names.get_mut(host) else {
             return;

@@ -28,7 +28,7 @@ impl StopSignals {
     /// Begins to listen; from here on these signals no longer kill the process.
     pub fn listen() -> io::Result<Self> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored = ignored(&status);
+        let ignored = ignored_signals(&status);
         let listen = |number: i32| match ignored & 1 << (number - 1) {
             0 => signal(SignalKind::from_raw(number)).map(Some),
             _ => Ok(None),
@@ -43,9 +43,9 @@ impl StopSignals {
     /// The name of the signal that came.
     pub async fn wait(&mut self) -> &'static str {
         tokio::select! {
-            () = received(&mut self.term) => "SIGTERM",
-            () = received(&mut self.int) => "SIGINT",
-            () = received(&mut self.hup) => "SIGHUP",
+            () = wait_for_signal(&mut self.term) => "SIGTERM",
+            () = wait_for_signal(&mut self.int) => "SIGINT",
+            () = wait_for_signal(&mut self.hup) => "SIGHUP",
         }
     }
 }
@@ -84,7 +84,7 @@ impl Interrupt {
     }
 
     /// Carries the work out. An error is the exit code of a signal that came first.
-    pub async fn or<T>(&mut self, work: impl Future<Output = T>) -> Result<T, i32> {
+    pub async fn run_until_signal<T>(&mut self, work: impl Future<Output = T>) -> Result<T, i32> {
         tokio::select! {
             done = work => Ok(done),
             Ok(code) = &mut self.0 => Err(code),
@@ -100,7 +100,7 @@ impl Interrupt {
     }
 }
 
-async fn received(signal: &mut Option<Signal>) {
+async fn wait_for_signal(signal: &mut Option<Signal>) {
     match signal {
         Some(signal) => drop(signal.recv().await),
         None => std::future::pending().await,
@@ -108,7 +108,7 @@ async fn received(signal: &mut Option<Signal>) {
 }
 
 /// The set of ignored signals in `/proc/PID/status`, a bit each; none where the system does not show it.
-fn ignored(status: &str) -> u64 {
+fn ignored_signals(status: &str) -> u64 {
     let set = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok())
         .unwrap_or(0)
@@ -121,7 +121,10 @@ mod tests {
     #[test]
     fn ignored_signals_are_read_from_the_status() {
         let status = "Name:\tzk-server\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001006\n";
-        assert_eq!(ignored(status), 1 << (SIGINT - 1) | 1 << 2 | 1 << 12);
-        assert_eq!(ignored(""), 0);
+        assert_eq!(
+            ignored_signals(status),
+            1 << (SIGINT - 1) | 1 << 2 | 1 << 12
+        );
+        assert_eq!(ignored_signals(""), 0);
     }
 }

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 pub const DARK_AFTER: Duration = Duration::from_millis(1900);
 
 /// Makes the system end the connection when the other machine acknowledges nothing for `silence`, even while it is idle.
-pub(crate) fn limit(stream: &TcpStream, silence: Duration) -> io::Result<()> {
+pub(crate) fn set_dead_peer_timeout(stream: &TcpStream, silence: Duration) -> io::Result<()> {
     // the system counts these in whole seconds
     let second = Duration::from_secs(1);
     let idle = (silence / 2).max(second);

@@ -60,9 +60,12 @@ impl ThreadDump {
     fn print(&self, program: &str) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |now| i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
-        let mut text = format!("{}\nFull thread dump {program}:\n\n", LocalTime::at(now));
+        let mut text = format!(
+            "{}\nFull thread dump {program}:\n\n",
+            LocalTime::from_millis(now)
+        );
         for thread in process::threads() {
-            line(&thread, &mut text);
+            write_thread(&thread, &mut text);
         }
         text.push('\n');
         let mut out = io::stdout();
@@ -74,7 +77,7 @@ impl ThreadDump {
     }
 }
 
-fn line(thread: &Thread, out: &mut String) {
+fn write_thread(thread: &Thread, out: &mut String) {
     let state = match thread.state {
         'R' => "runnable",
         'D' => "waiting for a device",
@@ -107,7 +110,7 @@ mod tests {
             waits_in: Some("jbd2_log_wait_commit".to_owned()),
         };
         let mut text = String::new();
-        line(&thread, &mut text);
+        write_thread(&thread, &mut text);
         let expected = "\"log\" #7 cpu=1.50s waiting for a device in jbd2_log_wait_commit\n";
         assert_eq!(text, expected);
     }

@@ -29,7 +29,7 @@ const OF_ZOOKEEPER: [&str; 3] = [
 
 /// Whether a ZooKeeper server answers there.
 pub async fn is_zookeeper(host: &str, port: u16) -> bool {
-    let answer = ask(host, port, b"srvr", 128).await;
+    let answer = probe(host, port, b"srvr", 128).await;
     let text = String::from_utf8_lossy(&answer);
     OF_ZOOKEEPER.iter().any(|begin| text.starts_with(begin))
 }
@@ -42,12 +42,12 @@ pub async fn is_kafka(host: &str, port: u16) -> bool {
     };
     let request = request.into_bytes().unwrap_or_default();
     // its length, and the number of the request
-    let answer = ask(host, port, &request, 8).await;
+    let answer = probe(host, port, &request, 8).await;
     answer.get(4..) == Some(&ID.to_be_bytes())
 }
 
 /// The sentence for a ZooKeeper connect string that names nothing but Kafka brokers.
-pub async fn brokers_for_zookeeper(connect: &str) -> Option<String> {
+pub async fn kafka_port_hint(connect: &str) -> Option<String> {
     let servers = ConnectString::parse(connect).ok()?.servers;
     for server in &servers {
         if !is_kafka(&server.host, server.port).await {
@@ -62,7 +62,7 @@ pub async fn brokers_for_zookeeper(connect: &str) -> Option<String> {
 }
 
 /// The beginning of the answer.
-async fn ask(host: &str, port: u16, question: &[u8], most: u64) -> Vec<u8> {
+async fn probe(host: &str, port: u16, question: &[u8], most: u64) -> Vec<u8> {
     let mut answer = Vec::new();
     let Ok(addresses) = resolver::look_up(host, port).await else {
         return answer;

@@ -105,7 +105,7 @@ impl Settings {
     pub(super) fn collect(file: Option<&str>) -> Result<Self, String> {
         let mut settings = Self::default();
         for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS"] {
-            let flags = service_common::console::variable(variable).unwrap_or_default();
+            let flags = service_common::console::env_var(variable).unwrap_or_default();
             // docker --env-file leaves quotes around a value
             let flags = flags.split_ascii_whitespace();
             let definitions = flags
@@ -138,7 +138,7 @@ impl Settings {
                 Ok(())
             }
             _ => {
-                self.login.take(key, value);
+                self.login.set_property(key, value);
                 self.tls.take(key, value, place)
             }
         }

@@ -72,7 +72,7 @@ enum Flow {
 /// Runs the program with its arguments and ends the process: as with Java, a session that was not
 /// closed stays at the server until it expires.
 pub fn run(args: &[String]) -> ! {
-    service_common::kerberos::use_config_of(&["CLIENT_JVMFLAGS", "JVMFLAGS"]);
+    service_common::kerberos::use_config_from_env(&["CLIENT_JVMFLAGS", "JVMFLAGS"]);
     match args.first().map(|arg| arg.trim_start_matches(HYPHENS)) {
         Some("h" | "help") if args[0].starts_with(HYPHENS) => {
             print_usage();
@@ -128,7 +128,7 @@ pub(super) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
             code: INVALID_INVOCATION,
         })?;
     // Java's client continues without a login, too.
-    if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section()) {
+    if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section_warning()) {
         err!("{missing}");
     }
     config.max_frame = settings.max_buffer.unwrap_or(config.max_frame);
@@ -260,7 +260,7 @@ impl Shell {
 
     fn without_connection(&self) -> String {
         let host = &self.host;
-        match self.zk.reach().failures().as_str() {
+        match self.zk.reach().describe_failures().as_str() {
             "" => format!("{host} has not answered yet"),
             why => format!("{host} has not answered yet ({why})"),
         }
@@ -316,7 +316,7 @@ impl Shell {
                     stray_in(words)
                 );
                 // Java's client logs it.
-                let why = self.zk.reach().failures();
+                let why = self.zk.reach().describe_failures();
                 if matches!(self.zk.state(), States::Connecting | States::AuthFailed)
                     && !why.is_empty()
                 {

@@ -16,9 +16,9 @@ pub(super) fn stat(stat: &Stat) -> String {
          dataVersion = {}\naclVersion = {}\nephemeralOwner = 0x{:x}\ndataLength = {}\n\
          numChildren = {}",
         stat.czxid,
-        LocalTime::at(stat.ctime).java_date(),
+        LocalTime::from_millis(stat.ctime).java_date(),
         stat.mzxid,
-        LocalTime::at(stat.mtime).java_date(),
+        LocalTime::from_millis(stat.mtime).java_date(),
         stat.pzxid,
         stat.cversion,
         stat.version,

@@ -73,7 +73,7 @@ fn server_account(
     set: &Settings,
 ) -> Result<Option<Account>, ConfigError> {
     let module = module.filter(|module| Account::is_module(module));
-    let account = module.map(Account::of_server).transpose();
+    let account = module.map(Account::for_server).transpose();
     account.map_err(|why| {
         ConfigError::invalid(format!("{}: the section {section} {why}.", set.at(KEY)))
     })
@@ -81,7 +81,7 @@ fn server_account(
 
 fn kerberos_logins(set: &Settings, account: Account) -> Result<KerberosLogins, ConfigError> {
     const RULES: &str = "security.auth_to_local";
-    let rules = Rules::of_zookeeper(&set.text(RULES))
+    let rules = Rules::parse_zookeeper(&set.text(RULES))
         .map_err(|why| ConfigError::invalid(format!("{}: {why}.", set.at(RULES))))?;
     // Java takes these two only in lower case.
     Ok(KerberosLogins {
@@ -205,7 +205,7 @@ pub(super) fn quorum_auth(
     let (server_section, server) = module("quorum.auth.server.saslLoginContext")?;
     let (section, learner) = module("quorum.auth.learner.saslLoginContext")?;
     let login = match Account::is_module(&learner) {
-        true => Account::of_client(&learner).map(|account| PeerLogin::Kerberos {
+        true => Account::for_client(&learner).map(|account| PeerLogin::Kerberos {
             account,
             service: Service::parse(&set.text("quorum.auth.kerberos.servicePrincipal")),
         }),

@@ -114,12 +114,12 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
         if let Err(error) = prepare(&stream, net.limits.keep_alive) {
             tracing::debug!("connection of {peer}: {error}");
         }
-        if !net.descriptors.suffice_for_client(&stream) {
+        if !net.descriptors.has_room_for_client(&stream) {
             net.admission.rejected.add(1);
-            if let Some(complaint) = net.descriptors.complaint() {
+            if let Some(complaint) = net.descriptors.warning_if_due() {
                 tracing::error!("{complaint}, or set maxCnxns in zoo.cfg");
             }
-            if !net.descriptors.are_few(&stream) && speaks != Speaks::Tls {
+            if !net.descriptors.is_crowded(&stream) && speaks != Speaks::Tls {
                 reply_to_refused(stream, peer, &net, &places);
             }
             continue;

@@ -44,8 +44,8 @@ impl PeerTls {
 
     /// Has changed files read again, for as long as this server runs.
     pub fn watch(&self) {
-        self.acceptor.live().watch();
-        self.connector.live().watch();
+        self.acceptor.live().spawn_reloader();
+        self.connector.live().spawn_reloader();
     }
 
     /// Whole days until this server's certificate expires.
@@ -69,7 +69,7 @@ pub(super) async fn dialled(
     let Some(tls) = tls.filter(|tls| tls.dials_with_tls) else {
         return Ok(Duplex::plain(stream));
     };
-    match timeout(limit, tls.connector.share(host, stream)).await {
+    match timeout(limit, tls.connector.connect_duplex(host, stream)).await {
         Ok(shared) => shared.map_err(|error| error.to_string()),
         Err(_) => Err(format!("no TLS handshake in {} ms", limit.as_millis())),
     }

@@ -58,7 +58,7 @@ impl Secure {
 
     /// Has changed files read again, for as long as this server runs.
     pub fn watch(&self) {
-        self.acceptor.live().watch();
+        self.acceptor.live().spawn_reloader();
     }
 
     /// Whole days until this server's certificate ends.
@@ -68,7 +68,7 @@ impl Secure {
 
     /// Handshakes that are under way.
     pub fn handshakes(&self) -> usize {
-        self.acceptor.handshakes()
+        self.acceptor.pending_handshakes()
     }
 
     /// Certificates of this server.
@@ -92,7 +92,7 @@ impl Secure {
         let own = self.certificates();
         let is_missing = |name: &&str| {
             !service_common::listen::is_every_interface(name)
-                && !own.iter().any(|own| own.is_for(name))
+                && !own.iter().any(|own| own.matches_host(name))
         };
         let names: Vec<&str> = names.into_iter().filter(is_missing).collect();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();

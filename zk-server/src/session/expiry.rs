@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
-use service_common::history::text::{self, duration};
+use service_common::history::text::{self, format_duration};
 
 /// Ephemerals that a sentence names.
 pub const MAX_NAMED_EPHEMERALS: usize = 3;
@@ -46,7 +46,7 @@ impl Expiry {
     }
 
     fn reason(&self) -> String {
-        let timeout = duration(self.timeout_ms);
+        let timeout = format_duration(self.timeout_ms);
         let Some(connection) = self.connection else {
             let place = match (self.server_to_ask(), self.member) {
                 (Some(id), _) => format!(
@@ -62,10 +62,10 @@ impl Expiry {
         };
         let ms_since = |us: u64| self.at_us.saturating_sub(us) / 1000;
         let silent_ms = ms_since(connection.heard_us);
-        let silent = duration(silent_ms);
+        let silent = format_duration(silent_ms);
         // A follower closes the connection of a silent client before the leader expires the session.
         let open_ms = silent_ms.saturating_sub(connection.closed_us.map_or(0, ms_since));
-        match connection.closed_us.map(|us| duration(ms_since(us))) {
+        match connection.closed_us.map(|us| format_duration(ms_since(us))) {
             _ if open_ms >= self.timeout_ms => format!(
                 "its client was silent for {silent} while its connection was open, and the timeout is {timeout}. Was the \
                  client paused, or its machine or network down?"
@@ -97,9 +97,9 @@ impl fmt::Display for Expiry {
             let names: Vec<String> = self
                 .ephemerals
                 .iter()
-                .map(|path| text::name(path))
+                .map(|path| text::format_name(path))
                 .collect();
-            let names = text::list(&names, self.ephemeral_count);
+            let names = text::format_list(&names, self.ephemeral_count);
             write!(f, " Deleted with it: {names}.")?;
         }
         Ok(())

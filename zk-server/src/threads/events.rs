@@ -307,9 +307,9 @@ fn report_server(event: &Event) {
         }
         Event::Expiry(expiry) => {
             let event = history::Event::new(Kind::Session, &expiry.to_string());
-            let event = event.of_session(expiry.session);
+            let event = event.with_session(expiry.session);
             history::record(match expiry.server_to_ask() {
-                Some(id) => event.known_to(format!("server {id}")),
+                Some(id) => event.with_server_to_ask(format!("server {id}")),
                 None => event,
             });
         }
@@ -325,7 +325,7 @@ fn report_server(event: &Event) {
             let sentence = format!(
                 "This server stood still for {}: its disk was slow, or its machine was paused. That time does not count \
                  towards the timeouts of its sessions.",
-                text::duration(*ms)
+                text::format_duration(*ms)
             );
             history::record(history::Event::new(Kind::Stall, &sentence));
         }

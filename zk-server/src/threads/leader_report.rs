@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use service_common::history::text::duration;
+use service_common::history::text::format_duration;
 
 use crate::peer::PeerEvent;
 use crate::zab;
@@ -79,7 +79,7 @@ impl LeaderReport {
             (former, _) if former == leader => "elected again".to_owned(),
             (former, _) => format!("instead of server {former}"),
         };
-        let waited = duration(now_us.saturating_sub(since_us) / 1000);
+        let waited = format_duration(now_us.saturating_sub(since_us) / 1000);
         Some(format!(
             "{is}, in epoch 0x{epoch:x}, {change}. {reason} Its clients waited {waited}."
         ))

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use service_common::history::text::{self, duration};
+use service_common::history::text::{self, format_duration};
 use service_common::history::{self, Answer, Entry, Kind, MAX_ENTRIES, Question};
 
 use crate::config::Config;
@@ -32,7 +32,7 @@ pub async fn answer(net: &Net, question: &Question) -> Answer {
     let work = move || explain(&log_dir, &asked, &history::search, MAX_SEARCHED_BYTES);
     let mut answer = history::run_search(Box::new(work)).await;
     if let Some(note) = present_state(net, question) {
-        answer.note(&note);
+        answer.add_note(&note);
     }
     answer
 }
@@ -59,7 +59,7 @@ fn present_state(net: &Net, question: &Question) -> Option<String> {
         Question::Znode(path) => net.core.with(|server| {
             let exists = server.database().tree().find(path).is_some();
             let state = if exists { "exists" } else { "does not exist" };
-            format!("{} {state} now.", text::name(path))
+            format!("{} {state} now.", text::format_name(path))
         }),
         Question::Session(id) => net.core.with(|server| {
             let here = server
@@ -95,13 +95,13 @@ fn explain(
     let search = |target: Target<'_>| log_search::search(&RealDisk, log_dir, target, max_bytes);
     let (subject, found) = match question {
         Question::Session(id) => (format!("session 0x{id:x}"), search(Target::Session(*id))),
-        Question::Znode(path) => (text::name(path), search_znode(path, &search)),
+        Question::Znode(path) => (text::format_name(path), search_znode(path, &search)),
         _ => return answer,
     };
     let found = match found {
         Ok(found) => found,
         Err(error) => {
-            answer.note(&format!("The transaction log cannot be read: {error}"));
+            answer.add_note(&format!("The transaction log cannot be read: {error}"));
             return answer;
         }
     };
@@ -130,14 +130,14 @@ fn explain(
     if found.matches.is_empty() {
         let since = found
             .since_ms
-            .map(|ms| format!(" since {}", text::time(ms)));
-        answer.note(&format!(
+            .map(|ms| format!(" since {}", text::format_time(ms)));
+        answer.add_note(&format!(
             "The transaction log has no beginning and no end of {subject}{}.",
             since.unwrap_or_default()
         ));
     }
     if found.is_partial {
-        answer.note("Older transaction logs were not searched: zkWhy.sh searches all.");
+        answer.add_note("Older transaction logs were not searched: zkWhy.sh searches all.");
     }
     answer
 }
@@ -170,7 +170,9 @@ fn of_znode(path: &str, found: &Match) -> String {
                 txn::Kind::Plain => String::new(),
                 txn::Kind::Ephemeral => " as an ephemeral".to_owned(),
                 txn::Kind::Container => " as a container".to_owned(),
-                txn::Kind::Ttl(ms) => format!(" with a TTL of {}", duration(ms.unsigned_abs())),
+                txn::Kind::Ttl(ms) => {
+                    format!(" with a TTL of {}", format_duration(ms.unsigned_abs()))
+                }
             };
             format!("{path} was created{kind} by {session}")
         }
@@ -190,7 +192,7 @@ fn of_znode(path: &str, found: &Match) -> String {
 fn of_session(found: &Match) -> String {
     let what = match found.effect {
         Effect::SessionOpened { timeout_ms } => {
-            let timeout = duration(timeout_ms.unsigned_abs().into());
+            let timeout = format_duration(timeout_ms.unsigned_abs().into());
             format!("was opened with a timeout of {timeout}")
         }
         Effect::SessionExpired => {

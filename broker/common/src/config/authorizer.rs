@@ -86,7 +86,7 @@ impl KafkaConfig {
         let mut points = self.listeners.iter();
         let point = points.find(|point| point.name == *name)?;
         if let Some(login) = &self.peer_security.login {
-            if let Some(account) = login.kerberos() {
+            if let Some(account) = login.kerberos_account() {
                 let user = self
                     .kerberos_rules(name)
                     .ok()?

@@ -64,7 +64,7 @@ impl Providers {
             let paths = get(&key("param.allowed.paths")).map(trim);
             let paths = paths.filter(|paths| !paths.is_empty());
             let pattern = get(&key("param.allowlist.pattern"));
-            let names = pattern.map(JavaRegex::whole);
+            let names = pattern.map(JavaRegex::anchored);
             let names = names.transpose().map_err(|error| {
                 let why = format!("it is no regular expression: {error}");
                 (key("param.allowlist.pattern"), why)
@@ -147,7 +147,7 @@ impl Provider {
             )),
             Kind::Environment => {
                 let is_allowed = self.names.as_ref().is_none_or(|names| names.is_match(key));
-                Ok(service_common::console::variable(key).filter(|_| is_allowed))
+                Ok(service_common::console::env_var(key).filter(|_| is_allowed))
             }
             Kind::File | Kind::Directory if path.is_empty() || !self.allows(Path::new(path)) => {
                 Ok(None)

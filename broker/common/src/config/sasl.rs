@@ -153,7 +153,7 @@ pub(super) fn check(
         // without a mechanism in the key, a class of OAUTHBEARER is not meant for the others
         let may_be_of_oauth = mechanism == Mechanism::OauthBearer
             || key != key_of_mechanism(name, mechanism, SERVER_HANDLER);
-        let is_built_in = may_be_of_oauth && Handler::by_class(class, "Validator").is_some();
+        let is_built_in = may_be_of_oauth && Handler::from_class(class, "Validator").is_some();
         if !class.is_empty() && !is_built_in {
             let problem = format!(
                 "a Java class decides who may log in, and this broker cannot load it. For OAUTHBEARER {} is built in",
@@ -215,7 +215,7 @@ impl KafkaConfig {
             return Ok(vec![module?]);
         }
         let own = format!("{}.KafkaServer", listener.to_lowercase());
-        let found = jaas::modules_of(&[&own, "KafkaServer"])?;
+        let found = jaas::read_login_modules(&[&own, "KafkaServer"])?;
         Ok(found.unwrap_or_default())
     }
 
@@ -245,7 +245,7 @@ impl KafkaConfig {
             max_sessions.extend(limit.map(|limit| (mechanism, limit)));
             let class = lookup(&self.settings, name, mechanism, LOGIN_HANDLER);
             let is_unknown =
-                |class: &str| !class.is_empty() && Handler::by_class(class, "Login").is_none();
+                |class: &str| !class.is_empty() && Handler::from_class(class, "Login").is_none();
             if let Some((key, _)) = class.filter(|(_, class)| is_unknown(class)) {
                 warnings.push(format!(
                     "{key} has no effect: this broker cannot load Java classes"
@@ -267,9 +267,9 @@ impl KafkaConfig {
         let rules = self.kerberos_rules(listener)?;
         let modules = self.login_modules(listener, Mechanism::Gssapi)?;
         let module = modules.iter().find(|module| Account::is_module(module));
-        let Some(Ok(account)) = module.map(Account::of_server) else {
+        let Some(Ok(account)) = module.map(Account::for_server) else {
             let key = key_of_mechanism(listener, Mechanism::Gssapi, JAAS);
-            let (class, options) = Login::template(Mechanism::Gssapi);
+            let (class, options) = Login::jaas_template(Mechanism::Gssapi);
             return Err(format!(
                 "{}: GSSAPI of listener {listener} needs a keytab: write {key}={class} required {options}; or give that \
                  to the section KafkaServer of the JAAS file in KAFKA_OPTS. Without Kerberos write {MECHANISMS}= and \
@@ -289,7 +289,7 @@ impl KafkaConfig {
         };
         let items = text.split(',').map(trim).filter(|item| !item.is_empty());
         let items: Vec<String> = items.map(str::to_owned).collect();
-        Rules::of_kafka(&items).map_err(|why| self.settings.invalid(&key, why).to_string())
+        Rules::parse_kafka(&items).map_err(|why| self.settings.invalid(&key, why).to_string())
     }
 
     fn validator(&self, listener: &str) -> Result<Validator, String> {
@@ -351,7 +351,7 @@ impl KafkaConfig {
                 LoginError::Unusable(why) => return why,
                 LoginError::NoUser => {}
             }
-            let (module, options) = Login::template(mechanism);
+            let (module, options) = Login::jaas_template(mechanism);
             let key = key_of_mechanism(name, mechanism, JAAS);
             let why = format!(
                 "it has the user that this broker is at the others' listener {name}: write \

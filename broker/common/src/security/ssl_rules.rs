@@ -83,7 +83,7 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
         made.map_err(|error| format!("Invalid rule: the pattern `{pattern}`: {error}"))
     };
     let rule = Replacement {
-        whole: regex(JavaRegex::whole(pattern))?,
+        whole: regex(JavaRegex::anchored(pattern))?,
         pattern: regex(JavaRegex::new(pattern))?,
         replacement: replacement.to_owned(),
         case,

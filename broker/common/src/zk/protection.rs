@@ -58,8 +58,8 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
 
 /// Gives a client the login that `KAFKA_OPTS` names.
 fn log_in(client: &mut ClientConfig) -> Result<(), String> {
-    let options = service_common::console::variable("KAFKA_OPTS").unwrap_or_default();
-    LoginProperties::of_options(&options).apply(client)
+    let options = service_common::console::env_var("KAFKA_OPTS").unwrap_or_default();
+    LoginProperties::from_options(&options).apply(client)
 }
 
 /// Gives a tool's session its login, and the TLS of the file that `--zk-tls-config-file` names. What a tool with a user

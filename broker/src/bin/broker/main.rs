@@ -15,7 +15,7 @@ use service_common::logging::{self, Console, LogConfig, Pattern};
 use service_common::thread_dump::ThreadDump;
 
 fn main() -> ExitCode {
-    service_common::kerberos::use_config_of(&["KAFKA_OPTS"]);
+    service_common::kerberos::use_config_from_env(&["KAFKA_OPTS"]);
     let arguments = match parse(service_common::console::arguments()) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
@@ -28,9 +28,9 @@ fn main() -> ExitCode {
     if arguments.check {
         return print_check(&file, &overrides);
     }
-    service_common::allocator::give_memory_back();
+    service_common::allocator::configure_trimming();
     let dump = ThreadDump::on_quit(concat!("broker ", env!("CARGO_PKG_VERSION")));
-    let _listed = jps::list(&format!("kafka.Kafka {}", file.display()));
+    let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
     let console = match set_up_logging(&file) {
         Ok(console) => console,
         Err(e) => {

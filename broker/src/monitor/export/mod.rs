@@ -36,7 +36,7 @@ pub(super) async fn families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<Metr
     controller::controller(broker, &mut out).await;
     cluster::brokers(broker, &mut out);
     groups::groups(&lags.read(broker).await, &mut out);
-    service_common::process::families(&mut out.0);
+    service_common::process::export_metrics(&mut out.0);
     out.0
 }
 

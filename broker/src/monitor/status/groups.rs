@@ -213,7 +213,7 @@ async fn committed(
         ..OffsetFetchRequest::default()
     };
     let answer = connection
-        .call_in(version.min(OFFSET_FETCH_VERSION), &request)
+        .call_with_version(version.min(OFFSET_FETCH_VERSION), &request)
         .await
         .ok()?;
     let mut committed = BTreeMap::new();

@@ -82,7 +82,9 @@ impl StatusPage {
     pub(super) async fn answer(&self, route: Route) -> Response {
         match route {
             Route::Done(response) => response,
-            Route::Why(question) => Site::why(&why::answer(&self.asker.broker, &question).await),
+            Route::Why(question) => {
+                Site::why_response(&why::answer(&self.asker.broker, &question).await)
+            }
             Route::Page(query) => {
                 let mut page = self.page(&query).await;
                 self.add_history(&query, &mut page).await;
@@ -148,7 +150,7 @@ impl StatusPage {
             let sentence = "This broker has no connection to ZooKeeper: its view of the cluster may be outdated.";
             let finding = Finding::new(Level::Error, "no-zookeeper", "", sentence.to_owned());
             page.findings
-                .push(finding.command("kafka-doctor.sh".to_owned()));
+                .push(finding.with_command("kafka-doctor.sh".to_owned()));
         }
         cluster.add_brokers(query, &mut page);
         page.findings.extend(
@@ -156,8 +158,8 @@ impl StatusPage {
                 .iter()
                 .filter_map(|server| server.finding(&servers, "")),
         );
-        page.add(ensemble::table(query, &servers));
-        page.add(cluster.trouble_table(query));
+        page.add(ensemble::server_table(query, &servers));
+        page.add(cluster.unhealthy_table(query));
         groups.add_to(query, &mut page, None);
         page.add(cluster.topic_table(query));
         page
@@ -250,7 +252,7 @@ async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
     let listed = connect.map(|connect| connect.servers).unwrap_or_default();
     let mut servers: Vec<Server> = listed.into_iter().map(server).collect();
     if !is_tls {
-        ensemble::ask(&mut servers).await;
+        ensemble::query_servers(&mut servers).await;
     }
     servers
 }

@@ -189,7 +189,7 @@ impl Store {
         };
         let creations = entries.iter().map(creation).collect();
         let answer = cluster
-            .any()
+            .connect_any()
             .await?
             .call(&CreateAclsRequest {
                 creations,
@@ -218,7 +218,7 @@ impl Store {
         };
         let filters = filters.iter().map(filter).collect();
         let answer = cluster
-            .any()
+            .connect_any()
             .await?
             .call(&DeleteAclsRequest {
                 filters,
@@ -255,7 +255,7 @@ impl Store {
             permission_type: filter.permission.code(),
             ..DescribeAclsRequest::default()
         };
-        let answer = cluster.any().await?.call(&request).await?;
+        let answer = cluster.connect_any().await?.call(&request).await?;
         check([(answer.error_code, answer.error_message.as_ref())].into_iter())?;
         let mut found = Found::new();
         for one in &answer.resources {

@@ -18,7 +18,7 @@ use proto::kafka::messages::list_offsets::{
 use proto::kafka::messages::metadata::MetadataResponse;
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use proto::kafka::{ErrorCode, Records, Str};
-use service_common::kafka_client::offsets::{Committer, TopicPartition, commit, committed};
+use service_common::kafka_client::offsets::{Committer, TopicPartition, commit, fetch_committed};
 use service_common::kafka_client::{CallError, Cluster, Connection};
 
 use crate::configs::resource::{self, Resource};
@@ -106,7 +106,12 @@ impl Brokers {
     async fn leader(&mut self, partition: &TopicPartition) -> Result<Connection, Setback> {
         if !self.leaders.contains_key(partition) {
             let name = &partition.0;
-            for topic in self.cluster.metadata(Some(&[name.as_str()])).await?.topics {
+            for topic in self
+                .cluster
+                .fetch_metadata(Some(&[name.as_str()]))
+                .await?
+                .topics
+            {
                 check(topic.error_code)?;
                 let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
                 let led = led.map(|one| ((name.clone(), one.partition_index), one.leader_id));
@@ -115,11 +120,11 @@ impl Brokers {
         }
         let leader = self.leaders.get(partition).copied();
         let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
-        Ok(self.cluster.broker(leader).await?)
+        Ok(self.cluster.connect_broker(leader).await?)
     }
 
     async fn coordinator(&mut self, group: &str) -> Result<Connection, Setback> {
-        let found = self.cluster.coordinator(group, Duration::ZERO).await?;
+        let found = self.cluster.find_coordinator(group, Duration::ZERO).await?;
         found.map_err(|(code, _)| code.into())
     }
 
@@ -131,7 +136,7 @@ impl Brokers {
         let names = topic.map(|name| [name]);
         self.retry(async |this| {
             let names = names.as_ref().map(|names| &names[..]);
-            let metadata = this.cluster.metadata(names).await?;
+            let metadata = this.cluster.fetch_metadata(names).await?;
             // A broker that has just started knows no brokers and no topics.
             match metadata.brokers.is_empty() {
                 true => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
@@ -212,7 +217,7 @@ impl Brokers {
         self.retry(async |this| {
             let leader = this.leader(partition).await?;
             let version = leader.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
-            let response = leader.call_in(version, &request).await?;
+            let response = leader.call_with_version(version, &request).await?;
             check(response.error_code)?;
             let mut answers = response.responses.iter().flat_map(|one| &one.partitions);
             let answer = answers.next().ok_or(NO_ANSWER)?;
@@ -230,8 +235,8 @@ impl Brokers {
     pub(super) async fn groups(&mut self) -> Result<BTreeSet<Str>, Failure> {
         self.retry(async |this| {
             let mut groups = BTreeSet::new();
-            for broker in this.cluster.metadata(Some(&[])).await?.brokers {
-                let broker = this.cluster.broker(broker.node_id).await?;
+            for broker in this.cluster.fetch_metadata(Some(&[])).await?.brokers {
+                let broker = this.cluster.connect_broker(broker.node_id).await?;
                 let response = broker.call(&ListGroupsRequest::default()).await?;
                 check(response.error_code)?;
                 groups.extend(response.groups.into_iter().map(|group| group.group_id));
@@ -247,7 +252,7 @@ impl Brokers {
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         self.retry(async |this| {
             let coordinator = this.coordinator(group).await?;
-            Ok(committed(&coordinator, group, None, false).await??)
+            Ok(fetch_committed(&coordinator, group, None, false).await??)
         })
         .await
     }
@@ -259,7 +264,7 @@ impl Brokers {
     ) -> Result<(), Failure> {
         self.retry(async |this| {
             let coordinator = this.coordinator(group).await?;
-            let refused = commit(&coordinator, &Committer::outside(group), offsets).await?;
+            let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
             match refused.first().map(|(_, code)| *code) {
                 None => Ok(()),
                 Some(ErrorCode::UNKNOWN_MEMBER_ID) => Err(ErrorCode::NON_EMPTY_GROUP.into()),
@@ -297,7 +302,7 @@ impl Brokers {
             ..Default::default()
         };
         self.retry(async |this| {
-            let response = this.cluster.any().await?.call(&request).await?;
+            let response = this.cluster.connect_any().await?.call(&request).await?;
             check(response.error_code)?;
             Ok((response.producer_id, response.producer_epoch))
         })

@@ -135,6 +135,6 @@ fn describe(topic: &manifest::Topic) -> String {
         topic.partitions.len(),
         topic.bytes(),
         topic.groups.len(),
-        LocalTime::at(topic.time_ms)
+        LocalTime::from_millis(topic.time_ms)
     )
 }

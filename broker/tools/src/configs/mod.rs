@@ -100,7 +100,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let mut cluster = client.connect().await?;
-    cluster.metadata(Some(&[])).await?;
+    cluster.fetch_metadata(Some(&[])).await?;
     let kind = entities.kind();
     let resource = match kind {
         Kind::Topic => Resource::Topic,
@@ -163,7 +163,7 @@ fn completed(entities: &Entities) {
 
 async fn all(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
     if kind == Kind::Topic {
-        let topics = cluster.metadata(None).await?.topics.into_iter();
+        let topics = cluster.fetch_metadata(None).await?.topics.into_iter();
         let mut names: Vec<String> = topics.filter_map(|t| Some(t.name?.to_string())).collect();
         names.sort();
         return Ok(names);

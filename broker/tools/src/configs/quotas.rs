@@ -59,7 +59,7 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
         strict: true,
         ..DescribeClientQuotasRequest::default()
     };
-    let response = cluster.any().await?.call(&request).await?;
+    let response = cluster.connect_any().await?.call(&request).await?;
     if response.error_code.is_some() {
         let why = response.error_message.as_ref();
         return Err(Failure::of_code(response.error_code, why));
@@ -112,7 +112,7 @@ async fn credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Fail
         users: (!users.is_empty()).then(|| named.collect()),
         ..DescribeUserScramCredentialsRequest::default()
     };
-    let response = cluster.any().await?.call(&request).await?;
+    let response = cluster.connect_any().await?.call(&request).await?;
     if response.error_code.is_some() {
         let why = response.error_message.as_ref();
         return Err(Failure::of_code(response.error_code, why));
@@ -203,7 +203,7 @@ pub(super) async fn alter(
         }],
         ..AlterClientQuotasRequest::default()
     };
-    let response = cluster.any().await?.call(&request).await?;
+    let response = cluster.connect_any().await?.call(&request).await?;
     let mut failed = response.entries.iter();
     match failed.find(|entry| entry.error_code.is_some()) {
         Some(entry) => Err(Failure::of_code(entry.error_code, entry.error_message.as_ref()).into()),
@@ -247,7 +247,7 @@ async fn alter_credentials(
         ..ScramCredentialDeletion::default()
     });
     request.deletions = deletions.collect();
-    let response = cluster.controller().await?.call(&request).await?;
+    let response = cluster.connect_controller().await?.call(&request).await?;
     let mut failed = response.results.iter();
     match failed.find(|result| result.error_code.is_some()) {
         Some(result) => {

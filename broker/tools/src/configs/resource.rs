@@ -30,8 +30,8 @@ async fn in_charge(
     name: &str,
 ) -> Result<Connection, CallError> {
     match name.parse() {
-        Ok(id) if resource != Resource::Topic => cluster.broker(id).await,
-        _ => cluster.any().await,
+        Ok(id) if resource != Resource::Topic => cluster.connect_broker(id).await,
+        _ => cluster.connect_any().await,
     }
 }
 

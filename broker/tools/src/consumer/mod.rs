@@ -60,7 +60,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let mut interrupt = Interrupt::listen()?;
     let mut code = 0;
     let work = show_all(&mut consumer, &mut shown, options.timeout_ms);
-    let ended = interrupt.or(work).await;
+    let ended = interrupt.run_until_signal(work).await;
     // As in Java only what can't be shown is a failure of the program.
     match &ended {
         Ok(Ok(None)) => {}
@@ -142,7 +142,7 @@ async fn show_all(
                 .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
                 .map_err(failed)?,
         };
-        let drained = consumer.drain(|message| shown.show(&message));
+        let drained = consumer.drain_records(|message| shown.show(&message));
         let written = write_out(&mut shown.out);
         if shown.failure.is_some() {
             return Ok(shown.failure.take());

@@ -139,7 +139,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         reported: Reported::default(),
     };
     let mut interrupt = Interrupt::listen()?;
-    let ended = interrupt.or(consumer.run(&mut shown, options.timeout_ms));
+    let ended = interrupt.run_until_signal(consumer.run(&mut shown, options.timeout_ms));
     let ended = match ended.await {
         Ok(Ok(())) => None,
         Ok(Err(failure)) => {
@@ -176,7 +176,7 @@ impl OldConsumer {
             self.step().await?;
             let flow = self
                 .fetcher
-                .drain(&mut |message| shown.show(&message))
+                .drain_records(&mut |message| shown.show(&message))
                 .map_err(|e| Failure::new(e.to_string()))?;
             let written = write_out(&mut shown.out);
             if let Some(failure) = shown.failure.take() {

@@ -66,7 +66,7 @@ pub(super) fn read(kind: Kind, file: &Properties) -> BTreeSet<Certificate> {
         store: store.source.name(),
         subject: summary.subject.clone(),
         days_left: summary.days_left(now),
-        last_day: tls::day(summary.not_after),
+        last_day: tls::format_date(summary.not_after),
     };
     let mut found = BTreeSet::new();
     for settings in &all {
@@ -75,14 +75,14 @@ pub(super) fn read(kind: Kind, file: &Properties) -> BTreeSet<Certificate> {
         };
         let entries = keys.read().unwrap_or_default().keys;
         let chains = entries.iter().flat_map(|entry| &entry.chain);
-        let own: Vec<Summary> = chains.filter_map(Summary::of).collect();
+        let own: Vec<Summary> = chains.filter_map(Summary::parse).collect();
         found.extend(own.iter().map(|summary| certificate(keys, summary)));
         let Some(trust) = &settings.trust_store else {
             continue;
         };
         let store = trust.read().unwrap_or_default();
         let trusted = store.trusted.iter().chain(&store.unmarked);
-        let trusted: Vec<Summary> = trusted.filter_map(Summary::of).collect();
+        let trusted: Vec<Summary> = trusted.filter_map(Summary::parse).collect();
         for summary in &own {
             // a renewed authority is in the store next to its former certificate
             let issuers = trusted.iter().filter(|one| one.subject == summary.issuer);

@@ -271,7 +271,7 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
     let taken = ports.into_iter().filter_map(|(key, port)| {
         let port = port.filter(|port| *port > 0 && port_holder::is_listened(*port))?;
         let holder =
-            port_holder::of_port(port).unwrap_or_else(|| "a process of another user".into());
+            port_holder::find_holder(port).unwrap_or_else(|| "a process of another user".into());
         Some(TakenPort {
             port,
             key: key.to_owned(),

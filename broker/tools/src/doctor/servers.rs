@@ -90,8 +90,8 @@ pub(super) async fn kafka(servers: &str, config: Option<&str>) -> Result<Kafka, 
     let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT);
     let client = client.map_err(|failure| Unanswered::Refused(failure.0))?;
     let mut cluster = Cluster::new(client.addresses, client.options);
-    cluster.any_within(client.api_timeout).await?;
-    let metadata = cluster.metadata(None).await?;
+    cluster.connect_any_within(client.api_timeout).await?;
+    let metadata = cluster.fetch_metadata(None).await?;
     let brokers = metadata.brokers.iter();
     let mut kafka = Kafka {
         brokers: brokers.map(|one| (one.node_id, address(one))).collect(),
@@ -140,7 +140,7 @@ async fn add_settings(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), Ca
         resources: kafka.topics.iter().map(resource).collect(),
         ..DescribeConfigsRequest::default()
     };
-    let response = cluster.any().await?.call(&request).await?;
+    let response = cluster.connect_any().await?.call(&request).await?;
     let results = response.results.iter();
     let results: BTreeMap<&str, _> = results.map(|one| (&*one.resource_name, one)).collect();
     for topic in &mut kafka.topics {
@@ -178,7 +178,7 @@ async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
     let ids = kafka.brokers.keys();
     for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
         // one that has just gone is found by its partitions
-        let Ok(broker) = cluster.broker(*id).await else {
+        let Ok(broker) = cluster.connect_broker(*id).await else {
             continue;
         };
         let Ok(answer) = broker.call(&DescribeLogDirsRequest::default()).await else {
@@ -220,7 +220,7 @@ async fn add_hidden_topics(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(
     if unlisted.is_empty() {
         return Ok(());
     }
-    let answer = cluster.metadata(Some(&unlisted)).await?;
+    let answer = cluster.fetch_metadata(Some(&unlisted)).await?;
     let topics = answer.topics.iter();
     let hidden = topics.filter(|one| one.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     let names = hidden.filter_map(|one| one.name.as_deref().map(str::to_owned));
@@ -249,7 +249,13 @@ async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<()
         led.extend(asked.map(|one| (Str::from(topic.name.as_str()), one.index)));
     }
     // version 0 answers by the times of files
-    if led.is_empty() || cluster.any().await?.version_of::<ListOffsetsRequest>()? == 0 {
+    if led.is_empty()
+        || cluster
+            .connect_any()
+            .await?
+            .version_of::<ListOffsetsRequest>()?
+            == 0
+    {
         return Ok(());
     }
     let now = now_ms();

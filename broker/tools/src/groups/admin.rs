@@ -12,7 +12,7 @@ use proto::kafka::messages::offset_delete::{
 };
 use proto::kafka::{ErrorCode, Str};
 use service_common::kafka_client::offsets::{
-    Committer, TopicPartition, commit, committed, list_offsets,
+    Committer, TopicPartition, commit, fetch_committed, list_offsets,
 };
 use service_common::kafka_client::{CallError, Cluster, Connection};
 
@@ -45,11 +45,11 @@ impl Admin {
         states: &[String],
         types: &[String],
     ) -> Result<Vec<ListedGroup>, Failure> {
-        self.cluster.metadata(Some(&[])).await?;
+        self.cluster.fetch_metadata(Some(&[])).await?;
         let ids: Vec<i32> = self.cluster.brokers().iter().map(|b| b.node_id).collect();
         let mut groups = Vec::new();
         for id in ids {
-            let broker = self.cluster.broker(id).await?;
+            let broker = self.cluster.connect_broker(id).await?;
             groups.extend(self.list_of(&broker, states, types).await?);
         }
         groups.sort_by(|a: &ListedGroup, b| a.group_id.cmp(&b.group_id));
@@ -84,7 +84,7 @@ impl Admin {
         let mut waited = Duration::ZERO;
         let step = Duration::from_millis(100);
         loop {
-            let response = broker.call_in(version, &request).await?;
+            let response = broker.call_with_version(version, &request).await?;
             match response.error_code {
                 ErrorCode::NONE => {
                     let consumers = |g: &ListedGroup| {
@@ -103,7 +103,7 @@ impl Admin {
     }
 
     pub(super) async fn coordinator(&mut self, group: &str) -> Result<Connection, Failure> {
-        match self.cluster.coordinator(group, self.timeout).await? {
+        match self.cluster.find_coordinator(group, self.timeout).await? {
             Ok(connection) => Ok(connection),
             Err((error, _)) => Err(failed(error)),
         }
@@ -122,7 +122,7 @@ impl Admin {
         if described.error_code.is_some() {
             return Err(failed(described.error_code));
         }
-        self.cluster.metadata(Some(&[])).await?;
+        self.cluster.fetch_metadata(Some(&[])).await?;
         let brokers = self.cluster.brokers().iter();
         let id = brokers
             .filter(|b| format!("{}:{}", b.host, b.port) == coordinator.address())
@@ -139,7 +139,7 @@ impl Admin {
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let coordinator = self.coordinator(group).await?;
-        committed(&coordinator, group, None, false)
+        fetch_committed(&coordinator, group, None, false)
             .await?
             .map_err(failed)
     }
@@ -153,7 +153,7 @@ impl Admin {
             return Ok(());
         }
         let coordinator = self.coordinator(group).await?;
-        let refused = commit(&coordinator, &Committer::outside(group), offsets).await?;
+        let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
         match refused.into_iter().next() {
             None => Ok(()),
             Some((_, error)) => Err(failed(error)),
@@ -195,7 +195,7 @@ impl Admin {
         &mut self,
         topic: &str,
     ) -> Result<Result<Vec<TopicPartition>, ErrorCode>, CallError> {
-        let metadata = self.cluster.metadata(Some(&[topic])).await?;
+        let metadata = self.cluster.fetch_metadata(Some(&[topic])).await?;
         let Some(found) = metadata.topics.into_iter().next() else {
             return Ok(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         };
@@ -212,7 +212,7 @@ impl Admin {
     }
 
     pub(super) async fn delete(&mut self, group: &str) -> Result<ErrorCode, Failure> {
-        let coordinator = match self.cluster.coordinator(group, self.timeout).await? {
+        let coordinator = match self.cluster.find_coordinator(group, self.timeout).await? {
             Ok(connection) => connection,
             Err((error, _)) => return Ok(error),
         };

@@ -100,7 +100,7 @@ impl Admin {
 
 impl Cluster for Admin {
     async fn brokers(&mut self) -> Result<Vec<Candidate>, Failure> {
-        self.cluster.metadata(Some(&[])).await?;
+        self.cluster.fetch_metadata(Some(&[])).await?;
         let brokers = self.cluster.brokers().iter().map(|broker| Candidate {
             id: broker.node_id,
             rack: broker.rack.as_deref().map(str::to_owned),
@@ -115,7 +115,7 @@ impl Cluster for Admin {
             return Ok(Replicas::new());
         }
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-        let metadata = self.cluster.metadata(Some(&names)).await?;
+        let metadata = self.cluster.fetch_metadata(Some(&names)).await?;
         let mut replicas = Replicas::new();
         for topic in metadata.topics {
             let name = topic.name.unwrap_or_default();

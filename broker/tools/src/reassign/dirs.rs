@@ -177,7 +177,7 @@ async fn ask(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica>, Failure
             dirs: moves.collect(),
             ..AlterReplicaLogDirsRequest::default()
         };
-        let response = cluster.broker(broker).await?.call(&request).await?;
+        let response = cluster.connect_broker(broker).await?.call(&request).await?;
         for topic in &response.results {
             for done in &topic.partitions {
                 let partition = TopicPartition::new(&topic.topic_name, done.partition_index);

@@ -44,7 +44,7 @@ impl Bootstrap {
     }
 
     pub(super) async fn names(&mut self, options: &Options) -> Result<Vec<String>, Failure> {
-        let all = self.cluster.metadata(None).await?;
+        let all = self.cluster.fetch_metadata(None).await?;
         let names = all
             .topics
             .into_iter()
@@ -156,7 +156,7 @@ impl Bootstrap {
 
     async fn topics(&mut self, names: &[String]) -> Result<Vec<MetadataResponseTopic>, Failure> {
         let named: Vec<&str> = names.iter().map(String::as_str).collect();
-        let response = self.cluster.metadata(Some(&named)).await?;
+        let response = self.cluster.fetch_metadata(Some(&named)).await?;
         let partial = |t: &MetadataResponseTopic| {
             // A partition without a leader is part of a good answer.
             !matches!(
@@ -176,7 +176,7 @@ impl Bootstrap {
         if names.is_empty() {
             return Ok(());
         }
-        let controller = self.cluster.controller().await?;
+        let controller = self.cluster.connect_controller().await?;
         let version = controller.version_of::<DeleteTopicsRequest>()?;
         let mut request = DeleteTopicsRequest {
             timeout_ms: TIMEOUT_MS,
@@ -191,7 +191,7 @@ impl Bootstrap {
         } else {
             request.topic_names = names.iter().map(Str::from).collect();
         }
-        let response = controller.call_in(version, &request).await?;
+        let response = controller.call_with_version(version, &request).await?;
         let done = response.responses.iter();
         let done = done.filter(|topic| topic.error_code == ErrorCode::NONE);
         for remark in done.filter_map(|topic| topic.error_message.as_ref()) {
@@ -262,7 +262,12 @@ impl Bootstrap {
             validate_only: true,
             ..CreateTopicsRequest::default()
         };
-        let response = self.cluster.controller().await?.call(&request).await?;
+        let response = self
+            .cluster
+            .connect_controller()
+            .await?
+            .call(&request)
+            .await?;
         let topic = response.topics.into_iter().next();
         let topic = topic.filter(|t| t.error_code == ErrorCode::TOPIC_ALREADY_EXISTS);
         let message = topic.and_then(|topic| topic.error_message);
@@ -270,7 +275,7 @@ impl Bootstrap {
     }
 
     async fn named_by_id(&mut self, options: &Options, id: Uuid) -> Result<Vec<String>, Failure> {
-        let all = self.cluster.metadata(None).await?;
+        let all = self.cluster.fetch_metadata(None).await?;
         let found: Vec<String> = all
             .topics
             .into_iter()
@@ -298,7 +303,7 @@ impl Bootstrap {
             resources: names.iter().map(resource).collect(),
             ..DescribeConfigsRequest::default()
         };
-        let response = self.cluster.any().await?.call(&request).await?;
+        let response = self.cluster.connect_any().await?.call(&request).await?;
         let mut configs = HashMap::new();
         for result in response.results {
             if result.error_code != ErrorCode::NONE {
@@ -327,7 +332,13 @@ impl Bootstrap {
             topics: Some(topics.iter().map(one).collect()),
             ..ListPartitionReassignmentsRequest::default()
         };
-        let response = match self.cluster.controller().await?.call(&request).await {
+        let response = match self
+            .cluster
+            .connect_controller()
+            .await?
+            .call(&request)
+            .await
+        {
             Ok(response) => response,
             Err(CallError::Unsupported { .. }) => return Ok(Reassignments::new()),
             Err(error) => return Err(error.into()),

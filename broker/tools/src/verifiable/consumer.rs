@@ -98,7 +98,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
             .and_then(|most| u64::try_from(most).ok()),
         assigned: Vec::new(),
     };
-    let ended = match interrupt.or(reader.run()).await {
+    let ended = match interrupt.run_until_signal(reader.run()).await {
         Ok(done) => {
             if let Err(failure) = done {
                 tracing::error!("Error during processing, terminating consumer process: {failure}");
@@ -171,7 +171,7 @@ impl Reader<'_> {
     fn read(&mut self) -> Result<(), service_common::kafka_client::consumer::ConsumerError> {
         let mut read: BTreeMap<TopicPartition, Summary> = BTreeMap::new();
         let (left, verbose) = (&mut self.left, self.options.verbose);
-        let _ = self.consumer.drain(|message| {
+        let _ = self.consumer.drain_records(|message| {
             let (topic, partition, record) = (message.topic, message.partition, &message.record);
             let offset = record.offset;
             let new = Summary {

@@ -121,7 +121,7 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
         }
     };
     let sent = interrupt
-        .or(send_all(&mut producer, &mut records, &mut tell))
+        .run_until_signal(send_all(&mut producer, &mut records, &mut tell))
         .await;
     let ended = sent.err();
     Interrupt::close(ended, flush(&mut producer, &mut tell)).await;

@@ -14,7 +14,7 @@ use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
 };
 use proto::kafka::{Str, Uuid};
-use service_common::kafka_client::offsets::{LATEST, by_topic, list_offsets};
+use service_common::kafka_client::offsets::{LATEST, group_by_topic, list_offsets};
 use service_common::kafka_client::{CallError, Cluster, Connection};
 use service_common::local_time::LocalTime;
 
@@ -109,11 +109,11 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 }
 
 fn now() -> LocalTime {
-    LocalTime::at(broker_common::clock::now_ms())
+    LocalTime::from_millis(broker_common::clock::now_ms())
 }
 
 async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, Failure> {
-    let metadata = cluster.metadata(None).await?;
+    let metadata = cluster.fetch_metadata(None).await?;
     let mut replicas = Replicas {
         of_brokers: BTreeMap::new(),
         ids: HashMap::new(),
@@ -162,7 +162,7 @@ async fn fetch_all(
 ) -> BTreeMap<TopicPartition, Fetched> {
     let mut asked = Vec::with_capacity(replicas.of_brokers.len());
     for (id, partitions) in &replicas.of_brokers {
-        let connection = cluster.broker(*id).await;
+        let connection = cluster.connect_broker(*id).await;
         let asks = async move { fetch(&connection?, partitions, replicas, options).await };
         asked.push((*id, asks));
     }
@@ -201,23 +201,25 @@ async fn fetch(
         let offset = replicas.offsets.get(tp).copied().unwrap_or(0);
         ((Str::from(&*tp.topic), tp.partition), offset)
     });
-    let topics = by_topic(wanted).into_iter().map(|(topic, partitions)| {
-        let partition = |(partition, fetch_offset)| FetchPartition {
-            partition,
-            fetch_offset,
-            partition_max_bytes: options.fetch_size.unwrap_or(1 << 20),
-            ..FetchPartition::default()
-        };
-        FetchTopic {
-            topic_id: match version {
-                BY_ID.. => replicas.ids.get(&topic).copied().unwrap_or(Uuid::ZERO),
-                _ => Uuid::ZERO,
-            },
-            topic,
-            partitions: partitions.into_iter().map(partition).collect(),
-            ..FetchTopic::default()
-        }
-    });
+    let topics = group_by_topic(wanted)
+        .into_iter()
+        .map(|(topic, partitions)| {
+            let partition = |(partition, fetch_offset)| FetchPartition {
+                partition,
+                fetch_offset,
+                partition_max_bytes: options.fetch_size.unwrap_or(1 << 20),
+                ..FetchPartition::default()
+            };
+            FetchTopic {
+                topic_id: match version {
+                    BY_ID.. => replicas.ids.get(&topic).copied().unwrap_or(Uuid::ZERO),
+                    _ => Uuid::ZERO,
+                },
+                topic,
+                partitions: partitions.into_iter().map(partition).collect(),
+                ..FetchTopic::default()
+            }
+        });
     let mut request = FetchRequest {
         max_wait_ms: options.max_wait_ms.unwrap_or(1000),
         min_bytes: 1,
@@ -233,7 +235,7 @@ async fn fetch(
     } else {
         request.replica_id = DEBUGGING_CONSUMER_ID;
     }
-    let response = connection.call_in(version, &request).await?;
+    let response = connection.call_with_version(version, &request).await?;
     let names: HashMap<Uuid, &Str> = replicas.ids.iter().map(|(name, id)| (*id, name)).collect();
     let mut found = BTreeMap::new();
     for topic in response.responses {

@@ -99,7 +99,7 @@ fn read(folders: &[String], question: &Question, count: usize) -> Asked {
     if failures.len() == folders.len() {
         return Err(Failure(failures.join("; ")));
     }
-    failures.iter().for_each(|failure| answer.note(failure));
+    failures.iter().for_each(|failure| answer.add_note(failure));
     Ok(answer)
 }
 
@@ -157,7 +157,7 @@ async fn ask_broker(
         (Err(_), Ok(live)) => Ok(live),
         (Ok(mut answer), Err(why)) => {
             if matches!(question, Question::Topic(..)) {
-                answer.note(&format!(
+                answer.add_note(&format!(
                     "Only a running broker knows why it keeps segments, and {why}."
                 ));
             }
@@ -182,5 +182,5 @@ async fn get(host: &str, port: u16, question: &Question) -> io::Result<Answer> {
         .await?;
     let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
     let status = head.lines().next().unwrap_or("no HTTP");
-    serde_json::from_str(body).map_err(|_| io::Error::other(history::text::name(status)))
+    serde_json::from_str(body).map_err(|_| io::Error::other(history::text::format_name(status)))
 }

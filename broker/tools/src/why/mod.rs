@@ -115,7 +115,7 @@ fn question(options: &Options, words: &[String]) -> Result<Question, String> {
     if let Some(word) = words.first() {
         return Err(format!(
             "'{}' belongs to no option: ask with --session, --znode, --leader, --controller, --topic or --group",
-            text::name(word)
+            text::format_name(word)
         ));
     }
     let given = [

@@ -309,7 +309,7 @@ impl World {
         process.shared.set_time(wall_ms);
         let mut is_busy = process.task.run();
         let (outputs, life) = (process.shared.outputs(), process.life);
-        for (time, over) in pause::begun() {
+        for (time, over) in pause::take_simulated() {
             let at = self.now + time.as_micros() as u64;
             self.schedule(at, Event::PauseOver { node, life, over });
         }

@@ -284,10 +284,10 @@ impl World {
 
     /// To the end, or to the first error.
     pub fn run(&mut self) -> Result<(), Failure> {
-        pause::simulate(true);
+        pause::set_simulated(true);
         self.run_operator();
         while self.step() {}
-        pause::simulate(false);
+        pause::set_simulated(false);
         self.coverage.simulated_us += self.now;
         self.coverage.runs += 1;
         self.failure.clone().map_or(Ok(()), Err)
@@ -450,7 +450,7 @@ impl World {
         let line = self.operators_line.clone();
         line.set_time(MORNING_MS + (self.now / MS) as i64);
         while self.operator.run() {
-            for (time, over) in pause::begun() {
+            for (time, over) in pause::take_simulated() {
                 let at = self.now + time.as_micros() as u64;
                 self.schedule(at, Event::OperatorsPause { over });
             }

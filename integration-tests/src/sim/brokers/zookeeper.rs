@@ -166,11 +166,11 @@ impl World {
         if link.session.poll_timeout().is_some_and(|due| due <= now) {
             link.session.handle_timeout(now);
         }
-        link.by_hand.take_calls(&mut link.session, now);
+        link.by_hand.submit_pending_calls(&mut link.session, now);
         let (mut dials, mut hangs_up, mut inputs, mut is_busy) = (false, false, Vec::new(), false);
         let mut told = Vec::new();
         loop {
-            link.by_hand.show(&link.session);
+            link.by_hand.publish_status(&link.session);
             let Some(event) = link.session.poll_event() else {
                 break;
             };

@@ -90,7 +90,7 @@ impl fmt::Display for Partitions {
             whole.into_iter().chain(each)
         });
         let names: Vec<String> = names.take(MAX_NAMED).collect();
-        f.write_str(&text::list(&names, self.len()))
+        f.write_str(&text::format_list(&names, self.len()))
     }
 }
 
@@ -123,7 +123,7 @@ impl Event {
     pub fn new(kind: Kind, sentence: &str) -> Self {
         Self {
             kind,
-            sentence: text::sentence(sentence),
+            sentence: text::shorten_sentence(sentence),
             ask: None,
             subjects: Subjects::default(),
         }
@@ -134,19 +134,19 @@ impl Event {
     }
 
     #[must_use]
-    pub fn of_session(mut self, session: i64) -> Self {
+    pub fn with_session(mut self, session: i64) -> Self {
         self.subjects.session = Some(session);
         self
     }
 
     #[must_use]
-    pub fn of_group(mut self, group: &str) -> Self {
+    pub fn with_group(mut self, group: &str) -> Self {
         self.subjects.group = Some(group.to_owned());
         self
     }
 
     #[must_use]
-    pub fn of_partitions(mut self, mut partitions: Partitions) -> Self {
+    pub fn with_partitions(mut self, mut partitions: Partitions) -> Self {
         self.subjects.is_truncated = partitions.truncate();
         self.subjects.partitions = partitions;
         self
@@ -154,7 +154,7 @@ impl Event {
 
     /// Names the server that has recorded the reason, as it names itself: `broker 2`.
     #[must_use]
-    pub fn known_to(mut self, server: String) -> Self {
+    pub fn with_server_to_ask(mut self, server: String) -> Self {
         self.ask = Some(server);
         self
     }
@@ -186,14 +186,14 @@ impl Entry {
             count: 1,
             server: server.to_owned(),
             kind,
-            sentence: text::sentence(sentence),
+            sentence: text::shorten_sentence(sentence),
             ask: None,
         }
     }
 
     /// Local time: `2026-11-21 13:08:14`.
     pub fn time(&self) -> String {
-        text::time(self.at_ms)
+        text::format_time(self.at_ms)
     }
 
     /// Sentence with the number of repeats, without control characters.
@@ -203,7 +203,7 @@ impl Entry {
             0 | 1 => sentence,
             count => format!(
                 "{sentence} ({count} times since {})",
-                text::time(self.first_ms)
+                text::format_time(self.first_ms)
             ),
         }
     }

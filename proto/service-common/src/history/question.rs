@@ -24,7 +24,7 @@ impl Question {
     pub fn parse(query: &[(String, String)]) -> Result<Self, String> {
         let (mut question, mut partition) = (Self::Recent, None);
         for (name, value) in query {
-            let shown = super::text::name(value);
+            let shown = super::text::format_name(value);
             let next = match name.as_str() {
                 "session" => Self::Session(parse_session(value).ok_or_else(|| {
                     format!(
@@ -49,7 +49,7 @@ impl Question {
                 _ => {
                     return Err(format!(
                         "'{}' is not a question: ask for session, znode, leader, controller, topic or group",
-                        super::text::name(name)
+                        super::text::format_name(name)
                     ));
                 }
             };
@@ -151,7 +151,7 @@ impl Answer {
     }
 
     /// Adds a note, without control characters, unless the answer has it.
-    pub fn note(&mut self, sentence: &str) {
+    pub fn add_note(&mut self, sentence: &str) {
         let sentence = super::text::escape(sentence);
         if !self.notes.contains(&sentence) {
             self.notes.push(sentence);
@@ -170,7 +170,7 @@ impl Answer {
         }
         self.events.sort_by_key(|entry| entry.at_ms);
         for note in &other.notes {
-            self.note(note);
+            self.add_note(note);
         }
     }
 

@@ -20,7 +20,7 @@ fn wait_until_idle(recorder: &Recorder) {
 }
 
 fn of_group(group: &str, sentence: &str) -> Event {
-    Event::new(Kind::Group, sentence).of_group(group)
+    Event::new(Kind::Group, sentence).with_group(group)
 }
 
 fn parse(pairs: &[(&str, &str)]) -> Result<Question, String> {
@@ -107,7 +107,7 @@ fn ten_thousand_partitions_are_one_event() {
     let recorder = Recorder::open(dir.path(), "broker 1");
     let mut moved = Partitions::default();
     (0..10_000).for_each(|n| moved.add("t", 2 * n));
-    recorder.record(Event::new(Kind::Leader, &moved.to_string()).of_partitions(moved));
+    recorder.record(Event::new(Kind::Leader, &moved.to_string()).with_partitions(moved));
     wait_until_idle(&recorder);
     let of =
         |topic: &str, partition| sentences(dir.path(), &Question::Topic(topic.into(), partition));
@@ -116,7 +116,7 @@ fn ten_thousand_partitions_are_one_event() {
     assert!(std::fs::metadata(dir.path().join(FILE)).unwrap().len() < 60_000);
     let mut many = Partitions::default();
     (0..2000).for_each(|n| many.add(&format!("{n:0200}"), 0));
-    recorder.record(Event::new(Kind::Leader, "Many.").of_partitions(many));
+    recorder.record(Event::new(Kind::Leader, "Many.").with_partitions(many));
     wait_until_idle(&recorder);
     assert_eq!(of(&format!("{:0200}", 0), None), ["Many."]);
     assert!(of(&format!("{:0200}", 1999), None)[0].contains("may not be among them"));

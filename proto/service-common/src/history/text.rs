@@ -33,24 +33,24 @@ fn shorten(text: &str, max_chars: usize) -> String {
     }
 }
 
-pub(super) fn sentence(text: &str) -> String {
+pub(super) fn shorten_sentence(text: &str) -> String {
     shorten(text, MAX_SENTENCE_CHARS)
 }
 
 /// Escapes and shortens a client's text, so that the rest of the sentence has room.
-pub fn name(text: &str) -> String {
+pub fn format_name(text: &str) -> String {
     shorten(text, MAX_NAME_CHARS)
 }
 
 /// Local time: `2026-11-21 13:08:14`.
-pub fn time(ms: i64) -> String {
-    let mut text = LocalTime::at(ms).to_string();
+pub fn format_time(ms: i64) -> String {
+    let mut text = LocalTime::from_millis(ms).to_string();
     text.truncate(text.len() - ",000".len());
     text
 }
 
 /// `250 ms`, `6.5 s`, `3 min`, `7 days`; rounded down.
-pub fn duration(ms: u64) -> String {
+pub fn format_duration(ms: u64) -> String {
     match ms {
         0..1000 => format!("{ms} ms"),
         1000..10_000 if ms % 1000 >= 100 => format!("{}.{} s", ms / 1000, ms % 1000 / 100),
@@ -62,13 +62,13 @@ pub fn duration(ms: u64) -> String {
 }
 
 /// `1 segment`, `2 segments`
-pub fn count(count: usize, noun: &str) -> String {
+pub fn format_count(count: usize, noun: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
     format!("{count} {noun}{ending}")
 }
 
 /// `a, b and c`, or `a, b, c and 7 more` if `names` are the first of `total`.
-pub fn list(names: &[String], total: usize) -> String {
+pub fn format_list(names: &[String], total: usize) -> String {
     match names {
         _ if total > names.len() => {
             format!("{} and {} more", names.join(", "), total - names.len())

@@ -48,9 +48,9 @@ impl RequestBody {
     }
 
     /// The next piece; `None` behind the last one.
-    pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
+    pub async fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
         loop {
-            let waits = self.from.waits();
+            let waits = self.from.idle_guard();
             let frame = tokio::time::timeout(self.idle, self.incoming.frame()).await;
             drop(waits);
             let Some(frame) = frame.map_err(|_| io::ErrorKind::TimedOut)? else {
@@ -59,7 +59,7 @@ impl RequestBody {
             // Trailers are ignored.
             if let Ok(data) = frame.map_err(io::Error::other)?.into_data() {
                 self.bytes += data.len() as u64;
-                self.in_time()?;
+                self.check_min_rate()?;
                 return Ok(Some(data));
             }
         }
@@ -67,7 +67,7 @@ impl RequestBody {
 }
 
 impl RequestBody {
-    fn in_time(&self) -> io::Result<()> {
+    fn check_min_rate(&self) -> io::Result<()> {
         let took = self.began.elapsed();
         if took > self.idle && self.bytes < took.as_secs().max(1) * MIN_BYTES_PER_SECOND {
             let why = format!("it comes slower than {MIN_BYTES_PER_SECOND} bytes a second");
@@ -119,7 +119,7 @@ impl Outgoing {
                 let (give, pieces) = mpsc::channel(PIECES);
                 let runtime = tokio::runtime::Handle::current();
                 tokio::task::spawn_blocking(move || {
-                    feed(source, length, &visit, &runtime, &give, idle);
+                    send_chunks(source, length, &visit, &runtime, &give, idle);
                 });
                 Self {
                     left: length,
@@ -132,7 +132,7 @@ impl Outgoing {
     }
 }
 
-fn feed(
+fn send_chunks(
     source: Box<dyn Read + Send>,
     length: u64,
     visit: &Visit,
@@ -153,7 +153,7 @@ fn feed(
             Err(error) => Err(error),
         };
         let failed = piece.is_err();
-        let waits = visit.presence().waits();
+        let waits = visit.presence().idle_guard();
         let given = runtime.block_on(tokio::time::timeout(idle, give.send(piece)));
         drop(waits);
         match given {

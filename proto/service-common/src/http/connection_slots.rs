@@ -31,7 +31,7 @@ impl ConnectionSlots {
     }
 
     /// Waits for a place; asks the holder to leave that has been silent for longest.
-    pub(super) async fn enter(self: &Arc<Self>, places: usize) -> Place {
+    pub(super) async fn acquire(self: &Arc<Self>, places: usize) -> Place {
         loop {
             {
                 let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
@@ -90,7 +90,7 @@ pub(super) struct Presence {
 pub(super) struct Waits<'a>(&'a Presence);
 
 impl Place {
-    pub(super) fn visit(&self) -> Visit {
+    pub(super) fn begin_request(&self) -> Visit {
         self.holder.busy.store(true, Ordering::Relaxed);
         Visit(Presence {
             holder: self.holder.clone(),
@@ -111,12 +111,12 @@ impl Visit {
 }
 
 impl Presence {
-    pub(super) fn waits(&self) -> Waits<'_> {
-        self.silent();
+    pub(super) fn idle_guard(&self) -> Waits<'_> {
+        self.mark_idle();
         Waits(self)
     }
 
-    fn silent(&self) {
+    fn mark_idle(&self) {
         let turn = self.slots.next_turn();
         self.holder.turn.store(turn, Ordering::Relaxed);
         self.holder.busy.store(false, Ordering::Relaxed);
@@ -131,6 +131,6 @@ impl Drop for Waits<'_> {
 
 impl Drop for Visit {
     fn drop(&mut self) {
-        self.0.silent();
+        self.0.mark_idle();
     }
 }

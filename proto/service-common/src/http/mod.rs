@@ -142,7 +142,7 @@ pub async fn serve_with_tls<H, F>(
     F: Future<Output = Response> + Send + 'static,
 {
     if let Some(https) = &https {
-        https.acceptor.live().watch();
+        https.acceptor.live().spawn_reloader();
     }
     let https = Arc::new(https);
     let handler = Arc::new(handler);
@@ -158,9 +158,9 @@ pub async fn serve_with_tls<H, F>(
         };
         // A client of an IPv4 address on a socket of both families.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let crowded = crate::limits::number(&stream) >= limits.crowded_from;
+        let crowded = crate::limits::fd_number(&stream) >= limits.crowded_from;
         let most = if crowded { CROWDED } else { usize::MAX };
-        let place = slots.enter(limits.connections.min(most)).await;
+        let place = slots.acquire(limits.connections.min(most)).await;
         let (handler, holder) = (handler.clone(), place.holder.clone());
         let https = https.clone();
         tokio::spawn(async move {
@@ -175,7 +175,7 @@ pub async fn serve_with_tls<H, F>(
             let service = service_fn(|request| {
                 let (handler, place, subject) = (&handler, &place, subject.clone());
                 async move {
-                    let visit = place.visit();
+                    let visit = place.begin_request();
                     let request = read(request, peer, subject, limits, &visit);
                     // A browser would apply the header to all ports of localhost.
                     let is_strict = is_tls && !request.is_for_localhost();
@@ -184,7 +184,7 @@ pub async fn serve_with_tls<H, F>(
                         let header = ("strict-transport-security", ONLY_HTTPS.to_owned());
                         response.headers.push(header);
                     }
-                    Ok::<_, std::convert::Infallible>(render(response, visit, limits))
+                    Ok::<_, std::convert::Infallible>(to_hyper_response(response, visit, limits))
                 }
             });
             let connection = http1::Builder::new()
@@ -221,7 +221,7 @@ fn read(
     };
     Request {
         path: parts.uri.path().to_owned(),
-        query: parts.uri.query().map(query).unwrap_or_default(),
+        query: parts.uri.query().map(parse_query).unwrap_or_default(),
         accept: header(hyper::header::ACCEPT),
         authorization: header(hyper::header::AUTHORIZATION),
         forwarded_for: header(HeaderName::from_static("x-forwarded-for")),
@@ -236,7 +236,11 @@ fn read(
     }
 }
 
-fn render(response: Response, visit: Visit, limits: Limits) -> hyper::Response<Outgoing> {
+fn to_hyper_response(
+    response: Response,
+    visit: Visit,
+    limits: Limits,
+) -> hyper::Response<Outgoing> {
     let body = Outgoing::new(response.body, visit, limits.idle);
     let mut rendered = hyper::Response::new(body);
     *rendered.status_mut() =
@@ -255,7 +259,7 @@ fn render(response: Response, visit: Visit, limits: Limits) -> hyper::Response<O
 }
 
 /// Names and values of a query, percent-decoded.
-fn query(text: &str) -> Vec<(String, String)> {
+fn parse_query(text: &str) -> Vec<(String, String)> {
     let pairs = text.split('&').filter(|pair| !pair.is_empty());
     pairs
         .map(|pair| {
@@ -312,7 +316,7 @@ mod tests {
     fn queries_are_decoded() {
         let pair = |a: &str, b: &str| (a.to_owned(), b.to_owned());
         assert_eq!(
-            query("a=1&b=x%20y+z&c&%zz=%4"),
+            parse_query("a=1&b=x%20y+z&c&%zz=%4"),
             [
                 pair("a", "1"),
                 pair("b", "x y z"),
@@ -359,7 +363,7 @@ mod tests {
             if request.method == Method::POST {
                 // what came goes back
                 let mut all = Vec::new();
-                while let Ok(Some(piece)) = request.body.next().await {
+                while let Ok(Some(piece)) = request.body.next_chunk().await {
                     all.extend_from_slice(&piece);
                 }
                 let body = Content::Stream {
@@ -405,7 +409,7 @@ mod tests {
     /// Reads what comes, and then returns how that ended.
     async fn swallow(mut request: Request) -> Response {
         let end = loop {
-            match request.body.next().await {
+            match request.body.next_chunk().await {
                 Ok(Some(_)) => {}
                 Ok(None) => break "whole".to_owned(),
                 Err(error) => break error.to_string(),

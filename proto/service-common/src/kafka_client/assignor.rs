@@ -18,7 +18,7 @@ pub type Assignment = BTreeMap<Str, BTreeMap<Str, Vec<i32>>>;
 
 /// Of each topic every member gets a run of partitions, the first members one more where the
 /// number does not divide.
-pub fn range(mut members: Vec<Subscriber>, partitions: &BTreeMap<Str, i32>) -> Assignment {
+pub fn assign_range(mut members: Vec<Subscriber>, partitions: &BTreeMap<Str, i32>) -> Assignment {
     // Static members come first, by instance id.
     members.sort_by(|a, b| match (&a.instance_id, &b.instance_id) {
         (Some(a), Some(b)) => a.cmp(b),
@@ -76,7 +76,7 @@ mod tests {
             member("z", Some("1"), &["x"]),
         ];
         let counts = BTreeMap::from([("x".into(), 5), ("y".into(), 2), ("unwanted".into(), 1)]);
-        let shares = range(members, &counts);
+        let shares = assign_range(members, &counts);
         let of = |m: &str, t: &str| shares[m].get(t).cloned().unwrap_or_default();
         assert_eq!(of("z", "x"), [0, 1]);
         assert_eq!(of("a", "x"), [2, 3]);
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn more_members_than_partitions() {
         let members = vec![member("a", None, &["x"]), member("b", None, &["x"])];
-        let shares = range(members, &BTreeMap::from([("x".into(), 1)]));
+        let shares = assign_range(members, &BTreeMap::from([("x".into(), 1)]));
         assert_eq!((shares["a"].len(), shares["b"].len()), (1, 0));
     }
 }

@@ -123,7 +123,7 @@ impl Cluster {
     }
 
     /// Any broker: the first that answers of the bootstrap addresses, and of those that are known by now.
-    pub async fn any(&mut self) -> Result<Connection, CallError> {
+    pub async fn connect_any(&mut self) -> Result<Connection, CallError> {
         if let Some(open) = self.connections.get(&BOOTSTRAP).filter(|c| !c.is_closed()) {
             return Ok(open.clone());
         }
@@ -135,13 +135,13 @@ impl Cluster {
             }
         }
         let connection = first_of(addresses, &self.options).await?;
-        self.keep(BOOTSTRAP, &connection);
+        self.cache_connection(BOOTSTRAP, &connection);
         Ok(connection)
     }
 
     /// An error where no bootstrap address has a name that is known: waiting would not help
     /// (Java: `ClientUtils.parseAndValidateAddresses`).
-    pub async fn resolve(&self) -> Result<(), CallError> {
+    pub async fn check_bootstrap_names(&self) -> Result<(), CallError> {
         let waiting = || "the name service has not answered yet".to_owned();
         let reporter = &self.options.reporter;
         reporter.wait(waiting, self.try_resolve()).await
@@ -160,21 +160,21 @@ impl Cluster {
 
     /// Fails where trying on would not help: no name is known, or it is ZooKeeper that answers.
     pub async fn check(&mut self) -> Result<(), CallError> {
-        self.resolve().await?;
-        match timeout(REPORT_AFTER + HEAD_START, self.any()).await {
+        self.check_bootstrap_names().await?;
+        match timeout(REPORT_AFTER + HEAD_START, self.connect_any()).await {
             Ok(Err(error)) if error.is_final() => Err(error),
             _ => Ok(()),
         }
     }
 
     /// Any broker, trying on until `limit` ends (Java: `default.api.timeout.ms` of admin clients).
-    pub async fn any_within(&mut self, limit: Duration) -> Result<Connection, CallError> {
-        self.resolve().await?;
+    pub async fn connect_any_within(&mut self, limit: Duration) -> Result<Connection, CallError> {
+        self.check_bootstrap_names().await?;
         let mut last = None;
         let tries = async {
             let mut pause = Duration::from_millis(50);
             loop {
-                match self.any().await {
+                match self.connect_any().await {
                     Ok(connection) => return Ok(connection),
                     Err(error) if error.is_final() => return Err(error),
                     Err(error) if last.is_none() => {
@@ -183,7 +183,7 @@ impl Cluster {
                             // over a quota of connections, for instance
                             CallError::Closed(address) => tracing::warn!(
                                 "{address} closes new connections{}; trying again for {ms} ms",
-                                self.options.security.hint()
+                                self.options.security.mismatch_hint()
                             ),
                             error => tracing::warn!("{error}; retrying for {ms} ms"),
                         }
@@ -208,21 +208,21 @@ impl Cluster {
         &self.options.reporter
     }
 
-    /// The brokers of the last [`Self::metadata`].
+    /// The brokers of the last [`Self::fetch_metadata`].
     pub fn brokers(&self) -> &[MetadataResponseBroker] {
         &self.brokers
     }
 
     /// The broker with this id, at the address in the last metadata.
-    pub async fn broker(&mut self, id: i32) -> Result<Connection, CallError> {
-        let connection = self.insist(|| self.reach(id)).await?;
-        self.keep(id, &connection);
+    pub async fn connect_broker(&mut self, id: i32) -> Result<Connection, CallError> {
+        let connection = self.retry_connect(|| self.start_connect(id)).await?;
+        self.cache_connection(id, &connection);
         Ok(connection)
     }
 
     /// Connects again while the broker hangs up, for as long as a request may take: a quota of connections
     /// (`connection_creation_rate`) has it do so with those that are too many.
-    async fn insist<F>(&self, connect: impl Fn() -> F) -> Result<Connection, CallError>
+    async fn retry_connect<F>(&self, connect: impl Fn() -> F) -> Result<Connection, CallError>
     where
         F: Future<Output = Result<Connection, CallError>>,
     {
@@ -230,7 +230,7 @@ impl Cluster {
         let Err(CallError::Closed(address)) = &first else {
             return first;
         };
-        let hint = self.options.security.hint();
+        let hint = self.options.security.mismatch_hint();
         let waiting = || format!("{address} closes new connections{hint}, as over a quota of them");
         // on the heap: what a tool awaits is as large as all of this
         let tries = Box::pin(async {
@@ -251,14 +251,14 @@ impl Cluster {
         tried.unwrap_or(first)
     }
 
-    /// Starts a connection for callers that do other work meanwhile, and pass it to [`Self::keep`] then.
-    pub fn reach(
+    /// Starts a connection for callers that do other work meanwhile, and pass it to [`Self::cache_connection`] then.
+    pub fn start_connect(
         &self,
         id: i32,
     ) -> impl Future<Output = Result<Connection, CallError>> + Send + use<> {
         let node = self.brokers.iter().find(|b| b.node_id == id);
         let address = node.map(|b| (b.host.clone(), b.port));
-        let reached = address.map(|(host, port)| self.reach_at(id, &host, port));
+        let reached = address.map(|(host, port)| self.start_connect_at(id, &host, port));
         let running = self.brokers.iter().map(|b| b.node_id.to_string());
         let unknown = CallError::NoSuchBroker {
             broker: id,
@@ -277,11 +277,11 @@ impl Cluster {
         self.connections.get(&id).is_some_and(Connection::is_closed)
     }
 
-    pub fn keep(&mut self, id: i32, connection: &Connection) {
+    pub fn cache_connection(&mut self, id: i32, connection: &Connection) {
         self.connections.insert(id, connection.clone());
     }
 
-    fn reach_at(
+    fn start_connect_at(
         &self,
         id: i32,
         host: &str,
@@ -315,26 +315,26 @@ impl Cluster {
     }
 
     /// The controller, for requests that change topics.
-    pub async fn controller(&mut self) -> Result<Connection, CallError> {
+    pub async fn connect_controller(&mut self) -> Result<Connection, CallError> {
         if self.brokers.is_empty() {
-            self.metadata(Some(&[])).await?;
+            self.fetch_metadata(Some(&[])).await?;
         }
         match self.controller_id {
-            id if id >= 0 => self.broker(id).await,
-            _ => self.any().await,
+            id if id >= 0 => self.connect_broker(id).await,
+            _ => self.connect_any().await,
         }
     }
 
     /// Asks for the given topics, or for all. Does not create them.
-    pub async fn metadata(
+    pub async fn fetch_metadata(
         &mut self,
         topics: Option<&[&str]>,
     ) -> Result<MetadataResponse, CallError> {
         self.ask_metadata(topics, false).await
     }
 
-    /// As [`Self::metadata`], and a broker with `auto.create.topics.enable` makes what is missing.
-    pub async fn metadata_creating(
+    /// As [`Self::fetch_metadata`], and a broker with `auto.create.topics.enable` makes what is missing.
+    pub async fn fetch_metadata_or_create(
         &mut self,
         topics: &[&str],
     ) -> Result<MetadataResponse, CallError> {
@@ -346,7 +346,7 @@ impl Cluster {
         topics: Option<&[&str]>,
         create: bool,
     ) -> Result<MetadataResponse, CallError> {
-        let connection = self.any().await?;
+        let connection = self.connect_any().await?;
         let version = connection.version_of::<MetadataRequest>()?;
         let named = |names: &[&str]| {
             let topic = |name: &&str| MetadataRequestTopic {
@@ -364,14 +364,14 @@ impl Cluster {
             allow_auto_topic_creation: create || version < 4,
             ..MetadataRequest::default()
         };
-        let response = connection.call_in(version, &request).await?;
+        let response = connection.call_with_version(version, &request).await?;
         self.brokers.clone_from(&response.brokers);
         self.controller_id = response.controller_id;
         Ok(response)
     }
 
     /// Has users read why metadata has no partitions of a topic.
-    pub fn why_missing(&self, topic: &str, error: ErrorCode) -> String {
+    pub fn explain_missing_topic(&self, topic: &str, error: ErrorCode) -> String {
         let cause = match (error, self.brokers.len()) {
             (ErrorCode::INVALID_REPLICATION_FACTOR, running) => format!(
                 ": topic {topic} does not exist, and can't be made with as many replicas as default.replication.factor \
@@ -384,24 +384,25 @@ impl Cluster {
 
     /// The coordinator of a group, asked for again while it is being found; the error code and
     /// message of the last answer when `timeout` ends.
-    pub async fn coordinator(
+    pub async fn find_coordinator(
         &mut self,
         group: &str,
         timeout: Duration,
     ) -> Result<Result<Connection, (ErrorCode, String)>, CallError> {
-        self.coordinator_of(OF_GROUP, group, timeout).await
+        self.wait_for_coordinator(OF_GROUP, group, timeout).await
     }
 
     /// Finds the coordinator of a transactional id.
-    pub async fn transaction_coordinator(
+    pub async fn find_txn_coordinator(
         &mut self,
         id: &str,
         timeout: Duration,
     ) -> Result<Result<Connection, (ErrorCode, String)>, CallError> {
-        self.coordinator_of(OF_TRANSACTIONS, id, timeout).await
+        self.wait_for_coordinator(OF_TRANSACTIONS, id, timeout)
+            .await
     }
 
-    async fn coordinator_of(
+    async fn wait_for_coordinator(
         &mut self,
         key_type: i8,
         key: &str,
@@ -413,8 +414,10 @@ impl Cluster {
             let (error, message, node) = self.ask_coordinator(key_type, key).await?;
             if error == ErrorCode::NONE {
                 let (id, host, port) = node;
-                let connection = self.insist(|| self.reach_at(id, &host, port)).await?;
-                self.keep(id, &connection);
+                let connection = self
+                    .retry_connect(|| self.start_connect_at(id, &host, port))
+                    .await?;
+                self.cache_connection(id, &connection);
                 return Ok(Ok(connection));
             }
             if !error.is_retriable() || waited >= timeout {
@@ -443,7 +446,7 @@ impl Cluster {
         key_type: i8,
         key: &str,
     ) -> Result<(ErrorCode, String, (i32, Str, i32)), CallError> {
-        let connection = self.any().await?;
+        let connection = self.connect_any().await?;
         let version = connection.version_of::<FindCoordinatorRequest>()?;
         let mut request = FindCoordinatorRequest {
             key_type,
@@ -454,7 +457,7 @@ impl Cluster {
         } else {
             request.key = key.into();
         }
-        let response = connection.call_in(version, &request).await?;
+        let response = connection.call_with_version(version, &request).await?;
         let text = |message: Option<Str>| message.map(|m| m.to_string()).unwrap_or_default();
         Ok(match response.coordinators.into_iter().next() {
             Some(c) => (
@@ -477,14 +480,14 @@ impl Cluster {
         moved: impl Fn(&R::Response) -> bool,
     ) -> Result<R::Response, CallError> {
         for _ in 0..5 {
-            let response = self.controller().await?.call(request).await?;
+            let response = self.connect_controller().await?.call(request).await?;
             if !moved(&response) {
                 return Ok(response);
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
-            self.metadata(Some(&[])).await?;
+            self.fetch_metadata(Some(&[])).await?;
         }
-        self.controller().await?.call(request).await
+        self.connect_controller().await?.call(request).await
     }
 }
 

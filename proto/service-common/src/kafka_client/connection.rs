@@ -185,7 +185,7 @@ impl Connection {
             tried => return tried,
         };
         if options.security.tls.is_some() {
-            return Err(connection.refused());
+            return Err(connection.refusal_error());
         }
         if is_zookeeper(host, port).await {
             return Err(CallError::ZooKeeper(address));
@@ -234,7 +234,7 @@ impl Connection {
         let connecting = async {
             let stream = dial(addresses).await?;
             if let Some(silence) = silence {
-                silence::limit(&stream, silence)?;
+                silence::set_dead_peer_timeout(&stream, silence)?;
             }
             match &options.security.tls {
                 Some(tls) => tls.connect(host, stream).await,
@@ -311,7 +311,9 @@ impl Connection {
         let is_to_come = versions.any(|(key, v)| *key == ApiKey::Produce as i16 && v.max >= SINCE);
         let wait = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         if is_to_come && !wait.is_zero() {
-            self.options.reporter.held_for(self.hold.extend(wait));
+            self.options
+                .reporter
+                .report_throttle(self.hold.extend(wait));
         }
     }
 
@@ -325,7 +327,7 @@ impl Connection {
             // A broker that does not know the version answers in version 0.
             .or_else(|_| frame::read_response::<ApiVersionsRequest>(&frame, 0));
         read.map(|(_, body)| body)
-            .map_err(|error| self.unreadable::<ApiVersionsRequest>(error))
+            .map_err(|error| self.decode_error::<ApiVersionsRequest>(error))
     }
 
     /// `host:port` as it was dialled.
@@ -344,13 +346,13 @@ impl Connection {
     }
 
     /// Waits until the other side has hung up.
-    pub async fn until_closed(&self) {
+    pub async fn wait_until_closed(&self) {
         self.calls.closed().await;
     }
 
     /// Returns this connection with a longer timeout, for requests whose answer takes `more` time: what they ask for
     /// has to happen first.
-    pub fn allowing(&self, more: Duration) -> Self {
+    pub fn with_extra_timeout(&self, more: Duration) -> Self {
         let options = Options {
             request_timeout: self.options.request_timeout.saturating_add(more),
             ..(*self.options).clone()
@@ -385,21 +387,22 @@ impl Connection {
 
     /// Sends `request` in the highest common version and waits for its answer.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, CallError> {
-        self.call_in(self.version_of::<R>()?, request).await
+        self.call_with_version(self.version_of::<R>()?, request)
+            .await
     }
 
     /// As [`Self::call`], in the version that the caller chose.
-    pub async fn call_in<R: Request>(
+    pub async fn call_with_version<R: Request>(
         &self,
         version: i16,
         request: &R,
     ) -> Result<R::Response, CallError> {
         let (id, frame) = self.exchange(version, request).await?;
         let (got, throttled, body) = frame::read_response_throttled::<R>(&frame, version)
-            .map_err(|error| self.unreadable::<R>(error))?;
+            .map_err(|error| self.decode_error::<R>(error))?;
         self.apply_throttle(throttled);
         if got != id {
-            return Err(self.unreadable::<R>(ReadError::Invalid("correlation id")));
+            return Err(self.decode_error::<R>(ReadError::Invalid("correlation id")));
         }
         Ok(body)
     }
@@ -407,7 +410,7 @@ impl Connection {
     /// Sends a request that has no answer, and waits until the system has it: what ends then loses nothing.
     pub async fn send<R: Request>(&self, version: i16, request: &R) -> Result<(), CallError> {
         let (correlation_id, frame) = self.encode(version, request)?;
-        self.hold.over().await;
+        self.hold.wait_until_over().await;
         let (written, receiver) = oneshot::channel();
         let call = Call {
             correlation_id,
@@ -415,8 +418,11 @@ impl Connection {
             answer: None,
             written: Some(written),
         };
-        self.calls.send(call).await.map_err(|_| self.closed())?;
-        receiver.await.map_err(|_| self.closed())
+        self.calls
+            .send(call)
+            .await
+            .map_err(|_| self.closed_error())?;
+        receiver.await.map_err(|_| self.closed_error())
     }
 
     async fn exchange<R: Request>(
@@ -433,13 +439,16 @@ impl Connection {
                 answer: Some(sender),
                 written: None,
             };
-            self.calls.send(call).await.map_err(|_| self.closed())?;
-            receiver.await.map_err(|_| self.closed())
+            self.calls
+                .send(call)
+                .await
+                .map_err(|_| self.closed_error())?;
+            receiver.await.map_err(|_| self.closed_error())
         };
-        self.hold.over().await;
+        self.hold.wait_until_over().await;
         let after = self.options.request_timeout;
         let limited = async {
-            match self.hold.limit(after, work).await {
+            match self.hold.run_with_timeout(after, work).await {
                 Some(done) => done,
                 None => {
                     // whoever asks next gets another connection, and not a place behind this request
@@ -480,7 +489,7 @@ impl Connection {
 
     /// The error of a connection that ended after its TLS handshake. With TLS 1.3 a server looks at the client's
     /// certificate only then.
-    fn refused(&self) -> CallError {
+    fn refusal_error(&self) -> CallError {
         let (kind, why) = match self.refusal.get() {
             Some(why) => (io::ErrorKind::InvalidData, why.as_str()),
             None => (
@@ -494,11 +503,11 @@ impl Connection {
         }
     }
 
-    fn closed(&self) -> CallError {
+    fn closed_error(&self) -> CallError {
         CallError::Closed(self.address.to_string())
     }
 
-    fn unreadable<R: Request>(&self, error: ReadError) -> CallError {
+    fn decode_error<R: Request>(&self, error: ReadError) -> CallError {
         CallError::Read {
             address: self.address.to_string(),
             api: R::KEY,

@@ -21,7 +21,7 @@ use super::fetcher::{
     Delivered, FetchError, FetchOptions, Fetcher, LEADER_LOOKUP_BACKOFF, Trouble,
 };
 use super::membership::{CoordinatorCall, GroupError, Membership};
-use super::offsets::{EARLIEST, LATEST, TopicPartition, committed, list_reachable_offsets};
+use super::offsets::{EARLIEST, LATEST, TopicPartition, fetch_committed, list_reachable_offsets};
 use super::reports::Reported;
 
 /// Limit of the heartbeats and commits in flight.
@@ -77,7 +77,7 @@ pub enum ConsumerError {
     },
 }
 
-fn refused(partition: TopicPartition, error: ErrorCode) -> ConsumerError {
+fn partition_error(partition: TopicPartition, error: ErrorCode) -> ConsumerError {
     ConsumerError::Partition {
         topic: partition.0,
         partition: partition.1,
@@ -152,7 +152,7 @@ impl Consumer {
         self.rebalancing
     }
 
-    /// Works until there are records to [`Self::drain`] or the time is over; whether there are.
+    /// Works until there are records to [`Self::drain_records`] or the time is over; whether there are.
     pub async fn poll(&mut self, wait: Option<Duration>) -> Result<bool, ConsumerError> {
         let end = wait.and_then(|wait| Instant::now().checked_add(wait));
         loop {
@@ -187,21 +187,21 @@ impl Consumer {
             tokio::select! {
                 troubles = self.fetcher.receive() => {
                     for trouble in troubles {
-                        self.resolve(trouble)?;
+                        self.handle_fetch_error(trouble)?;
                     }
                 }
-                Some(Ok(done)) = self.errands.join_next() => self.take(done)?,
+                Some(Ok(done)) = self.errands.join_next() => self.apply_coordinator_reply(done)?,
                 () = sleep(until) => {}
             }
         }
     }
 
     /// Hands out what [`Self::poll`] brought, until `each` breaks.
-    pub fn drain(
+    pub fn drain_records(
         &mut self,
         mut each: impl FnMut(Delivered<'_>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, ConsumerError> {
-        Ok(self.fetcher.drain(&mut each)?)
+        Ok(self.fetcher.drain_records(&mut each)?)
     }
 
     /// Commits what was handed out, where commits go by themselves, and leaves the group.
@@ -216,11 +216,11 @@ impl Consumer {
     async fn poll_background(&mut self) -> Result<(), ConsumerError> {
         let now = Instant::now();
         if now >= self.next_metadata {
-            self.learn_topics().await?;
+            self.refresh_topics().await?;
         }
         if self.membership.is_none() {
-            self.begin_alone();
-            return self.place().await;
+            self.start_without_group();
+            return self.look_up_positions().await;
         }
         let is_free = self.errands.len() < ERRANDS;
         if self.joined && is_free && now >= self.next_commit {
@@ -237,24 +237,26 @@ impl Consumer {
         if !self.joined && !self.known.is_empty() {
             self.join().await?;
         }
-        self.place().await
+        self.look_up_positions().await
     }
 
-    async fn learn_topics(&mut self) -> Result<(), ConsumerError> {
+    async fn refresh_topics(&mut self) -> Result<(), ConsumerError> {
         let cluster = self.fetcher.cluster();
         let answer = match &self.subscription {
             Subscription::Topics(topics) => {
                 let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
-                cluster.metadata_creating(&names).await
+                cluster.fetch_metadata_or_create(&names).await
             }
-            Subscription::Partition((topic, _), _) => cluster.metadata_creating(&[topic]).await,
-            Subscription::Pattern(_) => cluster.metadata(None).await,
+            Subscription::Partition((topic, _), _) => {
+                cluster.fetch_metadata_or_create(&[topic]).await
+            }
+            Subscription::Pattern(_) => cluster.fetch_metadata(None).await,
         };
         let backoff = self.options.retry_backoff;
         let mut next = self.options.metadata_max_age;
         match answer {
             Ok(metadata) => {
-                let (known, missing) = self.sort_out(&metadata)?;
+                let (known, missing) = self.count_partitions(&metadata)?;
                 if missing {
                     next = backoff;
                 }
@@ -262,7 +264,7 @@ impl Consumer {
                 if let Some(membership) = &mut self.membership {
                     let is_outdated = membership.has_outdated_shares().await;
                     self.joined &= known == self.known && !is_outdated;
-                    if membership.lacks_partitions() {
+                    if membership.has_empty_topic() {
                         next = next.min(Duration::from_secs(1));
                     }
                 }
@@ -278,7 +280,7 @@ impl Consumer {
     }
 
     /// The partitions of what is read, and whether something of it is not there yet.
-    fn sort_out(
+    fn count_partitions(
         &mut self,
         metadata: &MetadataResponse,
     ) -> Result<(BTreeMap<Str, usize>, bool), ConsumerError> {
@@ -296,7 +298,7 @@ impl Consumer {
                 }
                 error if may_come(error) => {
                     missing = true;
-                    let line = self.fetcher.cluster().why_missing(name, error);
+                    let line = self.fetcher.cluster().explain_missing_topic(name, error);
                     warn_once!(&mut self.reported, line);
                 }
                 error => {
@@ -308,7 +310,7 @@ impl Consumer {
         Ok((known, missing))
     }
 
-    fn begin_alone(&mut self) {
+    fn start_without_group(&mut self) {
         let Subscription::Partition(partition, start) = &self.subscription else {
             return;
         };
@@ -318,7 +320,7 @@ impl Consumer {
         let (partition, start) = (partition.clone(), *start);
         self.joined = true;
         if start < 0 {
-            self.look_for([(partition, start)]);
+            self.queue_offset_lookup([(partition, start)]);
         } else {
             self.fetcher.seek(partition, start);
         }
@@ -374,16 +376,16 @@ impl Consumer {
         };
         let group = membership.options().group.clone();
         loop {
-            let coordinator = match membership.coordinator().await {
+            let coordinator = match membership.find_coordinator().await {
                 Ok(coordinator) => coordinator,
-                Err(error) if error.is_passing() => {
+                Err(error) if error.is_retriable() => {
                     warn_once!(&mut self.reported, error.to_string());
                     sleep(self.options.retry_backoff).await;
                     continue;
                 }
                 Err(error) => return Err(error.into()),
             };
-            let error = match committed(&coordinator, &group, Some(assigned), true).await {
+            let error = match fetch_committed(&coordinator, &group, Some(assigned), true).await {
                 Ok(Ok(found)) => {
                     positions.extend(found);
                     break;
@@ -412,7 +414,7 @@ impl Consumer {
         if self.options.from_beginning {
             self.log_committed(&group, &positions);
         }
-        self.look_for(fresh);
+        self.queue_offset_lookup(fresh);
         Ok(positions)
     }
 
@@ -441,7 +443,7 @@ impl Consumer {
     }
 
     /// Looks up the start offsets of partitions that begin at a time.
-    fn look_for(&mut self, times: impl IntoIterator<Item = (TopicPartition, i64)>) {
+    fn queue_offset_lookup(&mut self, times: impl IntoIterator<Item = (TopicPartition, i64)>) {
         let now = Instant::now();
         if self.unplaced.is_empty() {
             (self.waiting_since, self.next_placing) = (now, now);
@@ -450,7 +452,7 @@ impl Consumer {
     }
 
     /// Asks where to begin, if something waits for that. What has no leader holds nothing else up.
-    async fn place(&mut self) -> Result<(), ConsumerError> {
+    async fn look_up_positions(&mut self) -> Result<(), ConsumerError> {
         /// A new topic has its leaders sooner.
         const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
         let now = Instant::now();
@@ -481,7 +483,7 @@ impl Consumer {
                     self.fetcher.seek(partition, offset.max(0));
                 }
                 Err(error) if error.is_retriable() => {}
-                Err(error) => return Err(refused(partition, error)),
+                Err(error) => return Err(partition_error(partition, error)),
             }
         }
         if !self.unplaced.is_empty() && now - self.waiting_since >= LEADER_TIMEOUT {
@@ -498,9 +500,9 @@ impl Consumer {
         Ok(())
     }
 
-    fn resolve(&mut self, trouble: Trouble) -> Result<(), ConsumerError> {
+    fn handle_fetch_error(&mut self, trouble: Trouble) -> Result<(), ConsumerError> {
         let (partition, offset) = match trouble {
-            Trouble::Refused(partition, error) => return Err(refused(partition, error)),
+            Trouble::Refused(partition, error) => return Err(partition_error(partition, error)),
             Trouble::OutOfRange(partition, offset) => (partition, offset),
         };
         let time = self.reset_time(&partition)?;
@@ -509,8 +511,8 @@ impl Consumer {
             partition.0,
             partition.1
         );
-        self.fetcher.forget(&partition);
-        self.look_for([(partition, time)]);
+        self.fetcher.unassign(&partition);
+        self.queue_offset_lookup([(partition, time)]);
         Ok(())
     }
 
@@ -544,10 +546,10 @@ impl Consumer {
                 CoordinatorCall::Commit(_, Ok(refused)) => {
                     refused.iter().any(|(_, e)| e.is_retriable())
                 }
-                CoordinatorCall::Commit(_, Err(error)) => error.is_passing(),
+                CoordinatorCall::Commit(_, Err(error)) => error.is_retriable(),
                 CoordinatorCall::Heartbeat(_) => false,
             };
-            let _ = self.take(done);
+            let _ = self.apply_coordinator_reply(done);
             if !may_pass || begun.elapsed() >= CLOSE_TIMEOUT {
                 return;
             }
@@ -563,7 +565,7 @@ impl Consumer {
         else {
             return None;
         };
-        membership.keep(cluster);
+        membership.set_cluster(cluster);
         let refused = match answer {
             Ok(refused) => refused.first().map(|(_, error)| error.to_string()),
             Err(error) => Some(error.to_string()),
@@ -574,11 +576,14 @@ impl Consumer {
         Some((offsets, refused))
     }
 
-    fn take(&mut self, (cluster, errand): (Cluster, CoordinatorCall)) -> Result<(), ConsumerError> {
+    fn apply_coordinator_reply(
+        &mut self,
+        (cluster, errand): (Cluster, CoordinatorCall),
+    ) -> Result<(), ConsumerError> {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
-        membership.keep(cluster);
+        membership.set_cluster(cluster);
         match errand {
             CoordinatorCall::Heartbeat(answer) => self.joined &= membership.is_member(answer)?,
             CoordinatorCall::Commit(offsets, Ok(refused)) if refused.is_empty() => {
@@ -624,7 +629,7 @@ mod tests {
                 name: Some("t".into()),
                 ..MetadataResponseTopic::default()
             };
-            let answer = consumer.sort_out(&MetadataResponse {
+            let answer = consumer.count_partitions(&MetadataResponse {
                 topics: vec![topic],
                 ..MetadataResponse::default()
             });

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::cluster::Cluster;
 use super::connection::{CallError, Connection};
-use super::offsets::{TopicPartition, by_topic};
+use super::offsets::{TopicPartition, group_by_topic};
 
 /// Limits of a fetch, named as in Java's `ConsumerConfig`.
 #[derive(Debug, Clone, Copy)]
@@ -151,7 +151,7 @@ impl Fetcher {
     }
 
     /// Stops fetching this partition until the next seek.
-    pub fn forget(&mut self, partition: &TopicPartition) {
+    pub fn unassign(&mut self, partition: &TopicPartition) {
         self.buffered.retain(|f| f.partition != *partition);
         self.positions.remove(partition);
     }
@@ -163,7 +163,7 @@ impl Fetcher {
     /// Sends a request to each leader that has none in flight, and looks up unknown leaders. Returns whether a partition
     /// still has no leader. If so, the caller retries after [`LEADER_LOOKUP_BACKOFF`].
     pub async fn start(&mut self) -> Result<bool, CallError> {
-        if !self.ask_leaders() {
+        if !self.send_fetches() {
             return Ok(false);
         }
         if Instant::now() < self.next_search {
@@ -172,11 +172,11 @@ impl Fetcher {
         let found = self.find_leaders().await;
         self.next_search = Instant::now() + LEADER_LOOKUP_BACKOFF;
         found?;
-        Ok(self.ask_leaders())
+        Ok(self.send_fetches())
     }
 
     /// A leader that cannot be reached holds up no other.
-    fn ask_leaders(&mut self) -> bool {
+    fn send_fetches(&mut self) -> bool {
         let waiting: BTreeSet<&TopicPartition> =
             self.buffered.iter().map(|f| &f.partition).collect();
         let mut by_leader: BTreeMap<i32, Vec<(TopicPartition, i64)>> = BTreeMap::new();
@@ -193,7 +193,7 @@ impl Fetcher {
         }
         for (leader, asked) in by_leader {
             let partitions = asked.iter().cloned().collect();
-            let (options, reached) = (self.options, self.cluster.reach(leader));
+            let (options, reached) = (self.options, self.cluster.start_connect(leader));
             self.busy.insert(leader);
             self.running.spawn(async move {
                 let answered = async {
@@ -211,7 +211,7 @@ impl Fetcher {
     async fn find_leaders(&mut self) -> Result<(), CallError> {
         let mut names: Vec<&str> = self.positions.keys().map(|(t, _)| t.as_str()).collect();
         names.dedup();
-        let metadata = self.cluster.metadata(Some(&names)).await?;
+        let metadata = self.cluster.fetch_metadata(Some(&names)).await?;
         for topic in metadata.topics {
             let Some(name) = topic.name else { continue };
             for partition in topic.partitions {
@@ -240,9 +240,9 @@ impl Fetcher {
         self.busy.remove(&leader);
         match answer {
             Ok((connection, response)) => {
-                self.cluster.keep(leader, &connection);
+                self.cluster.cache_connection(leader, &connection);
                 if response.error_code.is_none() {
-                    return self.take(&partitions, response);
+                    return self.buffer_response(&partitions, response);
                 }
             }
             Err(error) => self.unreachable = Some(error),
@@ -253,7 +253,7 @@ impl Fetcher {
         Vec::new()
     }
 
-    fn take(
+    fn buffer_response(
         &mut self,
         asked: &BTreeMap<TopicPartition, i64>,
         response: FetchResponse,
@@ -310,7 +310,7 @@ impl Fetcher {
     }
 
     /// Hands out what was fetched, record by record, until `each` breaks; the position follows.
-    pub fn drain(
+    pub fn drain_records(
         &mut self,
         each: &mut impl FnMut(Delivered<'_>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, FetchError> {
@@ -319,12 +319,12 @@ impl Fetcher {
                 continue;
             };
             let before = *position;
-            let flow = deliver(&fetched, position, self.options, each)?;
+            let flow = deliver_records(&fetched, position, self.options, each)?;
             if flow.is_break() {
                 return Ok(flow);
             }
             if *position == before {
-                return Err(unreadable(
+                return Err(decode_error(
                     &fetched.partition,
                     "it is larger than fetch.max.bytes and max.partition.fetch.bytes".to_owned(),
                 ));
@@ -334,7 +334,7 @@ impl Fetcher {
     }
 }
 
-fn unreadable(partition: &TopicPartition, reason: String) -> FetchError {
+fn decode_error(partition: &TopicPartition, reason: String) -> FetchError {
     FetchError::Unreadable {
         topic: partition.0.clone(),
         partition: partition.1,
@@ -349,19 +349,21 @@ async fn fetch(
 ) -> Result<FetchResponse, CallError> {
     // From 13 on topics go by id alone.
     let version = connection.version_of::<FetchRequest>()?.min(12);
-    let topics = by_topic(asked).into_iter().map(|(topic, partitions)| {
-        let partition = |(partition, fetch_offset)| FetchPartition {
-            partition,
-            fetch_offset,
-            partition_max_bytes: options.max_partition_bytes,
-            ..FetchPartition::default()
-        };
-        FetchTopic {
-            topic,
-            partitions: partitions.into_iter().map(partition).collect(),
-            ..FetchTopic::default()
-        }
-    });
+    let topics = group_by_topic(asked)
+        .into_iter()
+        .map(|(topic, partitions)| {
+            let partition = |(partition, fetch_offset)| FetchPartition {
+                partition,
+                fetch_offset,
+                partition_max_bytes: options.max_partition_bytes,
+                ..FetchPartition::default()
+            };
+            FetchTopic {
+                topic,
+                partitions: partitions.into_iter().map(partition).collect(),
+                ..FetchTopic::default()
+            }
+        });
     let request = FetchRequest {
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
@@ -371,16 +373,19 @@ async fn fetch(
         ..FetchRequest::default()
     };
     let waits = Duration::from_millis(u64::try_from(options.max_wait_ms).unwrap_or(0));
-    connection.allowing(waits).call_in(version, &request).await
+    connection
+        .with_extra_timeout(waits)
+        .call_with_version(version, &request)
+        .await
 }
 
-fn deliver(
+fn deliver_records(
     fetched: &Fetched,
     position: &mut i64,
     options: FetchOptions,
     each: &mut impl FnMut(Delivered<'_>) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>, FetchError> {
-    let failed = |e: proto::records::RecordsError| unreadable(&fetched.partition, e.to_string());
+    let failed = |e: proto::records::RecordsError| decode_error(&fetched.partition, e.to_string());
     let mut starting = fetched.aborted.clone();
     let mut aborting = BTreeSet::new();
     let mut scratch = Vec::new();

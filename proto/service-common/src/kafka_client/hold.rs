@@ -24,21 +24,21 @@ impl Hold {
         wait.saturating_sub(known)
     }
 
-    fn until(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn left(&self) -> Duration {
-        let until = self.until();
+    fn remaining(&self) -> Duration {
+        let until = self.deadline();
         until.map_or(Duration::ZERO, |until| {
             until.saturating_duration_since(Instant::now())
         })
     }
 
     /// Waits for its end, and for that of one that begins meanwhile.
-    pub(super) async fn over(&self) {
+    pub(super) async fn wait_until_over(&self) {
         loop {
-            let left = self.left();
+            let left = self.remaining();
             if left.is_zero() {
                 return;
             }
@@ -47,7 +47,7 @@ impl Hold {
     }
 
     /// Waits for `work`, for up to `limit` after the last hold of the connection has ended.
-    pub(super) async fn limit<T>(
+    pub(super) async fn run_with_timeout<T>(
         &self,
         limit: Duration,
         work: impl Future<Output = T>,
@@ -60,9 +60,9 @@ impl Hold {
                 return Some(done);
             }
             // what was sent before the broker said so is read after the wait only
-            begun = self.until().filter(|until| *until > begun)?;
+            begun = self.deadline().filter(|until| *until > begun)?;
             let since = Instant::now().saturating_duration_since(begun);
-            left = self.left().saturating_add(limit.saturating_sub(since));
+            left = self.remaining().saturating_add(limit.saturating_sub(since));
         }
     }
 }
@@ -81,17 +81,23 @@ mod tests {
 
         let hold = Hold::default();
         assert_eq!(
-            hold.limit(MAX_HOLD, std::future::pending::<()>()).await,
+            hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>())
+                .await,
             None
         );
         let begun = Instant::now();
         assert_eq!(hold.extend(10 * MAX_HOLD), 10 * MAX_HOLD);
         // an answer to what was under way comes after the wait
-        assert_eq!(hold.limit(MAX_HOLD, hold.over()).await, Some(()));
+        assert_eq!(
+            hold.run_with_timeout(MAX_HOLD, hold.wait_until_over())
+                .await,
+            Some(())
+        );
         assert!(begun.elapsed() >= 10 * MAX_HOLD);
         hold.extend(MAX_HOLD);
         assert_eq!(
-            hold.limit(MAX_HOLD, std::future::pending::<()>()).await,
+            hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>())
+                .await,
             None
         );
     }

@@ -7,37 +7,37 @@
 
 use proto::jaas::{JaasFile, LoginModule};
 
-use crate::console::variable;
+use crate::console::env_var;
 
 const OPTION: &str = "java.security.auth.login.config";
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// Login modules of the first of these sections that the file has. `None`: there is no file, or none of them is in it.
 /// The error names the file.
-pub fn modules_of(sections: &[&str]) -> Result<Option<Vec<LoginModule>>, String> {
-    let options = variable("KAFKA_OPTS").unwrap_or_default();
-    let Some(path) = path_in(&options) else {
+pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>, String> {
+    let options = env_var("KAFKA_OPTS").unwrap_or_default();
+    let Some(path) = jaas_path_in(&options) else {
         return Ok(None);
     };
     let text = std::fs::read_to_string(&path)
         .map_err(|error| format!("{path} (-D{OPTION} in KAFKA_OPTS) cannot be read: {error}"))?;
-    let home = |name: &str| variable("HOME").filter(|_| name == "user.home");
-    let value = |name: &str| property(&options, name).or_else(|| home(name));
+    let home = |name: &str| env_var("HOME").filter(|_| name == "user.home");
+    let value = |name: &str| jvm_property(&options, name).or_else(|| home(name));
     let file = JaasFile::parse(&path, &text, value).map_err(|error| error.to_string())?;
     let found = sections.iter().find_map(|name| file.section(name));
     Ok(found.map(<[LoginModule]>::to_vec))
 }
 
 /// The file that these options of a Java machine name. It may be a URL, and have a second `=` in front.
-pub fn path_in(options: &str) -> Option<String> {
-    let value = property(options, OPTION)?;
+pub fn jaas_path_in(options: &str) -> Option<String> {
+    let value = jvm_property(options, OPTION)?;
     let value = value.trim_start_matches('=');
     let path = value.strip_prefix("file:").unwrap_or(value);
     (!path.is_empty()).then(|| path.to_owned())
 }
 
 /// The last definition of a property counts. `docker --env-file` leaves quotes around values.
-pub(crate) fn property(options: &str, name: &str) -> Option<String> {
+pub(crate) fn jvm_property(options: &str, name: &str) -> Option<String> {
     let mut definitions = options.split_whitespace().filter_map(|option| {
         let (key, value) = option
             .trim_matches(QUOTES)
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn file_is_found_among_other_options() {
-        let path = |options: &str| path_in(options).unwrap_or_default();
+        let path = |options: &str| jaas_path_in(options).unwrap_or_default();
         assert_eq!(
             path("\"-Xmx1g -Djava.security.auth.login.config=/a -Dx=y\""),
             "/a"

@@ -46,7 +46,7 @@ pub struct Security {
 
 impl Security {
     /// Part of a sentence about a server that closes connections.
-    pub(super) fn hint(&self) -> &'static str {
+    pub(super) fn mismatch_hint(&self) -> &'static str {
         match (&self.tls, &self.login) {
             (None, None) => " (does it want TLS or a login?)",
             (Some(_), None) => " (does it want a login?)",
@@ -76,7 +76,7 @@ struct Password {
 /// A configuration without a usable login.
 #[derive(Debug)]
 pub enum LoginError {
-    /// No login module has the options of [`Login::template`].
+    /// No login module has the options of [`Login::jaas_template`].
     NoUser,
     /// a key, and what is wrong with its value
     Invalid(&'static str, String),
@@ -93,7 +93,7 @@ impl fmt::Debug for Login {
 /// User and mechanism, without a secret.
 impl fmt::Display for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(account) = self.kerberos() {
+        if let Some(account) = self.kerberos_account() {
             let principal = account.principal();
             return write!(
                 f,
@@ -115,12 +115,12 @@ impl fmt::Display for Login {
 }
 
 /// The end of a login that gets no further by a second try.
-fn refused(why: impl Into<String>) -> io::Error {
+fn refusal_error(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
 impl Password {
-    fn of(module: &LoginModule) -> Option<Self> {
+    fn from_module(module: &LoginModule) -> Option<Self> {
         let is_token = module.option("tokenauth");
         Some(Self {
             user: module.option("username")?.to_owned(),
@@ -136,7 +136,7 @@ fn kerberos_credential(
 ) -> Result<Credential, LoginError> {
     let module = modules.iter().find(|module| Account::is_module(module));
     let module = module.ok_or(LoginError::NoUser)?;
-    let account = Account::of_client(module).map_err(|_| LoginError::NoUser)?;
+    let account = Account::for_client(module).map_err(|_| LoginError::NoUser)?;
     let service = match (service.as_deref(), module.option("serviceName")) {
         (Some(one), Some(other)) if one != other => {
             let why = "it differs from serviceName of the login module: remove one of them";
@@ -159,7 +159,7 @@ impl Login {
         modules: &[LoginModule],
         get: &mut dyn FnMut(&str) -> Option<String>,
     ) -> Result<Self, LoginError> {
-        let password = modules.iter().find_map(Password::of);
+        let password = modules.iter().find_map(Password::from_module);
         let credential = match mechanism {
             Mechanism::Plain => password.map(Credential::Plain),
             Mechanism::Scram(scram) => password.map(|password| Credential::Scram(scram, password)),
@@ -176,12 +176,12 @@ impl Login {
 
     /// Finds the login module of OAUTHBEARER.
     pub fn oauth_module(modules: &[LoginModule]) -> Option<&LoginModule> {
-        let (class, _) = Self::template(Mechanism::OauthBearer);
+        let (class, _) = Self::jaas_template(Mechanism::OauthBearer);
         modules.iter().find(|module| module.class == class)
     }
 
     /// The class of a mechanism's login module, and the options that name a user.
-    pub fn template(mechanism: Mechanism) -> (&'static str, &'static str) {
+    pub fn jaas_template(mechanism: Mechanism) -> (&'static str, &'static str) {
         const PASSWORD: &str = "username=\"NAME\" password=\"PASSWORD\"";
         match mechanism {
             Mechanism::Plain => (
@@ -212,7 +212,7 @@ impl Login {
         }
     }
 
-    pub fn kerberos(&self) -> Option<&Account> {
+    pub fn kerberos_account(&self) -> Option<&Account> {
         match &self.0 {
             Credential::Kerberos(account, _) => Some(account),
             _ => None,
@@ -260,7 +260,7 @@ impl Login {
     }
 
     async fn authenticate(&self, exchange: &mut Exchange<'_>, host: &str) -> io::Result<()> {
-        exchange.shake_hands(self.mechanism()).await?;
+        exchange.handshake(self.mechanism()).await?;
         match &self.0 {
             Credential::Plain(own) => {
                 let message = plain::client_message(&own.user, &own.password);
@@ -274,21 +274,23 @@ impl Login {
                 let (client, first) =
                     ScramClient::new(*mechanism, user, password, own.is_token, &nonce);
                 let answer = exchange.send(first).await?;
-                let (proof, last) = prove(client, answer).await?;
+                let (proof, last) = compute_proof(client, answer).await?;
                 let answer = exchange.send(last).await?;
-                proof.check(&answer).map_err(|why| refused(why.to_string()))
+                proof
+                    .check(&answer)
+                    .map_err(|why| refusal_error(why.to_string()))
             }
             Credential::Bearer(tokens) => {
-                let (client, first) = tokens.begin().await?;
+                let (client, first) = tokens.begin_login().await?;
                 let answer = exchange.send(first).await?;
                 let Some(confirmation) = client.answer(&answer) else {
                     return Ok(());
                 };
-                tokens.discard().await;
+                tokens.discard_token().await;
                 // the answer to it repeats the refusal
                 let _ = exchange.send(confirmation).await;
                 let status = String::from_utf8_lossy(&answer);
-                Err(refused(format!(
+                Err(refusal_error(format!(
                     "the broker refused the token, and its log has the reason: {status}"
                 )))
             }
@@ -342,10 +344,10 @@ impl Session {
 }
 
 /// Thousands of hashes: other connections of this thread do not wait for them.
-async fn prove(client: ScramClient, answer: Bytes) -> io::Result<(ScramProof, Vec<u8>)> {
+async fn compute_proof(client: ScramClient, answer: Bytes) -> io::Result<(ScramProof, Vec<u8>)> {
     let proving = tokio::task::spawn_blocking(move || client.prove(&answer));
     let proved: Result<_, SaslError> = proving.await.map_err(io::Error::other)?;
-    proved.map_err(|why| refused(why.to_string()))
+    proved.map_err(|why| refusal_error(why.to_string()))
 }
 
 fn with_length(token: &[u8]) -> io::Result<Vec<u8>> {
@@ -402,7 +404,7 @@ impl<'a> Exchange<'a> {
         Ok(())
     }
 
-    async fn shake_hands(&mut self, mechanism: Mechanism) -> io::Result<()> {
+    async fn handshake(&mut self, mechanism: Mechanism) -> io::Result<()> {
         let request = SaslHandshakeRequest {
             mechanism: Str::from_static(mechanism.name()),
             ..SaslHandshakeRequest::default()
@@ -410,15 +412,17 @@ impl<'a> Exchange<'a> {
         let answer = self.call(self.versions.handshake, &request).await?;
         match answer.error_code {
             ErrorCode::NONE => Ok(()),
-            ErrorCode::UNSUPPORTED_SASL_MECHANISM => Err(refused(format!(
+            ErrorCode::UNSUPPORTED_SASL_MECHANISM => Err(refusal_error(format!(
                 "this listener has no {}: set sasl.mechanism to one of {}",
                 mechanism.name(),
                 answer.mechanisms.join(", ")
             ))),
-            ErrorCode::ILLEGAL_SASL_STATE => Err(refused(
+            ErrorCode::ILLEGAL_SASL_STATE => Err(refusal_error(
                 "this listener has no SASL: use its other port, or security.protocol=PLAINTEXT or SSL",
             )),
-            other => Err(refused(format!("the broker refused the login: {other:?}"))),
+            other => Err(refusal_error(format!(
+                "the broker refused the login: {other:?}"
+            ))),
         }
     }
 
@@ -426,10 +430,10 @@ impl<'a> Exchange<'a> {
         let begun = ClientExchange::begin(account, service).await;
         let mut client = begun.map_err(|error| match error.is_transient {
             true => io::Error::other(error),
-            false => refused(error.why),
+            false => refusal_error(error.why),
         })?;
         let mut challenge = Bytes::new();
-        while let Some(token) = client.respond(&challenge).map_err(refused)? {
+        while let Some(token) = client.respond(&challenge).map_err(refusal_error)? {
             // Without headers the last token gets no answer.
             let is_unanswered = client.is_complete() && self.versions.handshake == 0;
             if let (true, Channel::New(stream)) = (is_unanswered, &mut self.channel) {
@@ -454,7 +458,7 @@ impl<'a> Exchange<'a> {
         let answer = self.call(self.versions.authenticate, &request).await?;
         if answer.error_code.is_some() {
             let why = answer.error_message.as_deref();
-            return Err(refused(why.unwrap_or("Authentication failed")));
+            return Err(refusal_error(why.unwrap_or("Authentication failed")));
         }
         let lifetime = u64::try_from(answer.session_lifetime_ms)
             .ok()

@@ -22,7 +22,7 @@ use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssig
 use proto::kafka::{ErrorCode, Str};
 use tokio::time::sleep;
 
-use super::assignor::{Subscriber, range};
+use super::assignor::{Subscriber, assign_range};
 use super::cluster::Cluster;
 use super::connection::{CallError, Connection};
 use super::offsets::{Committer, TopicPartition, commit};
@@ -60,7 +60,7 @@ pub enum GroupError {
 
 impl GroupError {
     /// Whether it may be over soon: a coordinator is away, or not found yet.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_retriable(&self) -> bool {
         match self {
             Self::Refused { error, .. } => error.is_retriable(),
             Self::Call(error) => !error.is_final(),
@@ -85,7 +85,7 @@ async fn find(
     group: &Str,
     limit: Duration,
 ) -> Result<Connection, GroupError> {
-    let found = cluster.coordinator(group, limit).await?;
+    let found = cluster.find_coordinator(group, limit).await?;
     found.map_err(|(error, message)| GroupError::Refused {
         group: group.clone(),
         error,
@@ -141,12 +141,12 @@ impl Membership {
             return false;
         }
         let topics: Vec<&str> = self.shared.keys().map(Str::as_str).collect();
-        let metadata = self.cluster.metadata(Some(&topics)).await;
+        let metadata = self.cluster.fetch_metadata(Some(&topics)).await;
         metadata.is_ok_and(|metadata| partition_counts(&metadata) != self.shared)
     }
 
     /// Whether the member has no partitions: whether a topic had no partitions yet.
-    pub fn lacks_partitions(&self) -> bool {
+    pub fn has_empty_topic(&self) -> bool {
         self.shared.values().any(|count| *count == 0)
     }
 
@@ -163,7 +163,7 @@ impl Membership {
         }
     }
 
-    pub async fn coordinator(&mut self) -> Result<Connection, GroupError> {
+    pub async fn find_coordinator(&mut self) -> Result<Connection, GroupError> {
         find(&mut self.cluster, &self.options.group, COORDINATOR_TIMEOUT).await
     }
 
@@ -171,9 +171,9 @@ impl Membership {
     pub async fn join(&mut self, topics: &[Str]) -> Result<Vec<TopicPartition>, GroupError> {
         let mut reported = Reported::default();
         loop {
-            let coordinator = match self.coordinator().await {
+            let coordinator = match self.find_coordinator().await {
                 Ok(coordinator) => coordinator,
-                Err(error) if error.is_passing() => {
+                Err(error) if error.is_retriable() => {
                     warn_once!(&mut reported, error.to_string());
                     sleep(self.options.retry_backoff).await;
                     continue;
@@ -240,7 +240,7 @@ impl Membership {
             ..JoinGroupRequest::default()
         };
         // Both wait for the other members.
-        let coordinator = coordinator.allowing(self.options.max_poll_interval);
+        let coordinator = coordinator.with_extra_timeout(self.options.max_poll_interval);
         let group = &self.options.group;
         let waiting = || format!("group {group}: the broker waits for other members to join");
         let reporter = self.cluster.reporter().clone();
@@ -254,7 +254,7 @@ impl Membership {
         self.generation = joined.generation_id;
         self.shared.clear();
         let assignments = if joined.leader == joined.member_id && !joined.skip_assignment {
-            self.share_out(&joined).await?
+            self.assign_partitions(&joined).await?
         } else {
             Vec::new()
         };
@@ -277,7 +277,7 @@ impl Membership {
         Ok(Ok(partitions_of(&synced.assignment)))
     }
 
-    async fn share_out(
+    async fn assign_partitions(
         &mut self,
         joined: &JoinGroupResponse,
     ) -> Result<Vec<SyncGroupRequestAssignment>, GroupError> {
@@ -300,10 +300,10 @@ impl Membership {
             .collect();
         topics.sort_unstable();
         topics.dedup();
-        let metadata = self.cluster.metadata(Some(&topics)).await?;
+        let metadata = self.cluster.fetch_metadata(Some(&topics)).await?;
         let counts = partition_counts(&metadata);
         let mut assignments = Vec::with_capacity(members.len());
-        for (member_id, shares) in range(members, &counts) {
+        for (member_id, shares) in assign_range(members, &counts) {
             let assigned_partitions = shares
                 .into_iter()
                 .map(|(topic, partitions)| Share {
@@ -363,7 +363,7 @@ impl Membership {
     }
 
     /// Takes the connections over that an errand has made.
-    pub fn keep(&mut self, cluster: Cluster) {
+    pub fn set_cluster(&mut self, cluster: Cluster) {
         self.cluster = cluster;
     }
 
@@ -372,7 +372,7 @@ impl Membership {
     pub fn is_member(&mut self, answer: Result<ErrorCode, GroupError>) -> Result<bool, GroupError> {
         let error = match answer {
             Ok(error) => error,
-            Err(error) if error.is_passing() => return Ok(true),
+            Err(error) if error.is_retriable() => return Ok(true),
             Err(error) => return Err(error),
         };
         match error {
@@ -417,7 +417,7 @@ impl Membership {
             request.member_id = self.member_id.clone();
         }
         // When it does not arrive, the session ends by itself.
-        let _ = coordinator.call_in(version, &request).await;
+        let _ = coordinator.call_with_version(version, &request).await;
         self.member_id = Str::EMPTY;
         self.generation = -1;
     }

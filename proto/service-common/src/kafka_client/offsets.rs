@@ -30,7 +30,7 @@ pub const LATEST: i64 = -1;
 pub const EARLIEST: i64 = -2;
 
 /// The partitions of each topic together, in the order of the map.
-pub fn by_topic<T: Copy>(
+pub fn group_by_topic<T: Copy>(
     partitions: impl IntoIterator<Item = (TopicPartition, T)>,
 ) -> BTreeMap<Str, Vec<(i32, T)>> {
     let mut topics: BTreeMap<Str, Vec<(i32, T)>> = BTreeMap::new();
@@ -44,15 +44,15 @@ pub fn by_topic<T: Copy>(
 type Asked<T> = Vec<(TopicPartition, T)>;
 
 /// Partitions by the brokers that lead them, and why others have no leader.
-async fn by_leader<T: Copy>(
+async fn group_by_leader<T: Copy>(
     cluster: &mut Cluster,
     partitions: &BTreeMap<TopicPartition, T>,
 ) -> Result<(BTreeMap<i32, Asked<T>>, Asked<ErrorCode>), CallError> {
-    let topics: Vec<Str> = by_topic(partitions.iter().map(|(p, t)| (p.clone(), *t)))
+    let topics: Vec<Str> = group_by_topic(partitions.iter().map(|(p, t)| (p.clone(), *t)))
         .into_keys()
         .collect();
     let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
-    let metadata = cluster.metadata(Some(&names)).await?;
+    let metadata = cluster.fetch_metadata(Some(&names)).await?;
     let mut led: BTreeMap<i32, Asked<T>> = BTreeMap::new();
     let mut without = Vec::new();
     for (partition, asked) in partitions {
@@ -103,12 +103,12 @@ pub async fn list_reachable_offsets(
     times: &BTreeMap<TopicPartition, i64>,
     isolation_level: i8,
 ) -> Result<(ByPartition, Option<CallError>), CallError> {
-    let (led, without) = by_leader(cluster, times).await?;
+    let (led, without) = group_by_leader(cluster, times).await?;
     let without = without.into_iter();
     let mut found: ByPartition = without.map(|(name, error)| (name, Err(error))).collect();
     let mut unreachable = None;
     for (leader, asked) in led {
-        let answered = match cluster.broker(leader).await {
+        let answered = match cluster.connect_broker(leader).await {
             Ok(leader) => ask_leader(&leader, asked, isolation_level, &mut found).await,
             Err(error) => Err(error),
         };
@@ -124,11 +124,11 @@ pub async fn delete_records(
     offsets: &BTreeMap<TopicPartition, i64>,
     timeout: Duration,
 ) -> Result<ByPartition, CallError> {
-    let (led, without) = by_leader(cluster, offsets).await?;
+    let (led, without) = group_by_leader(cluster, offsets).await?;
     let without = without.into_iter();
     let mut found: ByPartition = without.map(|(name, error)| (name, Err(error))).collect();
     for (leader, asked) in led {
-        let topics = by_topic(asked).into_iter().map(|(name, partitions)| {
+        let topics = group_by_topic(asked).into_iter().map(|(name, partitions)| {
             let partition = |(partition_index, offset)| DeleteRecordsPartition {
                 partition_index,
                 offset,
@@ -145,7 +145,7 @@ pub async fn delete_records(
             timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
             ..DeleteRecordsRequest::default()
         };
-        let response = cluster.broker(leader).await?.call(&request).await?;
+        let response = cluster.connect_broker(leader).await?.call(&request).await?;
         for topic in response.topics {
             for partition in topic.partitions {
                 let name = (topic.name.clone(), partition.partition_index);
@@ -167,7 +167,7 @@ async fn ask_leader(
     found: &mut ByPartition,
 ) -> Result<(), CallError> {
     let version = connection.version_of::<ListOffsetsRequest>()?;
-    let topics = by_topic(asked)
+    let topics = group_by_topic(asked)
         .into_iter()
         .map(|(name, partitions)| ListOffsetsTopic {
             name,
@@ -187,7 +187,7 @@ async fn ask_leader(
         topics: topics.collect(),
         ..ListOffsetsRequest::default()
     };
-    let response = connection.call_in(version, &request).await?;
+    let response = connection.call_with_version(version, &request).await?;
     let offset = |p: &ListOffsetsPartitionResponse| match p.error_code {
         ErrorCode::NONE if version == 0 => Ok(p.old_style_offsets.first().copied().unwrap_or(-1)),
         ErrorCode::NONE => Ok(p.offset),
@@ -204,14 +204,14 @@ async fn ask_leader(
 
 /// Offsets that the group has committed, of these partitions or of all; partitions without one are
 /// left out. `require_stable`: an error while a transaction may still change one.
-pub async fn committed(
+pub async fn fetch_committed(
     coordinator: &Connection,
     group: &str,
     partitions: Option<&[TopicPartition]>,
     require_stable: bool,
 ) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, CallError> {
     let version = coordinator.version_of::<OffsetFetchRequest>()?;
-    let topics = partitions.map(|p| by_topic(p.iter().map(|p| (p.clone(), ()))));
+    let topics = partitions.map(|p| group_by_topic(p.iter().map(|p| (p.clone(), ()))));
     let indexes = |p: &Vec<(i32, ())>| p.iter().map(|(index, ())| *index).collect();
     let mut request = OffsetFetchRequest {
         require_stable: require_stable && version >= 7,
@@ -237,7 +237,7 @@ pub async fn committed(
         request.group_id = group.into();
         request.topics = topics.as_ref().map(|t| t.iter().map(topic).collect());
     }
-    let response = coordinator.call_in(version, &request).await?;
+    let response = coordinator.call_with_version(version, &request).await?;
     let mut error = response.error_code;
     let mut rows = Vec::new();
     for topic in &response.topics {
@@ -281,7 +281,7 @@ pub struct Committer {
 }
 
 impl Committer {
-    pub fn outside(group: &str) -> Self {
+    pub fn non_member(group: &str) -> Self {
         Self {
             group: group.into(),
             member_id: Str::EMPTY,
@@ -297,7 +297,7 @@ pub async fn commit(
     who: &Committer,
     offsets: &BTreeMap<TopicPartition, i64>,
 ) -> Result<Vec<(TopicPartition, ErrorCode)>, CallError> {
-    let topics = by_topic(offsets.iter().map(|(p, o)| (p.clone(), *o)));
+    let topics = group_by_topic(offsets.iter().map(|(p, o)| (p.clone(), *o)));
     let request = OffsetCommitRequest {
         group_id: who.group.clone(),
         generation_id_or_member_epoch: who.generation,

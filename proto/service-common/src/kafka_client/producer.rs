@@ -214,14 +214,14 @@ impl Producer {
     }
 
     /// The partitions that get something belong to the transaction first.
-    async fn enter_transaction(&mut self) -> Result<(), TransactionError> {
+    async fn add_partitions_to_txn(&mut self) -> Result<(), TransactionError> {
         let Some(transactions) = &mut self.transactions else {
             return Ok(());
         };
         let partitions = self.partitions.iter().enumerate();
         let filled = partitions.filter(|(_, partition)| !partition.queue.is_empty());
         let filled = filled.map(|(at, _)| (self.topic.clone(), at as i32));
-        transactions.enter(&mut self.cluster, filled).await
+        transactions.add_partitions(&mut self.cluster, filled).await
     }
 
     /// Returns the records acknowledged since the last call.
@@ -233,7 +233,7 @@ impl Producer {
     pub async fn send(&mut self, record: ProducerRecord) -> Result<bool, Undelivered> {
         if self.partitions.is_empty() {
             if let Err(reason) = self.wait_for_topic().await {
-                self.spoil(&reason);
+                self.fail_transaction(&reason);
                 let records = vec![record];
                 return Err(Undelivered { records, reason });
             }
@@ -266,7 +266,7 @@ impl Producer {
         Ok(self.buffered >= self.options.buffer_memory.min(1 << 20))
     }
 
-    fn spoil(&mut self, reason: &str) {
+    fn fail_transaction(&mut self, reason: &str) {
         if self.transactions.is_some() {
             self.spoilt.get_or_insert_with(|| reason.to_owned());
         }
@@ -290,13 +290,13 @@ impl Producer {
         let begun = Instant::now();
         let mut reported = Reported::default();
         while begun.elapsed() < self.options.max_block {
-            match self.refresh().await {
+            match self.refresh_metadata().await {
                 Ok(ErrorCode::NONE) if !self.partitions.is_empty() => {
                     self.next_sticky();
                     return Ok(());
                 }
                 Ok(error) if may_come(error) => {
-                    let line = self.cluster.why_missing(&self.topic, error);
+                    let line = self.cluster.explain_missing_topic(&self.topic, error);
                     warn_once!(&mut reported, line);
                 }
                 Ok(error) => return Err(error.to_string()),
@@ -312,20 +312,20 @@ impl Producer {
     }
 
     /// Asks for the current leaders of the partitions.
-    async fn refresh(&mut self) -> Result<ErrorCode, CallError> {
+    async fn refresh_metadata(&mut self) -> Result<ErrorCode, CallError> {
         let topic = self.topic.clone();
-        let response = self.cluster.metadata_creating(&[&topic]).await?;
+        let response = self.cluster.fetch_metadata_or_create(&[&topic]).await?;
         let found = response.topics.into_iter().next();
         let Some(topic) = found else {
             return Ok(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         };
         if topic.error_code.is_none() {
-            self.take_leaders(&topic);
+            self.update_leaders(&topic);
         }
         Ok(topic.error_code)
     }
 
-    fn take_leaders(&mut self, topic: &MetadataResponseTopic) {
+    fn update_leaders(&mut self, topic: &MetadataResponseTopic) {
         let count = topic.partitions.len().max(self.partitions.len());
         self.partitions.resize_with(count, Partition::default);
         for partition in &topic.partitions {
@@ -340,9 +340,9 @@ impl Producer {
     /// call continues its work.
     pub async fn flush(&mut self) -> Vec<Undelivered> {
         if self.buffered > 0 {
-            self.identify().await;
-            if let Err(error) = self.enter_transaction().await {
-                self.give_up(&error.to_string());
+            self.init_producer_id().await;
+            if let Err(error) = self.add_partitions_to_txn().await {
+                self.fail_queued(&error.to_string());
             }
         }
         let mut reported = Reported::default();
@@ -351,7 +351,7 @@ impl Producer {
                 continue;
             }
             sleep(self.options.retry_backoff).await;
-            if let Err(error) = self.refresh().await {
+            if let Err(error) = self.refresh_metadata().await {
                 warn_once!(&mut reported, error.to_string());
             }
         }
@@ -363,8 +363,8 @@ impl Producer {
     }
 
     /// Nothing of what is gathered is sent.
-    fn give_up(&mut self, reason: &str) {
-        self.spoil(reason);
+    fn fail_queued(&mut self, reason: &str) {
+        self.fail_transaction(reason);
         let queues = self.partitions.iter_mut().map(|p| &mut p.queue);
         self.lost
             .extend(queues.flat_map(|queue| queue.drain(..)).map(|batch| {
@@ -384,8 +384,8 @@ impl Producer {
             let Ok((partitions, answer)) = done else {
                 continue; // a task that panicked: its batches are sent again
             };
-            for (at, outcome) in judge(&partitions, answer) {
-                again |= self.settle(at, outcome, reported);
+            for (at, outcome) in partition_outcomes(&partitions, answer) {
+                again |= self.apply_outcome(at, outcome, reported);
             }
         }
         again
@@ -402,7 +402,7 @@ impl Producer {
         let leaders = self.partitions.iter().map(|partition| partition.leader);
         let mut hung_up = leaders.filter(|leader| self.cluster.has_lost(*leader));
         if self.options.acks == 0 && hung_up.next().is_some() {
-            if let Err(error) = self.refresh().await {
+            if let Err(error) = self.refresh_metadata().await {
                 warn_once!(reported, error.to_string());
             }
         }
@@ -422,12 +422,15 @@ impl Producer {
                         }
                     }
                     self.running.spawn(async move {
-                        (partitions, exchange(&connection, version, request).await)
+                        (
+                            partitions,
+                            send_request(&connection, version, request).await,
+                        )
                     });
                 }
                 Err(reason) => {
                     for at in partitions {
-                        again |= self.settle(at, Outcome::Again(reason.clone()), reported);
+                        again |= self.apply_outcome(at, Outcome::Again(reason.clone()), reported);
                     }
                 }
             }
@@ -435,7 +438,7 @@ impl Producer {
         again
     }
 
-    fn settle(&mut self, at: usize, outcome: Outcome, reported: &mut Reported) -> bool {
+    fn apply_outcome(&mut self, at: usize, outcome: Outcome, reported: &mut Reported) -> bool {
         let options = &self.options;
         let partition = &mut self.partitions[at];
         let Some(batch) = partition.queue.front() else {
@@ -479,7 +482,7 @@ impl Producer {
         };
         let dropped = partition.queue.pop_front();
         if self.transactions.is_some() {
-            self.spoil(&reason);
+            self.fail_transaction(&reason);
         } else if self.identity.is_some_and(|(id, _)| id >= 0) {
             self.is_identity_over = true;
         }
@@ -498,12 +501,12 @@ impl Producer {
         if leader < 0 {
             return Err(ErrorCode::LEADER_NOT_AVAILABLE.to_string());
         }
-        let connection = self.cluster.broker(leader).await;
+        let connection = self.cluster.connect_broker(leader).await;
         let connection = connection.map_err(|e| e.to_string())?;
         let version = connection.version_of::<ProduceRequest>();
         let version = version.map_err(|e| e.to_string())?;
         if self.identity.is_none() {
-            self.identify().await;
+            self.init_producer_id().await;
         }
         if self.identity.is_none() {
             return Err("no broker has given a producer id yet".to_owned());
@@ -547,7 +550,7 @@ impl Producer {
             return Ok(bytes.clone());
         }
         let built = if format < 3 {
-            message_set(&batch.records, u8::from(format == 2), compression)
+            build_message_set(&batch.records, u8::from(format == 2), compression)
         } else {
             let has_id = identity.0 >= 0;
             let options = BatchOptions {
@@ -558,7 +561,7 @@ impl Producer {
                 transactional,
                 ..BatchOptions::default()
             };
-            record_batch(&batch.records, options, batch.bytes)
+            build_record_batch(&batch.records, options, batch.bytes)
         };
         let bytes = Bytes::from(built.map_err(|e| e.to_string())?);
         batch.encoded = Some((format, bytes.clone()));
@@ -566,7 +569,7 @@ impl Producer {
     }
 
     /// Gets an id for idempotence once; a broker that gives none is produced to without.
-    async fn identify(&mut self) {
+    async fn init_producer_id(&mut self) {
         if self.identity.is_some() {
             return;
         }
@@ -579,7 +582,7 @@ impl Producer {
             ..InitProducerIdRequest::default()
         };
         for _ in 0..50 {
-            let answer = match self.cluster.any().await {
+            let answer = match self.cluster.connect_any().await {
                 Ok(connection) => connection.call(&request).await,
                 Err(error) => Err(error),
             };
@@ -606,7 +609,7 @@ fn sequence_after(first: i32, batch: &Batch) -> i32 {
     (next & i32::MAX.unsigned_abs()) as i32
 }
 
-async fn exchange(
+async fn send_request(
     connection: &Connection,
     version: i16,
     request: ProduceRequest,
@@ -614,10 +617,13 @@ async fn exchange(
     if request.acks == 0 {
         return connection.send(version, &request).await.map(|()| None);
     }
-    connection.call_in(version, &request).await.map(Some)
+    connection
+        .call_with_version(version, &request)
+        .await
+        .map(Some)
 }
 
-fn judge(
+fn partition_outcomes(
     partitions: &[usize],
     answer: Result<Option<ProduceResponse>, CallError>,
 ) -> Vec<(usize, Outcome)> {
@@ -655,7 +661,7 @@ fn judge(
         .collect()
 }
 
-fn record_batch(
+fn build_record_batch(
     records: &[ProducerRecord],
     options: BatchOptions,
     size: usize,
@@ -672,7 +678,7 @@ fn record_batch(
     builder.build()
 }
 
-fn message_set(
+fn build_message_set(
     records: &[ProducerRecord],
     magic: u8,
     compression: Compression,

@@ -52,10 +52,10 @@ impl User {
 
 impl WaitReporter {
     pub fn for_user() -> Self {
-        Self::of(REPORT_AFTER)
+        Self::with_delay(REPORT_AFTER)
     }
 
-    fn of(moment: Duration) -> Self {
+    fn with_delay(moment: Duration) -> Self {
         let (reported, held) = Default::default();
         Self(Some(Arc::new(User {
             moment,
@@ -69,7 +69,7 @@ impl WaitReporter {
     }
 
     /// Notes that a quota makes the client wait for `wait`. Short waits are reported together.
-    pub fn held_for(&self, wait: Duration) {
+    pub fn report_throttle(&self, wait: Duration) {
         let Some(user) = &self.0 else {
             return;
         };
@@ -111,7 +111,7 @@ mod tests {
             asked.set(asked.get() + 1);
             "a".to_owned()
         };
-        let reporter = WaitReporter::of(Duration::ZERO);
+        let reporter = WaitReporter::with_delay(Duration::ZERO);
         assert_eq!(reporter.wait(what, async { 1 }).await, 1);
         assert_eq!(asked.get(), 0);
         let slow = async {

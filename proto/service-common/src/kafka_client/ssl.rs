@@ -27,13 +27,13 @@ pub fn settings(mut get: impl FnMut(&str) -> Option<String>) -> Result<Settings,
     };
     let trusted_pem = text("ssl.truststore.certificates");
     let key_password = password(text("ssl.key.password"));
-    let key_store = store(
+    let key_store = store_settings(
         ("ssl.keystore.key", key_pem),
         text("ssl.keystore.location"),
         password(text("ssl.keystore.password")),
         key_password,
     );
-    let trust_store = store(
+    let trust_store = store_settings(
         ("ssl.truststore.certificates", trusted_pem),
         text("ssl.truststore.location"),
         password(text("ssl.truststore.password")),
@@ -51,7 +51,10 @@ pub fn settings(mut get: impl FnMut(&str) -> Option<String>) -> Result<Settings,
     };
     let (tls12, tls13) = match text("ssl.enabled.protocols") {
         None => (true, true),
-        Some(list) => (has(&list, "TLSv1.2"), has(&list, "TLSv1.3")),
+        Some(list) => (
+            list_contains(&list, "TLSv1.2"),
+            list_contains(&list, "TLSv1.3"),
+        ),
     };
     if !tls12 && !tls13 {
         let why = "TLSv1.2 and TLSv1.3 are spoken: write one or both".to_owned();
@@ -81,7 +84,7 @@ pub fn settings(mut get: impl FnMut(&str) -> Option<String>) -> Result<Settings,
     })
 }
 
-fn has(list: &str, name: &str) -> bool {
+fn list_contains(list: &str, name: &str) -> bool {
     list.split(',').any(|one| trim(one) == name)
 }
 
@@ -90,7 +93,7 @@ fn password(text: Option<String>) -> Password {
 }
 
 /// PEM in the configuration counts more than a file.
-fn store(
+fn store_settings(
     (key, pem): (&str, Option<String>),
     location: Option<String>,
     password: Password,

@@ -87,14 +87,16 @@ impl Transactions {
             transaction_timeout_ms: i32::try_from(timeout).unwrap_or(i32::MAX),
             ..InitProducerIdRequest::default()
         };
-        let answer = self.ask(cluster, &request, |r| r.error_code).await?;
+        let answer = self
+            .call_coordinator(cluster, &request, |r| r.error_code)
+            .await?;
         self.entered.clear();
         self.identity = (answer.producer_id, answer.producer_epoch);
         Ok(self.identity)
     }
 
     /// Adds partitions to the open transaction, or begins one. Records may be sent to them after this only.
-    pub async fn enter(
+    pub async fn add_partitions(
         &mut self,
         cluster: &mut Cluster,
         partitions: impl Iterator<Item = TopicPartition>,
@@ -119,7 +121,8 @@ impl Transactions {
             v3_and_below_topics: topics.into_iter().map(topic).collect(),
             ..AddPartitionsToTxnRequest::default()
         };
-        self.ask(cluster, &request, error_of_partitions).await?;
+        self.call_coordinator(cluster, &request, error_of_partitions)
+            .await?;
         self.entered.extend(new);
         Ok(())
     }
@@ -140,12 +143,13 @@ impl Transactions {
             committed,
             ..EndTxnRequest::default()
         };
-        self.ask(cluster, &request, |r| r.error_code).await?;
+        self.call_coordinator(cluster, &request, |r| r.error_code)
+            .await?;
         self.entered.clear();
         Ok(())
     }
 
-    async fn ask<R: Request>(
+    async fn call_coordinator<R: Request>(
         &mut self,
         cluster: &mut Cluster,
         request: &R,
@@ -156,7 +160,7 @@ impl Transactions {
         loop {
             let mut pause = self.options.retry_backoff;
             let left = after.saturating_sub(begun.elapsed());
-            let last = match self.try_ask(cluster, request, left).await {
+            let last = match self.try_call_coordinator(cluster, request, left).await {
                 Ok(Ok(answer)) => match error_of(&answer) {
                     ErrorCode::NONE => return Ok(answer),
                     ErrorCode::CONCURRENT_TRANSACTIONS => {
@@ -168,10 +172,12 @@ impl Transactions {
                         warn_once!(&mut reported, format!("{:?}: {error}", R::KEY));
                         error.to_string()
                     }
-                    error => return Err(self.refused(R::KEY, error)),
+                    error => return Err(self.refusal_error(R::KEY, error)),
                 },
                 Ok(Err((error, why))) if error.is_retriable() => format!("{error} {why}"),
-                Ok(Err((error, _))) => return Err(self.refused(ApiKey::FindCoordinator, error)),
+                Ok(Err((error, _))) => {
+                    return Err(self.refusal_error(ApiKey::FindCoordinator, error));
+                }
                 Err(error @ CallError::Unsupported { .. }) => return Err(error.into()),
                 Err(error) if error.is_final() => return Err(error.into()),
                 Err(error) => {
@@ -189,7 +195,7 @@ impl Transactions {
     }
 
     /// Asks the coordinator, and looks it up first if it is unknown. Returns an error code if none is found.
-    async fn try_ask<R: Request>(
+    async fn try_call_coordinator<R: Request>(
         &mut self,
         cluster: &mut Cluster,
         request: &R,
@@ -197,7 +203,7 @@ impl Transactions {
     ) -> Result<Result<R::Response, (ErrorCode, String)>, CallError> {
         let coordinator = match self.coordinator.take().filter(|c| !c.is_closed()) {
             Some(known) => known,
-            None => match cluster.transaction_coordinator(self.id(), left).await? {
+            None => match cluster.find_txn_coordinator(self.id(), left).await? {
                 Ok(found) => found,
                 Err(refused) => return Ok(Err(refused)),
             },
@@ -209,10 +215,13 @@ impl Transactions {
             ApiKey::AddPartitionsToTxn => version.min(3),
             _ => version,
         };
-        coordinator.call_in(version, request).await.map(Ok)
+        coordinator
+            .call_with_version(version, request)
+            .await
+            .map(Ok)
     }
 
-    fn refused(&self, api: ApiKey, error: ErrorCode) -> TransactionError {
+    fn refusal_error(&self, api: ApiKey, error: ErrorCode) -> TransactionError {
         let id = self.id().clone();
         TransactionError::Refused { id, api, error }
     }

@@ -49,7 +49,7 @@ impl Account {
     }
 
     /// Reads the module of a client. The error is the end of a sentence about its section.
-    pub fn of_client(module: &LoginModule) -> Result<Self, &'static str> {
+    pub fn for_client(module: &LoginModule) -> Result<Self, &'static str> {
         let account = Self::read(module);
         match account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
             true => Ok(account),
@@ -60,7 +60,7 @@ impl Account {
     }
 
     /// Reads the module of a server. The error is the end of a sentence about its section.
-    pub fn of_server(module: &LoginModule) -> Result<Self, &'static str> {
+    pub fn for_server(module: &LoginModule) -> Result<Self, &'static str> {
         let account = Self::read(module);
         match account.keytab.is_some() && module.option("principal").is_some() {
             true => Ok(account),
@@ -92,25 +92,28 @@ impl Account {
     pub fn check(&self) -> Result<(), String> {
         gss::load().map_err(|error| error.why)?;
         // The library ignores a missing file, and then looks for KDCs in the DNS.
-        let config = crate::console::variable(CONFIG_VARIABLE);
+        let config = crate::console::env_var(CONFIG_VARIABLE);
         if let Some(path) = config.filter(|path| !path.contains(':')) {
             std::fs::metadata(&path).map_err(|error| {
                 format!("{path} (-D{CONFIG_PROPERTY} or {CONFIG_VARIABLE}): {error}")
             })?;
         }
         match self.keytab.is_some() && !self.uses_cache {
-            true => self.keys().map(drop).map_err(|error| error.why),
+            true => self
+                .acceptor_credential()
+                .map(drop)
+                .map_err(|error| error.why),
             false => Ok(()),
         }
     }
 
     /// The keys with which a server checks tickets. Each call reads the keytab again.
-    pub(super) fn keys(&self) -> Result<Credential, KerberosError> {
+    pub(super) fn acceptor_credential(&self) -> Result<Credential, KerberosError> {
         let keytab = self.keytab.as_deref().unwrap_or_default();
         let store = [(c"keytab", format!("FILE:{keytab}"))];
         Credential::acquire(self.principal(), Usage::Server, &store).map_err(|error| {
             let principal = self.principal().unwrap_or("any principal");
-            error.during(&format!("the keytab {keytab} gives no key of {principal}"))
+            error.with_context(&format!("the keytab {keytab} gives no key of {principal}"))
         })
     }
 
@@ -124,7 +127,7 @@ impl Account {
         if self.uses_cache {
             let store = self.cache.as_ref().map(|cache| (c"ccache", cache.clone()));
             let used = Credential::acquire(principal, Usage::Client, store.as_slice())
-                .map_err(|error| error.during("the ticket cache has no ticket (run kinit)"))
+                .map_err(|error| error.with_context("the ticket cache has no ticket (run kinit)"))
                 .and_then(&use_tickets);
             if used.is_ok() || keytab.is_none() {
                 return used;
@@ -138,7 +141,7 @@ impl Account {
         ];
         Credential::acquire(principal, Usage::Client, &store)
             .map_err(|error| {
-                error.during(&format!("{name} cannot log in with the keytab {keytab}"))
+                error.with_context(&format!("{name} cannot log in with the keytab {keytab}"))
             })
             .and_then(use_tickets)
     }
@@ -165,8 +168,8 @@ mod tests {
             let text = format!("com.sun.security.auth.module.Krb5LoginModule required {options};");
             let module = proto::jaas::parse_value("key", &text).unwrap();
             assert!(Account::is_module(&module));
-            assert_eq!(Account::of_client(&module).is_ok(), is_client, "{options}");
-            let server = Account::of_server(&module);
+            assert_eq!(Account::for_client(&module).is_ok(), is_client, "{options}");
+            let server = Account::for_server(&module);
             let keytab = server.ok().and_then(|account| account.keytab);
             assert_eq!(keytab.as_deref(), is_server.then_some("/k"), "{options}");
         }

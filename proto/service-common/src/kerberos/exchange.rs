@@ -25,7 +25,7 @@ static CLIENT_THREADS: Semaphore = Semaphore::const_new(1);
 static SERVER_THREADS: Semaphore = Semaphore::const_new(4);
 
 /// Runs `work` on a new thread. A thread of the runtime's pool would delay the end of the process.
-async fn off_thread<T: Send + 'static>(
+async fn run_on_new_thread<T: Send + 'static>(
     threads: &'static Semaphore,
     work: impl FnOnce() -> Result<T, KerberosError> + Send + 'static,
 ) -> Result<T, KerberosError> {
@@ -71,13 +71,13 @@ impl fmt::Debug for ClientExchange {
 impl ClientExchange {
     /// Gets a ticket for the service, from the cache or from a KDC.
     pub async fn begin(account: Account, service: Service) -> Result<Self, KerberosError> {
-        off_thread(&CLIENT_THREADS, move || {
+        run_on_new_thread(&CLIENT_THREADS, move || {
             let principal = service.principal();
             account.with_tickets(|credential| {
                 let (mut context, server) = (Context::new(), Name::new(&principal)?);
                 let (ticket, _) = context
                     .initiate(&credential, &server, &[])
-                    .map_err(|error| error.during(&format!("no ticket for {principal}")))?;
+                    .map_err(|error| error.with_context(&format!("no ticket for {principal}")))?;
                 Ok(Self {
                     context,
                     credential,
@@ -178,14 +178,16 @@ impl ServerExchange {
             return Err(KerberosError::new(why));
         }
         check_size(&ticket)?;
-        off_thread(&SERVER_THREADS, move || {
+        run_on_new_thread(&SERVER_THREADS, move || {
             // The client is not at fault, and the keytab may be in the middle of its replacement.
-            let keys = account.keys().map_err(|error| KerberosError {
-                is_transient: true,
-                ..error
-            })?;
+            let keys = account
+                .acceptor_credential()
+                .map_err(|error| KerberosError {
+                    is_transient: true,
+                    ..error
+                })?;
             let (context, principal, proof) = Context::accept(&keys, &ticket)
-                .map_err(|error| error.during("its ticket is refused"))?;
+                .map_err(|error| error.with_context("its ticket is refused"))?;
             let exchange = Box::new(Self {
                 context,
                 client: Client {
@@ -217,7 +219,7 @@ impl ServerExchange {
             return Ok(ServerStep::Challenge(self, offer));
         }
         let choice = self.context.verify(token);
-        let choice = choice.map_err(|error| error.during("its last token is refused"))?;
+        let choice = choice.map_err(|error| error.with_context("its last token is refused"))?;
         let [1, _, _, _, authzid @ ..] = &choice[..] else {
             return Err(KerberosError::new("it demands a security layer of SASL"));
         };

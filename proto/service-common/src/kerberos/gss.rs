@@ -148,7 +148,7 @@ fn api() -> Result<&'static Api, KerberosError> {
 }
 
 impl Buffer {
-    fn of(bytes: &[u8]) -> Self {
+    fn from_slice(bytes: &[u8]) -> Self {
         Self {
             length: bytes.len(),
             value: bytes.as_ptr(),
@@ -237,14 +237,14 @@ impl Name {
     /// A principal without a realm is in the default realm.
     pub(super) fn new(principal: &str) -> Result<Self, KerberosError> {
         let (api, mut name, mut minor) = (api()?, Self::none(), 0);
-        let text = Buffer::of(principal.as_bytes());
+        let text = Buffer::from_slice(principal.as_bytes());
         // SAFETY: all pointers are to live values, and the library copies the text.
         let major =
             unsafe { (api.gss_import_name)(&mut minor, &text, PRINCIPAL_NAME, &mut name.0.0) };
         api.check(major, minor).map(|_| name)
     }
 
-    fn text(&self) -> Result<String, KerberosError> {
+    fn display_name(&self) -> Result<String, KerberosError> {
         let (api, mut minor) = (api()?, 0);
         let mut text = Output::new(api);
         // SAFETY: the name is live or null, which is an error. The type of the name is optional.
@@ -332,7 +332,7 @@ impl Context {
         token: &[u8],
     ) -> Result<(Vec<u8>, bool), KerberosError> {
         let (api, mut minor) = (api()?, 0);
-        let (input, mut output) = (Buffer::of(token), Output::new(api));
+        let (input, mut output) = (Buffer::from_slice(token), Output::new(api));
         // SAFETY: the context is live or null, and all other handles are live. The null pointers are optional.
         let major = unsafe {
             (api.gss_init_sec_context)(
@@ -362,7 +362,7 @@ impl Context {
     ) -> Result<(Self, String, Vec<u8>), KerberosError> {
         let (api, mut minor) = (api()?, 0);
         let (mut context, mut client) = (Self::new(), Name::none());
-        let (input, mut output) = (Buffer::of(token), Output::new(api));
+        let (input, mut output) = (Buffer::from_slice(token), Output::new(api));
         // SAFETY: the credential is live, and context and name are null. The null pointers are optional.
         let major = unsafe {
             (api.gss_accept_sec_context)(
@@ -380,7 +380,7 @@ impl Context {
             )
         };
         match api.check(major, minor)? {
-            true => Ok((context, client.text()?, output.to_vec())),
+            true => Ok((context, client.display_name()?, output.to_vec())),
             false => Err(KerberosError::new(
                 "the token is not a complete request of Kerberos 5",
             )),
@@ -390,7 +390,7 @@ impl Context {
     /// Signs a message.
     pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, KerberosError> {
         let (api, mut minor) = (api()?, 0);
-        let (input, mut output) = (Buffer::of(message), Output::new(api));
+        let (input, mut output) = (Buffer::from_slice(message), Output::new(api));
         // SAFETY: the context is live or null, which is an error. The null pointer is optional.
         let major = unsafe {
             (api.gss_wrap)(

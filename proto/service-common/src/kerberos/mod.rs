@@ -45,7 +45,7 @@ impl KerberosError {
     }
 
     /// Puts the failed action before the reason.
-    fn during(self, action: &str) -> Self {
+    fn with_context(self, action: &str) -> Self {
         let why = format!("{action}: {}", self.why);
         Self { why, ..self }
     }
@@ -74,12 +74,12 @@ pub fn use_config(path: &str) {
 }
 
 /// Calls [`use_config`] with the last `-Djava.security.krb5.conf=FILE` in these variables.
-pub fn use_config_of(variables: &[&str]) {
+pub fn use_config_from_env(variables: &[&str]) {
     const QUOTES: [char; 2] = ['"', '\''];
     let prefix = format!("-D{CONFIG_PROPERTY}=");
     let values = variables
         .iter()
-        .filter_map(|name| crate::console::variable(name));
+        .filter_map(|name| crate::console::env_var(name));
     let options = values.collect::<Vec<_>>().join(" ");
     let mut options = options.split_ascii_whitespace().rev();
     if let Some(path) = options.find_map(|one| one.trim_matches(QUOTES).strip_prefix(&prefix)) {

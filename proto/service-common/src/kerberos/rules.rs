@@ -78,7 +78,7 @@ impl Default for Rules {
     }
 }
 
-fn invalid(rule: &str) -> String {
+fn invalid_rule_message(rule: &str) -> String {
     format!("{rule} is not a rule: write DEFAULT, or one like RULE:[1:$1@$0](.*@REALM)s/@.*//")
 }
 
@@ -102,22 +102,24 @@ fn take_rule(rest: &mut &str) -> Result<Rule, String> {
         return Ok(Rule::Default);
     }
     if !take_prefix(rest, "RULE:[") {
-        return Err(invalid(whole));
+        return Err(invalid_rule_message(whole));
     }
     let part = |rest: &mut &str, end| {
         let taken = take_until(rest, end).map(str::to_owned);
-        taken.ok_or_else(|| invalid(whole))
+        taken.ok_or_else(|| invalid_rule_message(whole))
     };
     let bad_pattern = |why: String| format!("a pattern in {whole} is not valid: {why}");
     let mut rule = Custom {
-        parts: part(rest, ':')?.parse().map_err(|_| invalid(whole))?,
+        parts: part(rest, ':')?
+            .parse()
+            .map_err(|_| invalid_rule_message(whole))?,
         format: part(rest, ']')?,
         filter: None,
         substitution: None,
         change_case: None,
     };
     if take_prefix(rest, "(") {
-        rule.filter = Some(JavaRegex::whole(&part(rest, ')')?).map_err(bad_pattern)?);
+        rule.filter = Some(JavaRegex::anchored(&part(rest, ')')?).map_err(bad_pattern)?);
     }
     if take_prefix(rest, "s/") {
         let from = JavaRegex::new(&part(rest, '/')?).map_err(bad_pattern)?;
@@ -134,7 +136,7 @@ fn take_rule(rest: &mut &str) -> Result<Rule, String> {
 
 impl Rules {
     /// Reads `zookeeper.security.auth_to_local`: rules with blanks between them. The error is the end of a sentence.
-    pub fn of_zookeeper(text: &str) -> Result<Self, String> {
+    pub fn parse_zookeeper(text: &str) -> Result<Self, String> {
         let (mut rules, mut rest) = (Vec::new(), trim(text));
         while !rest.is_empty() {
             rules.push(take_rule(&mut rest)?);
@@ -145,7 +147,7 @@ impl Rules {
     }
 
     /// Reads the items of `sasl.kerberos.principal.to.local.rules`. A rule can end with `/L` or `/U`.
-    pub fn of_kafka(items: &[String]) -> Result<Self, String> {
+    pub fn parse_kafka(items: &[String]) -> Result<Self, String> {
         let mut rules = Vec::new();
         for item in items {
             let mut rest = item.as_str();
@@ -154,7 +156,7 @@ impl Rules {
                 (_, "") | (Rule::Custom(_), "/") => {}
                 (Rule::Custom(rule), "L" | "/L") => rule.change_case = Some(str::to_lowercase),
                 (Rule::Custom(rule), "U" | "/U") => rule.change_case = Some(str::to_uppercase),
-                _ => return Err(invalid(item)),
+                _ => return Err(invalid_rule_message(item)),
             }
             rules.push(rule);
         }
@@ -248,7 +250,7 @@ mod tests {
     }
 
     fn kafka(text: &str) -> Result<Rules, String> {
-        Rules::of_kafka(&text.split(',').map(str::to_owned).collect::<Vec<_>>())
+        Rules::parse_kafka(&text.split(',').map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
@@ -261,7 +263,7 @@ mod tests {
             "RULE:[1:$1@$0](.*@RAW)",
             "DEFAULT",
         ];
-        let zookeeper = Rules::of_zookeeper(&format!(" {}\n", all.join(" \n "))).unwrap();
+        let zookeeper = Rules::parse_zookeeper(&format!(" {}\n", all.join(" \n "))).unwrap();
         for rules in [zookeeper, kafka(&all.join(",")).unwrap()] {
             for (principal, expected) in [
                 ("bob@FARM", Some("bob")),
@@ -288,7 +290,7 @@ mod tests {
             ("RULE:[1:$1]s/B/R/g/L", "rob"),
         ] {
             assert_eq!(name(&kafka(rule).unwrap(), "Bob@X").unwrap(), expected);
-            assert!(Rules::of_zookeeper(rule).is_err(), "{rule}");
+            assert!(Rules::parse_zookeeper(rule).is_err(), "{rule}");
         }
     }
 
@@ -304,7 +306,7 @@ mod tests {
             "RULE:[1:$1]s/a/b",
         ] {
             assert!(kafka(rule).is_err(), "{rule}");
-            assert!(Rules::of_zookeeper(rule).is_err(), "{rule}");
+            assert!(Rules::parse_zookeeper(rule).is_err(), "{rule}");
         }
         for rule in ["RULE:[1:$2]", "RULE:[1:$]"] {
             assert_eq!(name(&kafka(rule).unwrap(), "bob@LAB"), None);

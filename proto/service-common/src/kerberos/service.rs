@@ -37,7 +37,7 @@ impl Service {
 
     /// Waits for the name service.
     pub(super) fn principal(&self) -> String {
-        let host = self.address.and_then(name_of);
+        let host = self.address.and_then(reverse_lookup);
         let host = host.or_else(|| self.host.as_deref().map(with_domain));
         let host = host.map(|host| host.trim_end_matches('.').to_lowercase());
         let realm = self.realm.clone().or_else(|| gss::realm(host.as_deref()));
@@ -48,7 +48,7 @@ impl Service {
 }
 
 /// The name of an address, if that name leads back to it.
-fn name_of(address: IpAddr) -> Option<String> {
+fn reverse_lookup(address: IpAddr) -> Option<String> {
     let address = address.to_canonical();
     let name = dns_lookup::lookup_addr(&address).ok()?;
     let mut found = (name.as_str(), 0).to_socket_addrs().ok()?;
@@ -58,7 +58,7 @@ fn name_of(address: IpAddr) -> Option<String> {
 /// The name of a host's first address (Java: `getCanonicalHostName`). Waits for the name service.
 pub fn canonical_name(host: &str) -> Option<String> {
     let addresses = ipv4_first((host, 0).to_socket_addrs().ok()?);
-    name_of(addresses.first()?.ip())
+    reverse_lookup(addresses.first()?.ip())
 }
 
 /// Completes a short name: `zk1` becomes `zk1.example.com`. An alias stays as it is.

@@ -108,7 +108,7 @@ impl LogConfig {
     /// The settings in `file`; the defaults where there is no such file.
     pub fn read(file: &Path) -> Result<Self, String> {
         match std::fs::read(file) {
-            Ok(bytes) => text_of(&bytes)
+            Ok(bytes) => decode_text(&bytes)
                 .and_then(|text| Self::from_yaml(&text))
                 .map_err(|error| match error.line {
                     Some(_) => format!("{}, {error}", file.display()),
@@ -132,7 +132,8 @@ impl LogConfig {
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| parse_error(&error))?;
         for (target, Scalar(name)) in file.levels {
-            let level = level(&name).map_err(|why| wrong(text, &["levels", &target], &name, why));
+            let level = parse_level(&name)
+                .map_err(|why| invalid_value_error(text, &["levels", &target], &name, why));
             config.targets.push((current_target(target), level?));
         }
         config
@@ -141,14 +142,14 @@ impl LogConfig {
         for (key, Scalar(value)) in &file.others {
             config
                 .set(key, value)
-                .map_err(|why| wrong(text, &[key], value, why))?;
+                .map_err(|why| invalid_value_error(text, &[key], value, why))?;
         }
         Ok(config)
     }
 
     fn set(&mut self, key: &str, value: &str) -> Result<(), &'static str> {
         match key {
-            "level" => self.level = level(value)?,
+            "level" => self.level = parse_level(value)?,
             "console" => {
                 self.console = match value {
                     "auto" => Console::Auto,
@@ -161,7 +162,7 @@ impl LogConfig {
             }
             "max_size" => {
                 let why = "is not a size: write a number with KB, MB or GB";
-                self.max_bytes = size(value).ok_or(why)?;
+                self.max_bytes = parse_size(value).ok_or(why)?;
             }
             "max_files" => {
                 self.max_files = value.parse().map_err(|_| "is not a number of files")?;
@@ -199,7 +200,7 @@ impl LogConfig {
     }
 
     /// The level in force for a target.
-    pub fn level_of(&self, target: &str) -> Level {
+    pub fn effective_level(&self, target: &str) -> Level {
         let own = self.targets.iter().find(|(prefix, _)| {
             target
                 .strip_prefix(prefix.as_str())
@@ -215,7 +216,7 @@ impl LogConfig {
 }
 
 /// Decodes the file. Refuses text that is neither UTF-8 nor marked as another encoding.
-fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, ConfigError> {
+fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, ConfigError> {
     let text = decode(bytes);
     let mut lines = text.lines();
     match lines.position(|line| line.contains(char::REPLACEMENT_CHARACTER)) {
@@ -227,13 +228,13 @@ fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, ConfigError> {
     }
 }
 
-fn level(name: &str) -> Result<Level, &'static str> {
+fn parse_level(name: &str) -> Result<Level, &'static str> {
     name.parse()
         .map_err(|_| "is not a level: write error, warn, info, debug or trace")
 }
 
 /// One value is wrong: where it stands is where its keys stand, one after the other.
-fn wrong(yaml: &str, keys: &[&str], value: &str, why: &str) -> ConfigError {
+fn invalid_value_error(yaml: &str, keys: &[&str], value: &str, why: &str) -> ConfigError {
     let mut lines = yaml.lines().enumerate();
     let is = |text: &str, key: &str| {
         let text = text.trim_start().trim_start_matches(['"', '\'']);
@@ -259,7 +260,7 @@ fn parse_error(error: &serde_yaml::Error) -> ConfigError {
 }
 
 /// `256MB`, `10 KB`, `1GB`, or bytes.
-fn size(text: &str) -> Option<u64> {
+fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_uppercase();
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = match &text[digits.len()..] {
@@ -283,10 +284,13 @@ mod tests {
             "level: warn\nlevels:\n  zk_server: info\n  zk_server::net: debug\nconsole: all\nmax_size: 10 MB\nmax_files: 3\n",
         )
         .unwrap();
-        assert_eq!(config.level_of("other"), Level::WARN);
-        assert_eq!(config.level_of("zk_server::core"), Level::INFO);
-        assert_eq!(config.level_of("zk_server::net::listener"), Level::DEBUG);
-        assert_eq!(config.level_of("zk_serverless"), Level::WARN);
+        assert_eq!(config.effective_level("other"), Level::WARN);
+        assert_eq!(config.effective_level("zk_server::core"), Level::INFO);
+        assert_eq!(
+            config.effective_level("zk_server::net::listener"),
+            Level::DEBUG
+        );
+        assert_eq!(config.effective_level("zk_serverless"), Level::WARN);
         assert_eq!(config.most_verbose(), Level::DEBUG);
         assert_eq!((config.max_bytes, config.max_files), (10 << 20, 3));
         assert_eq!(config.console, Console::All);
@@ -296,8 +300,11 @@ mod tests {
     #[test]
     fn released_name_of_this_crate_sets_its_levels() {
         let config = LogConfig::from_yaml("levels:\n  driver::zk_client: warn\n").unwrap();
-        assert_eq!(config.level_of("service_common::zk_client"), Level::WARN);
-        assert_eq!(config.level_of("service_common::http"), Level::INFO);
+        assert_eq!(
+            config.effective_level("service_common::zk_client"),
+            Level::WARN
+        );
+        assert_eq!(config.effective_level("service_common::http"), Level::INFO);
     }
 
     #[test]

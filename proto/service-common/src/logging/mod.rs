@@ -70,7 +70,7 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
     let levels = Arc::new(RwLock::new(config.clone()));
     let lines = Lines {
         levels: levels.clone(),
-        console: console(
+        console: console_mode(
             config.console,
             file.is_some() && std::env::var_os(IN_BACKGROUND).is_some(),
         ),
@@ -89,7 +89,7 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
 
 /// Console output for a configuration and the presence of a log file. `elsewhere`: the console is unattended, and everything
 /// is in a log file.
-fn console(configured: Console, elsewhere: bool) -> Console {
+fn console_mode(configured: Console, elsewhere: bool) -> Console {
     match configured {
         Console::Auto if elsewhere => Console::Startup,
         Console::Auto => Console::All,
@@ -98,7 +98,7 @@ fn console(configured: Console, elsewhere: bool) -> Console {
 }
 
 /// The entry of a table of modules for a target; the longest matching prefix counts.
-pub fn of_module<'t>(table: &[(&str, &'t str)], target: &str) -> Option<&'t str> {
+pub fn find_by_module<'t>(table: &[(&str, &'t str)], target: &str) -> Option<&'t str> {
     let begins = |module: &str| {
         let rest = target.strip_prefix(module);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
@@ -147,7 +147,7 @@ struct Lines {
 
 impl<S: Subscriber> Layer<S> for Lines {
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        *metadata.level() <= read(&self.levels).level_of(metadata.target())
+        *metadata.level() <= read(&self.levels).effective_level(metadata.target())
     }
 
     fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
@@ -192,7 +192,7 @@ fn write_line(
     let millis = now.map_or(0, |since| {
         i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
     });
-    let (time, level) = (LocalTime::at(millis), metadata.level().as_str());
+    let (time, level) = (LocalTime::from_millis(millis), metadata.level().as_str());
     match pattern {
         Pattern::ZooKeeper { myid, class } => {
             let thread = std::thread::current();
@@ -270,9 +270,9 @@ mod tests {
 
     #[test]
     fn the_console_has_everything_unless_a_server_in_the_background_has_a_log_file() {
-        assert_eq!(console(Console::Auto, false), Console::All);
-        assert_eq!(console(Console::Auto, true), Console::Startup);
-        assert_eq!(console(Console::Off, false), Console::Off);
+        assert_eq!(console_mode(Console::Auto, false), Console::All);
+        assert_eq!(console_mode(Console::Auto, true), Console::Startup);
+        assert_eq!(console_mode(Console::Off, false), Console::Off);
     }
 
     #[test]

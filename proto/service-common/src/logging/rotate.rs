@@ -49,7 +49,7 @@ impl RotatingFile {
                 self.len = 0;
             }
         }
-        match self.put(line) {
+        match self.write_line(line) {
             Ok(()) => {
                 self.len += size;
                 result
@@ -61,7 +61,7 @@ impl RotatingFile {
         }
     }
 
-    fn put(&mut self, line: &[u8]) -> io::Result<()> {
+    fn write_line(&mut self, line: &[u8]) -> io::Result<()> {
         if self.lost > 0 {
             // The first of them may be there in part.
             let note = format!("\n{} lines could not be written here\n", self.lost);
@@ -75,9 +75,9 @@ impl RotatingFile {
         for number in (1..=self.max_files).rev() {
             let from = match number {
                 1 => self.path.clone(),
-                _ => self.numbered(number - 1),
+                _ => self.numbered_path(number - 1),
             };
-            match std::fs::rename(&from, self.numbered(number)) {
+            match std::fs::rename(&from, self.numbered_path(number)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
@@ -90,7 +90,7 @@ impl RotatingFile {
         Ok(())
     }
 
-    fn numbered(&self, number: u32) -> PathBuf {
+    fn numbered_path(&self, number: u32) -> PathBuf {
         let mut name = self.path.clone().into_os_string();
         name.push(format!(".{number}"));
         PathBuf::from(name)

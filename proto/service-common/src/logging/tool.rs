@@ -30,7 +30,7 @@ impl<S: Subscriber> Layer<S> for Warnings {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let millis = now.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX));
         let metadata = event.metadata();
-        let mut line = format!("[{}] {} ", LocalTime::at(millis), metadata.level());
+        let mut line = format!("[{}] {} ", LocalTime::from_millis(millis), metadata.level());
         event.record(&mut Fields(&mut line));
         line.push_str(&format!(
             " ({})\n",

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::{JAAS, Keys};
-use crate::console::variable;
+use crate::console::env_var;
 use crate::kafka_client::ssl::Invalid;
 use crate::kafka_client::{jaas, ssl};
 use crate::resolver;
@@ -137,7 +137,7 @@ impl Endpoint {
             let is_untrusted = error.kind() == std::io::ErrorKind::InvalidData;
             failed(format!("cannot connect: {error}"), is_untrusted)
         })?;
-        let response = timeout(server.read_timeout, server.exchange(stream, post)).await;
+        let response = timeout(server.read_timeout, server.send_request(stream, post)).await;
         let late = |_| {
             Err(format!(
                 "no answer within {} ms",
@@ -152,7 +152,7 @@ impl Endpoint {
         }
         let may_pass = status.is_server_error()
             || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
-        let why = format!("the answer is {status}{}", explanation(&response));
+        let why = format!("the answer is {status}{}", describe_error(&response));
         Err(failed(why, !may_pass))
     }
 }
@@ -179,7 +179,7 @@ pub(super) fn read_file(path: &Path) -> Result<Bytes, String> {
 }
 
 /// The target of a redirection, or the error of RFC 6749, section 5.2.
-fn explanation(response: &Response<Bytes>) -> String {
+fn describe_error(response: &Response<Bytes>) -> String {
     let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     let location = response.headers().get(header::LOCATION);
     let location = location.and_then(|value| value.to_str().ok());
@@ -198,9 +198,9 @@ fn connector(name: &str, module: Option<&LoginModule>) -> Result<Connector, Stri
     let settings = ssl::settings(|key| module?.option(key).map(str::to_owned));
     let mut settings = settings.map_err(|(option, why)| format!("option {option}: {why}"))?;
     let of_java = || {
-        let options = variable("KAFKA_OPTS")?;
-        let path = jaas::property(&options, "javax.net.ssl.trustStore")?;
-        let password = jaas::property(&options, "javax.net.ssl.trustStorePassword");
+        let options = env_var("KAFKA_OPTS")?;
+        let path = jaas::jvm_property(&options, "javax.net.ssl.trustStore")?;
+        let password = jaas::jvm_property(&options, "javax.net.ssl.trustStorePassword");
         Some(StoreSettings::file(
             path,
             password.map_or(Password::None, Password::Text),
@@ -242,7 +242,7 @@ impl Server {
         }
     }
 
-    async fn exchange(
+    async fn send_request(
         &self,
         stream: Stream,
         post: Option<(&str, &str)>,

@@ -39,7 +39,7 @@ pub enum Handler {
 
 impl Handler {
     /// Recognizes a class. `side` is `Login` or `Validator`. Kafka 3.1 to 3.3 have the providers' in `secured`.
-    pub fn by_class(class: &str, side: &str) -> Option<Self> {
+    pub fn from_class(class: &str, side: &str) -> Option<Self> {
         let name = class
             .strip_prefix(PACKAGE)?
             .strip_suffix("CallbackHandler")?;
@@ -89,7 +89,7 @@ impl Keys<'_> {
         let Some(class) = self.text(key) else {
             return Ok(Handler::Unsecured);
         };
-        Handler::by_class(&class, side).ok_or_else(|| {
+        Handler::from_class(&class, side).ok_or_else(|| {
             let known = Handler::provider_class(side);
             (
                 key,

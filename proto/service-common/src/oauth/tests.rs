@@ -266,10 +266,10 @@ async fn valid_token_outlasts_a_failing_provider() {
     let message =
         |token: &str| format!("n,,\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes();
     for _ in 0..2 {
-        assert_eq!(source.begin().await.unwrap().1, message("one"));
+        assert_eq!(source.begin_login().await.unwrap().1, message("one"));
     }
     let replaced = async {
-        while source.begin().await.unwrap().1 != message("two") {
+        while source.begin_login().await.unwrap().1 != message("two") {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };

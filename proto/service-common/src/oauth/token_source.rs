@@ -107,7 +107,7 @@ impl TokenSource {
         };
         let extensions = module.options().filter_map(extension).collect();
         let this = Self { origin, extensions };
-        if this.message("token").is_err() {
+        if this.first_message("token").is_err() {
             let why =
                 format!("each {prefix}NAME needs letters as NAME, not auth, and a value of ASCII");
             return Err((JAAS, why));
@@ -133,7 +133,7 @@ impl TokenSource {
     }
 
     /// Gets a token, and returns the first message of a login. An error of the kind `InvalidData` is final.
-    pub async fn begin(&self) -> io::Result<(OauthClient, Vec<u8>)> {
+    pub async fn begin_login(&self) -> io::Result<(OauthClient, Vec<u8>)> {
         let token = match &self.origin {
             Origin::Unsecured(login) => Ok(login.issue_token(now_ms())),
             Origin::File(file) => {
@@ -142,7 +142,7 @@ impl TokenSource {
             }
             Origin::Provider(provider) => provider.token().await,
         };
-        self.message(&token.map_err(|error| {
+        self.first_message(&token.map_err(|error| {
             let kind = match error.is_final {
                 true => io::ErrorKind::InvalidData,
                 false => io::ErrorKind::Other,
@@ -152,13 +152,13 @@ impl TokenSource {
     }
 
     /// Drops the token after a broker has refused it: its key may be withdrawn.
-    pub async fn discard(&self) {
+    pub async fn discard_token(&self) {
         if let Origin::Provider(provider) = &self.origin {
             *provider.issued.lock().await = None;
         }
     }
 
-    fn message(&self, token: &str) -> io::Result<(OauthClient, Vec<u8>)> {
+    fn first_message(&self, token: &str) -> io::Result<(OauthClient, Vec<u8>)> {
         let extensions = self.extensions.iter();
         let extensions: Vec<(&str, &str)> = extensions.map(|(a, b)| (&**a, &**b)).collect();
         OauthClient::new(token, &extensions)
@@ -238,7 +238,7 @@ impl Provider {
 
     /// Replaces a token that is still valid, and returns the new one.
     async fn refresh(self: Arc<Self>) -> Option<String> {
-        match self.request().await {
+        match self.request_token().await {
             Ok(new) => Some(self.issued.lock().await.insert(new).token.clone()),
             Err(error) => {
                 warn!(
@@ -254,7 +254,7 @@ impl Provider {
     async fn request_with_retries(&self) -> Result<Issued, RequestError> {
         let (begun, (mut backoff, limit)) = (Instant::now(), self.backoff);
         loop {
-            match self.request().await {
+            match self.request_token().await {
                 Err(error) if !error.is_final && begun.elapsed() + backoff < limit => {}
                 result => return result,
             }
@@ -263,7 +263,7 @@ impl Provider {
         }
     }
 
-    async fn request(&self) -> Result<Issued, RequestError> {
+    async fn request_token(&self) -> Result<Issued, RequestError> {
         let now = now_ms();
         let body = self
             .endpoint

@@ -94,7 +94,7 @@ impl Validator {
     }
 
     /// Starts the task that keeps the keys current.
-    pub fn watch(&self) {
+    pub fn spawn_key_refresh(&self) {
         if let Some(keys) = self.provider() {
             tokio::spawn(keys.clone().refresh());
         }
@@ -127,7 +127,7 @@ struct ProviderKeys {
     last_read: Mutex<Option<(Instant, Result<(), String>)>>,
 }
 
-fn key_set(endpoint: &Endpoint, json: &[u8]) -> Result<KeySet, String> {
+fn parse_key_set(endpoint: &Endpoint, json: &[u8]) -> Result<KeySet, String> {
     KeySet::read(json).ok_or_else(|| format!("{endpoint} is not a JSON Web Key Set"))
 }
 
@@ -137,7 +137,7 @@ impl ProviderKeys {
         let mut current = None;
         if let Endpoint::File(path) = &endpoint {
             let json = read_file(path).map_err(|why| (URL, format!("{endpoint}: {why}")))?;
-            current = Some(key_set(&endpoint, &json).map_err(|why| (URL, why))?);
+            current = Some(parse_key_set(&endpoint, &json).map_err(|why| (URL, why))?);
         }
         let interval = keys.millis(REFRESH, 3_600_000.0)?;
         if interval.is_zero() {
@@ -186,7 +186,7 @@ impl ProviderKeys {
             sleep_until(*begun + distance).await;
         }
         let begun = Instant::now();
-        let result = self.replace().await;
+        let result = self.reload_keys().await;
         if let Err(why) = &result {
             if last
                 .as_ref()
@@ -201,9 +201,9 @@ impl ProviderKeys {
         result
     }
 
-    async fn replace(&self) -> Result<(), String> {
+    async fn reload_keys(&self) -> Result<(), String> {
         let json = self.endpoint.read(None).await.map_err(|error| error.why)?;
-        let keys = key_set(&self.endpoint, &json)?;
+        let keys = parse_key_set(&self.endpoint, &json)?;
         if self.current.load().as_deref() != Some(&keys) {
             info!("{} has the signing keys {:?}", self.endpoint, keys.ids());
             self.current.store(Some(Arc::new(keys)));

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use super::model::{Cell, Finding, Level, Table};
 use super::query::Query;
-use super::text::{grouped, on_host, ping};
+use super::text::{format_thousands, on_host, ping_command};
 
 /// Time for one server to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -38,7 +38,7 @@ pub enum State {
 
 impl State {
     /// Parses the mode that `srvr` prints.
-    pub fn of_mode(mode: &str) -> Self {
+    pub fn from_mode(mode: &str) -> Self {
         match mode {
             "leader" => Self::Leader,
             "follower" => Self::Follower,
@@ -113,7 +113,7 @@ impl Server {
         };
         let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
         self.state = match field("Mode: ") {
-            Some(mode) => State::of_mode(mode),
+            Some(mode) => State::from_mode(mode),
             None if text.contains("not currently serving") => State::NotServing,
             None => State::Running,
         };
@@ -124,7 +124,7 @@ impl Server {
 
     /// The finding about this server, if it has a problem. `effect` continues the sentence about one that is down.
     pub fn finding(&self, all: &[Self], effect: &str) -> Option<Finding> {
-        let behind = self.behind(all).unwrap_or(0);
+        let behind = self.txn_lag(all).unwrap_or(0);
         let (id, problem, command) = match self.state {
             State::Down => {
                 let problem = if self.is_silent {
@@ -144,22 +144,22 @@ impl Server {
                 ("server-silent", problem, "")
             }
             _ if behind >= MAX_BEHIND_TXNS => {
-                let problem = format!("is {} transactions behind", grouped(behind));
+                let problem = format!("is {} transactions behind", format_thousands(behind));
                 ("server-behind", problem, "iostat -x 1")
             }
             _ => return None,
         };
         let command = match self.is_silent {
-            true => ping(&self.host),
+            true => ping_command(&self.host),
             false => on_host(Some(&self.host), command),
         };
         let sentence = format!("ZooKeeper server {} {problem}.", self.name());
         let finding = Finding::new(Level::Warning, id, &self.key(), sentence);
-        Some(finding.command(command).since(self.since_ms))
+        Some(finding.with_command(command).with_since(self.since_ms))
     }
 
     /// Transactions that the leader has applied and this server has not.
-    fn behind(&self, all: &[Self]) -> Option<i64> {
+    fn txn_lag(&self, all: &[Self]) -> Option<i64> {
         let leader = all.iter().find(|server| server.state == State::Leader)?;
         let (ahead, own) = (leader.zxid?, self.zxid?);
         // The counter starts at 0 in each epoch.
@@ -168,20 +168,20 @@ impl Server {
 }
 
 /// Asks all servers that have a `client` address, concurrently.
-pub async fn ask(servers: &mut [Server]) {
-    ask_some(servers, &vec![true; servers.len()]).await;
+pub async fn query_servers(servers: &mut [Server]) {
+    query_selected(servers, &vec![true; servers.len()]).await;
     // A follower may have answered before the leader. Its second answer is later than the leader's.
-    let is_behind = |server: &Server| server.behind(servers).is_some_and(|count| count > 0);
+    let is_behind = |server: &Server| server.txn_lag(servers).is_some_and(|count| count > 0);
     let behind: Vec<bool> = servers.iter().map(is_behind).collect();
-    ask_some(servers, &behind).await;
+    query_selected(servers, &behind).await;
 }
 
-async fn ask_some(servers: &mut [Server], is_asked: &[bool]) {
+async fn query_selected(servers: &mut [Server], is_asked: &[bool]) {
     let mut answers = Vec::new();
     for (at, server) in servers.iter().enumerate() {
         if let Some((host, port)) = server.client.clone().filter(|_| is_asked[at]) {
             let answer =
-                async move { tokio::time::timeout(ANSWER_TIMEOUT, srvr(&host, port)).await? };
+                async move { tokio::time::timeout(ANSWER_TIMEOUT, send_srvr(&host, port)).await? };
             answers.push((at, tokio::spawn(answer)));
         }
     }
@@ -192,7 +192,7 @@ async fn ask_some(servers: &mut [Server], is_asked: &[bool]) {
     }
 }
 
-async fn srvr(host: &str, port: u16) -> io::Result<String> {
+async fn send_srvr(host: &str, port: u16) -> io::Result<String> {
     let addresses = crate::resolver::look_up(host, port).await?;
     let mut socket = TcpStream::connect(&addresses[..]).await?;
     let mut answer = Vec::new();
@@ -203,7 +203,7 @@ async fn srvr(host: &str, port: u16) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-pub fn table(query: &Query, servers: &[Server]) -> Table {
+pub fn server_table(query: &Query, servers: &[Server]) -> Table {
     let columns = &[
         "Server",
         "Machine",
@@ -230,7 +230,7 @@ pub fn table(query: &Query, servers: &[Server]) -> Table {
                 State::Down if server.is_silent => Cell::State(Level::Error, "unreachable"),
                 state => state.cell(),
             },
-            Cell::number(server.behind(servers)),
+            Cell::number(server.txn_lag(servers)),
             Cell::number(server.connections),
             Cell::number(server.znodes),
             zxid.unwrap_or(Cell::Unknown),
@@ -263,7 +263,7 @@ mod tests {
             answering("follower", "0x2000003e7"),
             answering("observer", "0x2000003e9"),
         ];
-        let behind = all.each_ref().map(|server| server.behind(&all));
+        let behind = all.each_ref().map(|server| server.txn_lag(&all));
         assert_eq!(behind, [0, 1000, 1, 0].map(Some));
         let findings = all.iter().filter_map(|server| server.finding(&all, ""));
         assert_eq!(

@@ -40,7 +40,7 @@ impl Answers {
                 .await
                 .unwrap_or_else(|_| {
                     let mut answer = Answer::default();
-                    answer.note("The history was not read in time: the disk is slow.");
+                    answer.add_note("The history was not read in time: the disk is slow.");
                     answer
                 })
         };
@@ -67,7 +67,7 @@ pub fn is_near(entry: &Entry, since_ms: Option<i64>) -> bool {
 
 /// Adds the table of recent events.
 pub fn add_recent(query: &Query, page: &mut Page, events: &[Entry]) {
-    page.add(table(
+    page.add(event_table(
         query,
         ("events", "Recent events on this server"),
         events,
@@ -76,7 +76,7 @@ pub fn add_recent(query: &Query, page: &mut Page, events: &[Entry]) {
 
 /// Adds the events and the notes of an answer.
 pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
-    page.add(table(query, ("history", "History"), &answer.events));
+    page.add(event_table(query, ("history", "History"), &answer.events));
     let row = |at: usize| vec![Cell::text(&answer.notes[at])];
     page.add(Table::new(
         query,
@@ -88,7 +88,7 @@ pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
 }
 
 /// Newest first.
-fn table(query: &Query, name: (&'static str, &'static str), events: &[Entry]) -> Table {
+fn event_table(query: &Query, name: (&'static str, &'static str), events: &[Entry]) -> Table {
     let row = |at: usize| {
         let entry = &events[events.len() - 1 - at];
         vec![Cell::Time(entry.at_ms), Cell::Text(entry.text())]

@@ -5,17 +5,17 @@ use maud::{DOCTYPE, Markup, html};
 use super::model::{Cell, Finding, Level, Page, Table};
 use super::query::Query;
 use super::site::Site;
-use super::text::{age, clock, grouped, size, visible};
+use super::text::{escape_invisible, format_age, format_clock, format_thousands, size};
 use crate::local_time::LocalTime;
 
 /// Seconds between reloads in a browser without JavaScript.
 const RELOAD_SECONDS: u32 = 10;
 
-pub(super) fn page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> String {
+pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> String {
     let level = page.verdict().map_or(Level::Neutral, |(level, _)| level);
     let title = match page.title.as_str() {
-        "" => label(level).to_owned(),
-        title => visible(title),
+        "" => level_label(level).to_owned(),
+        title => escape_invisible(title),
     };
     let here = query.href(false);
     let markup = html! {
@@ -36,7 +36,7 @@ pub(super) fn page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> Stri
                 header {
                     a.brand href="?" {
                         strong { (site.service) }
-                        span { (site.server) " on " (visible(&site.host)) }
+                        span { (site.server) " on " (escape_invisible(&site.host)) }
                     }
                     nav {
                         @for (text, href) in site.menu {
@@ -45,9 +45,9 @@ pub(super) fn page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> Stri
                     }
                 }
                 p id="stale" role="alert" hidden {}
-                main { (content(page, now_ms)) }
+                main { (render_content(page, now_ms)) }
                 footer {
-                    span id="time" { "As of " (clock(now_ms, now_ms)) " " (LocalTime::at(now_ms).zone) }
+                    span id="time" { "As of " (format_clock(now_ms, now_ms)) " " (LocalTime::from_millis(now_ms).zone) }
                     a href=(query.href(!query.is_paused)) {
                         @if query.is_paused { "Resume updates" } @else { "Pause updates" }
                     }
@@ -59,7 +59,7 @@ pub(super) fn page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> Stri
     markup.into_string()
 }
 
-fn label(level: Level) -> &'static str {
+fn level_label(level: Level) -> &'static str {
     match level {
         Level::Neutral => "Status",
         Level::Ok => "Healthy",
@@ -69,7 +69,7 @@ fn label(level: Level) -> &'static str {
 }
 
 /// The icon of the browser's tab, in the colour of the level with this name.
-pub(super) fn icon(level: &str) -> String {
+pub(super) fn favicon(level: &str) -> String {
     let colour = match level {
         "ok" => "#1f9d55",
         "warning" => "#e09b00",
@@ -81,79 +81,79 @@ pub(super) fn icon(level: &str) -> String {
     )
 }
 
-fn content(page: &Page, now_ms: i64) -> Markup {
+fn render_content(page: &Page, now_ms: i64) -> Markup {
     html! {
         @if !page.title.is_empty() {
             div.title {
                 @if !page.parents.is_empty() {
                     nav aria-label="Parents" {
-                        @for (text, href) in &page.parents { a href=(href) { (visible(text)) } }
+                        @for (text, href) in &page.parents { a href=(href) { (escape_invisible(text)) } }
                     }
                 }
-                h1 { (visible(&page.title)) }
+                h1 { (escape_invisible(&page.title)) }
                 @if let Some(href) = &page.history_href { a href=(href) { "History" } }
             }
         }
         @if let Some((level, sentence)) = page.verdict() {
             section id="verdict" class=(level.name()) {
-                span.label { (label(level)) }
+                span.label { (level_label(level)) }
                 @if page.title.is_empty() {
-                    h1.sentence { (visible(sentence)) }
+                    h1.sentence { (escape_invisible(sentence)) }
                 } @else {
-                    p.sentence { (visible(sentence)) }
+                    p.sentence { (escape_invisible(sentence)) }
                 }
-                @if let Some(worst) = page.findings.first() { (details(worst, now_ms)) }
+                @if let Some(worst) = page.findings.first() { (render_details(worst, now_ms)) }
             }
         }
         @if page.findings.len() > 1 {
             ul.findings {
                 @for finding in &page.findings[1..] {
                     li {
-                        span class={ "state " (finding.level.name()) } { (label(finding.level)) }
+                        span class={ "state " (finding.level.name()) } { (level_label(finding.level)) }
                         div {
-                            p.sentence { (visible(&finding.sentence)) }
-                            (details(finding, now_ms))
+                            p.sentence { (escape_invisible(&finding.sentence)) }
+                            (render_details(finding, now_ms))
                         }
                     }
                 }
             }
         }
-        @for note in &page.notes { p.note { (visible(note)) } }
+        @for note in &page.notes { p.note { (escape_invisible(note)) } }
         @if !page.facts.is_empty() {
             dl.facts {
                 @for (name, cell) in &page.facts {
-                    div { dt { (name) } dd { (value(cell, now_ms)) } }
+                    div { dt { (name) } dd { (render_cell(cell, now_ms)) } }
                 }
             }
         }
         @if let Some(data) = &page.data {
             section.card {
                 h2 { "Data" }
-                pre { @for line in data.lines() { (visible(&line.replace('\t', "    "))) "\n" } }
+                pre { @for line in data.lines() { (escape_invisible(&line.replace('\t', "    "))) "\n" } }
             }
         }
-        @for one in &page.tables { (table(one, now_ms)) }
+        @for one in &page.tables { (render_table(one, now_ms)) }
     }
 }
 
-fn details(finding: &Finding, now_ms: i64) -> Markup {
+fn render_details(finding: &Finding, now_ms: i64) -> Markup {
     let since = finding.since_ms.map(|ms| ("Since ", ms));
     let since = since.or(finding
         .noticed_ms
         .map(|ms| ("First seen on this page at ", ms)));
     html! {
-        @if let Some(why) = &finding.why { p.why { (visible(why)) } }
+        @if let Some(why) = &finding.why { p.why { (escape_invisible(why)) } }
         p.details {
             @if let Some((words, ms)) = since {
-                span { (words) (clock(ms, now_ms)) ", " (age(ms, now_ms)) }
+                span { (words) (format_clock(ms, now_ms)) ", " (format_age(ms, now_ms)) }
             }
-            @if let Some(command) = &finding.command { code { (visible(command)) } }
+            @if let Some(command) = &finding.command { code { (escape_invisible(command)) } }
             @if let Some(href) = &finding.href { a href=(href) { "Details" } }
         }
     }
 }
 
-fn table(table: &Table, now_ms: i64) -> Markup {
+fn render_table(table: &Table, now_ms: i64) -> Markup {
     let cells = |column: usize| table.rows.iter().filter_map(move |row| row.get(column));
     // A column without any value is left out.
     let is_shown = |column: &usize| cells(*column).any(|cell| !matches!(cell, Cell::Unknown));
@@ -175,7 +175,7 @@ fn table(table: &Table, now_ms: i64) -> Markup {
     };
     let columns = (0..table.columns.len()).filter(is_shown);
     let columns: Vec<_> = columns.map(|column| (column, class(column))).collect();
-    let number = |count: usize| grouped(i64::try_from(count).unwrap_or(i64::MAX));
+    let number = |count: usize| format_thousands(i64::try_from(count).unwrap_or(i64::MAX));
     html! {
         section.card id=(table.id) {
             table {
@@ -190,7 +190,7 @@ fn table(table: &Table, now_ms: i64) -> Markup {
                         tr {
                             @for (column, class) in &columns {
                                 td class=[class] data-label=(table.columns[*column]) {
-                                    (value(row.get(*column).unwrap_or(&Cell::Unknown), now_ms))
+                                    (render_cell(row.get(*column).unwrap_or(&Cell::Unknown), now_ms))
                                 }
                             }
                         }
@@ -210,18 +210,18 @@ fn table(table: &Table, now_ms: i64) -> Markup {
     }
 }
 
-fn value(cell: &Cell, now_ms: i64) -> Markup {
+fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
     match cell {
         Cell::Unknown => html! { span.unknown { "–" } },
-        Cell::Text(text) => html! { (visible(text)) },
-        Cell::Code(text) => html! { code { (visible(text)) } },
-        Cell::Number(number) => html! { (grouped(*number)) },
+        Cell::Text(text) => html! { (escape_invisible(text)) },
+        Cell::Code(text) => html! { code { (escape_invisible(text)) } },
+        Cell::Number(number) => html! { (format_thousands(*number)) },
         Cell::Bytes(bytes) => html! { (size(*bytes)) },
         Cell::Time(ms) => html! {
-            span.time { (clock(*ms, now_ms)) " " small { (age(*ms, now_ms)) } }
+            span.time { (format_clock(*ms, now_ms)) " " small { (format_age(*ms, now_ms)) } }
         },
         Cell::Link(text, href) => html! {
-            a href=(href) { @if text.is_empty() { "(empty)" } @else { (visible(text)) } }
+            a href=(href) { @if text.is_empty() { "(empty)" } @else { (escape_invisible(text)) } }
         },
         Cell::State(level, word) => html! { span class={ "state " (level.name()) } { (word) } },
         Cell::Replicas(replicas) => html! {

@@ -7,12 +7,14 @@ use super::site::Site;
 
 const FORMAT_VERSION: u32 = 1;
 
-pub(super) fn page(site: &Site, page: &Page, now_ms: i64) -> String {
+pub(super) fn render_page(site: &Site, page: &Page, now_ms: i64) -> String {
     let verdict = page.verdict();
     let facts = page.facts.iter();
-    let facts: Map<_, _> = facts.map(|(name, cell)| field(name, cell)).collect();
+    let facts: Map<_, _> = facts.map(|(name, cell)| field_json(name, cell)).collect();
     let tables = page.tables.iter();
-    let tables: Map<_, _> = tables.map(|one| (one.id.to_owned(), table(one))).collect();
+    let tables: Map<_, _> = tables
+        .map(|one| (one.id.to_owned(), table_json(one)))
+        .collect();
     let value = json!({
         "version": FORMAT_VERSION,
         "service": site.service,
@@ -21,7 +23,7 @@ pub(super) fn page(site: &Site, page: &Page, now_ms: i64) -> String {
         "time_ms": now_ms,
         "level": verdict.map(|(level, _)| level.name()),
         "verdict": verdict.map(|(_, sentence)| sentence),
-        "findings": Value::Array(page.findings.iter().map(finding).collect()),
+        "findings": Value::Array(page.findings.iter().map(finding_json).collect()),
         "notes": page.notes,
         "facts": Value::Object(facts),
         "data": page.data,
@@ -30,7 +32,7 @@ pub(super) fn page(site: &Site, page: &Page, now_ms: i64) -> String {
     format!("{value:#}\n")
 }
 
-fn finding(finding: &Finding) -> Value {
+fn finding_json(finding: &Finding) -> Value {
     json!({
         "id": finding.id,
         "level": finding.level.name(),
@@ -43,15 +45,15 @@ fn finding(finding: &Finding) -> Value {
     })
 }
 
-fn table(table: &Table) -> Value {
+fn table_json(table: &Table) -> Value {
     let rows = table.rows.iter().map(|row| {
         let fields = table.columns.iter().zip(row);
-        Value::Object(fields.map(|(name, cell)| field(name, cell)).collect())
+        Value::Object(fields.map(|(name, cell)| field_json(name, cell)).collect())
     });
     json!({ "total": table.total, "skipped": table.skipped, "rows": Value::Array(rows.collect()) })
 }
 
-fn field(name: &str, cell: &Cell) -> (String, Value) {
+fn field_json(name: &str, cell: &Cell) -> (String, Value) {
     let value = match cell {
         Cell::Unknown => Value::Null,
         Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.as_str().into(),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::model::{Cell, Finding, Level, Page, Table};
 use super::query::{Query, Subject};
-use super::text::{counted, on_host, ping, size};
+use super::text::{format_count, on_host, ping_command, size};
 use crate::history::Question;
 
 /// Partitions that a finding names.
@@ -135,7 +135,7 @@ impl Topic {
         }
     }
 
-    fn worst(&self) -> Health {
+    fn worst_health(&self) -> Health {
         let each = self.partitions.iter().map(|one| self.health(one));
         each.max().unwrap_or(Health::InSync)
     }
@@ -194,7 +194,7 @@ impl Cluster {
     }
 
     /// All partitions: the worst first, and of these the internal ones last.
-    fn rated(&self) -> Vec<Rated<'_>> {
+    fn partitions_by_health(&self) -> Vec<Rated<'_>> {
         let mut all = Vec::new();
         for (name, topic) in &self.topics {
             let partitions = topic.partitions.iter();
@@ -218,14 +218,14 @@ impl Cluster {
         let partitions = self.topics.values().map(|topic| topic.partitions.len());
         format!(
             "Kafka has {} up and {} in sync.",
-            counted(self.brokers.len(), "broker"),
-            counted(partitions.sum(), "partition")
+            format_count(self.brokers.len(), "broker"),
+            format_count(partitions.sum(), "partition")
         )
     }
 
     /// Adds the findings, the facts and the table of brokers to an overview.
     pub fn add_brokers(&self, query: &Query, page: &mut Page) {
-        let rated = self.rated();
+        let rated = self.partitions_by_health();
         for (id, broker) in &self.brokers {
             page.findings.extend(broker_findings(*id, broker, &rated));
         }
@@ -235,7 +235,7 @@ impl Cluster {
             let sentence = "Kafka has no controller: no partition gets a new leader.".to_owned();
             let finding = Finding::new(Level::Error, "no-controller", "", sentence);
             page.findings
-                .push(finding.command("kafka-doctor.sh".to_owned()));
+                .push(finding.with_command("kafka-doctor.sh".to_owned()));
         }
         page.findings
             .extend(partition_findings(&rated, Some("?table=trouble&page=1")));
@@ -284,8 +284,8 @@ impl Cluster {
     }
 
     /// The partitions that are not in sync, the worst first.
-    pub fn trouble_table(&self, query: &Query) -> Table {
-        let mut rated = self.rated();
+    pub fn unhealthy_table(&self, query: &Query) -> Table {
+        let mut rated = self.partitions_by_health();
         rated.retain(|(.., health)| *health != Health::InSync);
         partition_table(query, ("trouble", "Partitions with problems"), &rated, None)
     }
@@ -294,7 +294,7 @@ impl Cluster {
     pub fn topic_table(&self, query: &Query) -> Table {
         let topics = self.topics.iter();
         let mut topics: Vec<_> = topics
-            .map(|(name, topic)| (name, topic, topic.worst()))
+            .map(|(name, topic)| (name, topic, topic.worst_health()))
             .collect();
         topics.sort_by_key(|(name, _, health)| (Reverse(*health), name.starts_with("__")));
         let columns = &[
@@ -330,7 +330,7 @@ impl Cluster {
         let Some((&id, broker)) = found else {
             return Page::missing(title, "This broker is not registered, and has no replicas.");
         };
-        let mut rated = self.rated();
+        let mut rated = self.partitions_by_health();
         rated.retain(|(_, partition, _)| partition.replicas.contains(&id));
         let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
         let mut page = Page::titled(title);
@@ -464,8 +464,8 @@ fn broker_findings(id: i32, broker: &Broker, rated: &[Rated<'_>]) -> Vec<Finding
     let (name, host) = (broker.name(id), broker.host());
     let mut findings = Vec::new();
     let mut add = |level, kind, sentence, command| {
-        let finding = Finding::new(level, kind, &id.to_string(), sentence).command(command);
-        findings.push(finding.link(Subject::Broker(id.to_string()).href()));
+        let finding = Finding::new(level, kind, &id.to_string(), sentence).with_command(command);
+        findings.push(finding.with_link(Subject::Broker(id.to_string()).href()));
     };
     match broker.state {
         BrokerState::Up => {}
@@ -475,7 +475,7 @@ fn broker_findings(id: i32, broker: &Broker, rated: &[Rated<'_>]) -> Vec<Finding
                 Level::Warning,
                 "broker-silent",
                 sentence,
-                ping(host.unwrap_or_default()),
+                ping_command(host.unwrap_or_default()),
             );
         }
         BrokerState::Down => {
@@ -491,7 +491,7 @@ fn broker_findings(id: i32, broker: &Broker, rated: &[Rated<'_>]) -> Vec<Finding
                     Level::Error,
                     format!(
                         ": producers cannot write to {}",
-                        counted(stopped, "partition")
+                        format_count(stopped, "partition")
                     ),
                 ),
             };
@@ -563,13 +563,13 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
         };
         let sentence = format!(
             "{} {words}: {}{rest}.",
-            counted(count, "partition"),
+            format_count(count, "partition"),
             named.join(", ")
         );
         let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
         let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);
         let since_ms = oldest.and_then(|(_, one, _)| one.changed_ms);
-        let mut finding = Finding::new(kind.level(), id, "", sentence).since(since_ms);
+        let mut finding = Finding::new(kind.level(), id, "", sentence).with_since(since_ms);
         finding.href = href.map(str::to_owned);
         finding.question =
             oldest.map(|(topic, one, _)| Question::Topic((*topic).to_owned(), Some(one.index)));

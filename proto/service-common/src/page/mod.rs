@@ -28,4 +28,4 @@ pub use model::{Cell, Finding, Level, Page, Table};
 pub use query::{Query, Subject};
 pub use shared::Shared;
 pub use site::{Audience, Route, Site};
-pub use text::{counted, size};
+pub use text::{format_count, size};

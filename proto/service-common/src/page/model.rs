@@ -66,19 +66,19 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn command(mut self, command: String) -> Self {
+    pub fn with_command(mut self, command: String) -> Self {
         self.command = Some(command);
         self
     }
 
     #[must_use]
-    pub fn since(mut self, since_ms: Option<i64>) -> Self {
+    pub fn with_since(mut self, since_ms: Option<i64>) -> Self {
         self.since_ms = since_ms;
         self
     }
 
     #[must_use]
-    pub fn link(mut self, href: String) -> Self {
+    pub fn with_link(mut self, href: String) -> Self {
         self.href = Some(href);
         self
     }

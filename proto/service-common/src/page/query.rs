@@ -72,7 +72,7 @@ impl Query {
     /// The link to one page of a table of this subject.
     pub(super) fn href_of(&self, table: &str, page: usize) -> String {
         let table = format!("table={}&page={page}", encode(table));
-        joined(self.subject.href(), &table)
+        append_parameter(self.subject.href(), &table)
     }
 
     /// The link to this page. It reloads itself unless `is_paused`.
@@ -82,13 +82,13 @@ impl Query {
             None => self.subject.href(),
         };
         match is_paused {
-            true => joined(href, "paused"),
+            true => append_parameter(href, "paused"),
             false => href,
         }
     }
 }
 
-fn joined(href: String, parameter: &str) -> String {
+fn append_parameter(href: String, parameter: &str) -> String {
     let separator = if href.ends_with('?') { "" } else { "&" };
     href + separator + parameter
 }

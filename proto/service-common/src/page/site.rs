@@ -58,7 +58,7 @@ pub enum Route {
     Done(Response),
     /// the service fills in a page, for [`Site::respond`]
     Page(Query),
-    /// the service answers a question, for [`Site::why`]
+    /// the service answers a question, for [`Site::why_response`]
     Why(Question),
 }
 
@@ -111,12 +111,12 @@ impl Site {
         if self.audience == Audience::Off || !PATHS.contains(&path) {
             return None;
         }
-        let done = |response| Some(Route::Done(guarded(response)));
+        let done = |response| Some(Route::Done(with_security_headers(response)));
         // A foreign `Host` from loopback is a site whose name was rebound to this machine.
         let is_local =
             request.peer.ip().is_loopback() && request.is_for_localhost() && !request.is_forwarded;
         if self.audience == Audience::Local && !is_local {
-            return done(Response::new(403, TEXT, self.refusal()));
+            return done(Response::new(403, TEXT, self.remote_access_message()));
         }
         if request.method != Method::GET && request.method != Method::HEAD {
             let mut response = Response::new(405, TEXT, "use GET\n");
@@ -129,7 +129,7 @@ impl Site {
             "/status.js" => file("text/javascript; charset=utf-8", include_str!("status.js")),
             "/status.svg" => {
                 let level = request.query.first().map_or("", |(name, _)| name.as_str());
-                done(Response::new(200, "image/svg+xml", html::icon(level)))
+                done(Response::new(200, "image/svg+xml", html::favicon(level)))
             }
             "/why" => match Question::parse(&request.query) {
                 Ok(question) => Some(Route::Why(question)),
@@ -142,7 +142,7 @@ impl Site {
         }
     }
 
-    fn refusal(&self) -> String {
+    fn remote_access_message(&self) -> String {
         let Self {
             host, key, port, ..
         } = self;
@@ -153,12 +153,12 @@ impl Site {
         )
     }
 
-    pub fn why(answer: &Answer) -> Response {
-        guarded(Response::new(200, "application/json", answer.to_json()))
+    pub fn why_response(answer: &Answer) -> Response {
+        with_security_headers(Response::new(200, "application/json", answer.to_json()))
     }
 
     pub fn forbidden(sentence: &'static str) -> Response {
-        guarded(Response::new(403, TEXT, sentence))
+        with_security_headers(Response::new(403, TEXT, sentence))
     }
 
     pub fn respond(&self, query: &Query, mut page: Page) -> Response {
@@ -166,7 +166,7 @@ impl Site {
         let now_ms = i64::try_from(since_1970.unwrap_or_default().as_millis()).unwrap_or(0);
         page.findings.sort_by_key(|finding| Reverse(finding.level));
         if query.subject == Subject::Overview {
-            self.date_findings(&mut page, now_ms);
+            self.set_first_seen(&mut page, now_ms);
             if let Some(id) = &query.table {
                 page.facts.clear();
                 page.tables.retain(|table| table.id == id);
@@ -176,17 +176,21 @@ impl Site {
             }
         }
         let status = if page.is_missing { 404 } else { 200 };
-        guarded(match query.is_json {
-            true => Response::new(status, "application/json", json::page(self, &page, now_ms)),
+        with_security_headers(match query.is_json {
+            true => Response::new(
+                status,
+                "application/json",
+                json::render_page(self, &page, now_ms),
+            ),
             false => {
-                let html = html::page(self, query, &page, now_ms);
+                let html = html::render_page(self, query, &page, now_ms);
                 Response::new(status, "text/html; charset=utf-8", html)
             }
         })
     }
 
     /// Sets the time when each finding first appeared.
-    fn date_findings(&self, page: &mut Page, now_ms: i64) {
+    fn set_first_seen(&self, page: &mut Page, now_ms: i64) {
         let mut noticed = self.noticed.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = std::mem::take(&mut noticed.first_ms);
         if now_ms - std::mem::replace(&mut noticed.last_ms, now_ms) > MAX_UNWATCHED_MS {
@@ -202,7 +206,7 @@ impl Site {
 }
 
 /// Adds the headers that keep other sites and caches away from the content.
-fn guarded(mut response: Response) -> Response {
+fn with_security_headers(mut response: Response) -> Response {
     let headers = [
         ("content-security-policy", POLICY),
         ("x-content-type-options", "nosniff"),

@@ -3,7 +3,7 @@
 use crate::local_time::LocalTime;
 
 /// Replaces control characters, and those that are invisible or reorder text, with escapes such as `\u{202e}`.
-pub(super) fn visible(text: &str) -> String {
+pub(super) fn escape_invisible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
         let is_hidden = c.is_control()
@@ -18,7 +18,7 @@ pub(super) fn visible(text: &str) -> String {
 }
 
 /// `1,234,567`
-pub(super) fn grouped(number: i64) -> String {
+pub(super) fn format_thousands(number: i64) -> String {
     let digits = number.unsigned_abs().to_string();
     let mut text = String::from(if number < 0 { "-" } else { "" });
     for (at, digit) in digits.chars().enumerate() {
@@ -31,9 +31,9 @@ pub(super) fn grouped(number: i64) -> String {
 }
 
 /// `1 broker`, `3 brokers`
-pub fn counted(count: usize, noun: &str) -> String {
+pub fn format_count(count: usize, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
-    let count = grouped(i64::try_from(count).unwrap_or(i64::MAX));
+    let count = format_thousands(i64::try_from(count).unwrap_or(i64::MAX));
     format!("{count} {noun}{plural}")
 }
 
@@ -50,8 +50,8 @@ pub fn size(bytes: u64) -> String {
 }
 
 /// The local time of day, with the date unless it is today's.
-pub(super) fn clock(ms: i64, now_ms: i64) -> String {
-    let (at, now) = (LocalTime::at(ms), LocalTime::at(now_ms));
+pub(super) fn format_clock(ms: i64, now_ms: i64) -> String {
+    let (at, now) = (LocalTime::from_millis(ms), LocalTime::from_millis(now_ms));
     let time = format!("{:02}:{:02}:{:02}", at.hour, at.minute, at.second);
     match (at.year, at.month, at.day) == (now.year, now.month, now.day) {
         true => time,
@@ -60,7 +60,7 @@ pub(super) fn clock(ms: i64, now_ms: i64) -> String {
 }
 
 /// `3 min ago`
-pub(super) fn age(ms: i64, now_ms: i64) -> String {
+pub(super) fn format_age(ms: i64, now_ms: i64) -> String {
     let seconds = now_ms.abs_diff(ms) / 1000;
     let span = match seconds {
         ..120 => format!("{seconds} s"),
@@ -91,7 +91,7 @@ pub(super) fn on_host(host: Option<&str>, command: &str) -> String {
 }
 
 /// The command that shows whether a machine is on the network.
-pub(super) fn ping(host: &str) -> String {
+pub(super) fn ping_command(host: &str) -> String {
     format!("ping -c 3 {}", if is_plain(host) { host } else { "HOST" })
 }
 
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn numbers_and_sizes_are_short() {
-        let numbers = [0, 999, 1000, -1_234_567].map(grouped);
+        let numbers = [0, 999, 1000, -1_234_567].map(format_thousands);
         assert_eq!(numbers, ["0", "999", "1,000", "-1,234,567"]);
         let sizes = [0, 1023, 1536, 27 << 30, u64::MAX].map(size);
         assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "27 GiB", "15 EiB"]);

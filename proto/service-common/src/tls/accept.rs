@@ -88,11 +88,11 @@ impl Acceptor {
     ) -> Result<Self, String> {
         let place_wanted = limit.is_none().then(Notify::new);
         let limit = limit.unwrap_or(MAX_HANDSHAKES).min(MAX_HANDSHAKES);
-        let live = Live::new(name, settings, Settings::server)?;
+        let live = Live::new(name, settings, Settings::server_config)?;
         let (arithmetic, jobs) = mpsc::channel(MAX_HANDSHAKES);
         std::thread::Builder::new()
             .name("tls".to_owned())
-            .spawn(|| calculate(jobs))
+            .spawn(|| run_handshake_jobs(jobs))
             .map_err(|error| format!("cannot start the thread for handshakes: {error}"))?;
         Ok(Self {
             live: Arc::new(live),
@@ -105,15 +105,15 @@ impl Acceptor {
         })
     }
 
-    /// The settings and certificates. [`Live::watch`] keeps them up to date.
+    /// The settings and certificates. [`Live::spawn_reloader`] keeps them up to date.
     pub fn live(&self) -> &Arc<Live<ServerConfig>> {
         &self.live
     }
 
     /// Does the handshake on a socket from which nothing was read yet.
     pub async fn accept(&self, stream: &TcpStream) -> Result<Accepted, Refusal> {
-        let _place = self.take_place().await.ok_or(Refusal::Crowded)?;
-        match tokio::time::timeout(MAX_DURATION, self.shake_hands(stream)).await {
+        let _place = self.acquire_permit().await.ok_or(Refusal::Crowded)?;
+        match tokio::time::timeout(MAX_DURATION, self.handshake(stream)).await {
             Ok(accepted) => accepted,
             Err(_) => Err(Refusal::Failed(format!(
                 "its handshake took longer than {} s",
@@ -122,7 +122,7 @@ impl Acceptor {
         }
     }
 
-    async fn take_place(&self) -> Option<SemaphorePermit<'_>> {
+    async fn acquire_permit(&self) -> Option<SemaphorePermit<'_>> {
         if let Ok(place) = self.places.try_acquire() {
             return Some(place);
         }
@@ -132,7 +132,7 @@ impl Acceptor {
     }
 
     /// Returns when the calling handshake has stalled, and another client needs its place.
-    async fn replaced(&self) {
+    async fn wait_for_eviction(&self) {
         let Some(wanted) = &self.place_wanted else {
             return std::future::pending().await;
         };
@@ -146,18 +146,18 @@ impl Acceptor {
         }
     }
 
-    async fn shake_hands(&self, stream: &TcpStream) -> Result<Accepted, Refusal> {
-        let broken = |error: Error| Refusal::Failed(self.explain(&error));
+    async fn handshake(&self, stream: &TcpStream) -> Result<Accepted, Refusal> {
+        let broken = |error: Error| Refusal::Failed(self.explain_error(&error));
         let mut records = Box::new(Records::new(self.live.config()).map_err(broken)?);
         let mut is_first = true;
         loop {
             let received = tokio::select! {
                 biased;
                 received = self.read(stream, is_first) => received?,
-                () = self.replaced() => return Err(Refusal::Crowded),
+                () = self.wait_for_eviction() => return Err(Refusal::Crowded),
             };
             if is_first && received[0] != HANDSHAKE {
-                return Err(Refusal::Failed(without_tls(&received)));
+                return Err(Refusal::Failed(plain_text_message(&received)));
             }
             is_first = false;
             let (done, result) = oneshot::channel();
@@ -246,7 +246,7 @@ impl Acceptor {
     }
 
     /// A failed handshake in words that say what to do.
-    fn explain(&self, error: &Error) -> String {
+    fn explain_error(&self, error: &Error) -> String {
         let settings = self.live.settings();
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) => {
@@ -265,7 +265,12 @@ impl Acceptor {
                 | AlertDescription::CertificateUnknown
                 | AlertDescription::CertificateExpired),
             ) => {
-                let own: Vec<String> = self.live.certificates().iter().map(named).collect();
+                let own: Vec<String> = self
+                    .live
+                    .certificates()
+                    .iter()
+                    .map(describe_certificate)
+                    .collect();
                 format!(
                     "it refused this server's certificate {} ({alert:?}): its trust store lacks the issuer, or it \
                      calls this server by another name",
@@ -299,12 +304,12 @@ impl Acceptor {
     }
 
     /// Handshakes that are under way.
-    pub fn handshakes(&self) -> usize {
+    pub fn pending_handshakes(&self) -> usize {
         self.limit - self.places.available_permits()
     }
 }
 
-fn named(own: &certificate::Summary) -> String {
+fn describe_certificate(own: &certificate::Summary) -> String {
     match own.names.is_empty() {
         true => own.subject.clone(),
         false => format!("{} for {}", own.subject, own.names.join(", ")),
@@ -332,7 +337,7 @@ pub fn is_tls(first: u8) -> bool {
     first == HANDSHAKE
 }
 
-fn without_tls(received: &[u8]) -> String {
+fn plain_text_message(received: &[u8]) -> String {
     let what = match received {
         [
             b'A'..=b'Z',
@@ -347,7 +352,7 @@ fn without_tls(received: &[u8]) -> String {
 }
 
 /// Does the arithmetic of all handshakes, one after the other.
-fn calculate(mut jobs: mpsc::Receiver<Job>) {
+fn run_handshake_jobs(mut jobs: mpsc::Receiver<Job>) {
     while let Some(job) = jobs.blocking_recv() {
         let Job {
             mut records,

@@ -49,7 +49,7 @@ pub struct Summary {
 
 impl Summary {
     /// `None` where the bytes are no certificate.
-    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+    pub fn parse(certificate: &CertificateDer<'_>) -> Option<Self> {
         let fields = Fields::read(certificate)?;
         let (mut hosts, addresses) = fields.names();
         if hosts.is_empty() {
@@ -57,15 +57,15 @@ impl Summary {
         }
         let addresses = addresses.iter().map(IpAddr::to_string);
         Some(Self {
-            subject: name::text(fields.subject),
-            issuer: name::text(fields.issuer),
+            subject: name::format_name(fields.subject),
+            issuer: name::format_name(fields.issuer),
             names: hosts.into_iter().chain(addresses).collect(),
             not_after: fields.not_after,
         })
     }
 
     /// Whether clients that call a server by this name or address accept the certificate.
-    pub fn is_for(&self, host: &str) -> bool {
+    pub fn matches_host(&self, host: &str) -> bool {
         match host.parse::<IpAddr>() {
             Ok(wanted) => self.names.iter().any(|name| name.parse() == Ok(wanted)),
             Err(_) => self.names.iter().any(|name| matches(host, name)),
@@ -80,31 +80,31 @@ impl Summary {
 
 /// The subject of a certificate, as Java prints it.
 pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
-    Fields::read(certificate).map(|fields| name::text(fields.subject))
+    Fields::read(certificate).map(|fields| name::format_name(fields.subject))
 }
 
 impl<'a> Fields<'a> {
     pub(super) fn read(der: &'a [u8]) -> Option<Self> {
-        let mut certificate = Der(der).sequence()?;
+        let mut certificate = Der(der).read_sequence()?;
         let signed = certificate.next().filter(|value| value.tag == SEQUENCE)?;
-        let algorithm = certificate.expect(SEQUENCE)?;
-        let signature = certificate.expect(BIT_STRING)?.get(1..)?;
+        let algorithm = certificate.expect_tag(SEQUENCE)?;
+        let signature = certificate.expect_tag(BIT_STRING)?.get(1..)?;
         let mut fields = Der(signed.content);
-        let version = match fields.optional(CONTEXT) {
-            Some(version) => Der(version).number()?,
+        let version = match fields.read_optional(CONTEXT) {
+            Some(version) => Der(version).read_number()?,
             None => 0,
         };
-        fields.expect(INTEGER)?;
-        fields.expect(SEQUENCE)?;
+        fields.expect_tag(INTEGER)?;
+        fields.expect_tag(SEQUENCE)?;
         let issuer = fields.next()?.whole;
-        let mut validity = fields.sequence()?;
-        let not_before = seconds(validity.next()?)?;
-        let not_after = seconds(validity.next()?)?;
+        let mut validity = fields.read_sequence()?;
+        let not_before = parse_time(validity.next()?)?;
+        let not_after = parse_time(validity.next()?)?;
         let subject = fields.next()?.whole;
         let public_key = fields.next()?.whole;
         let extensions = fields.find(|value| value.tag == CONTEXT | 3);
         let extensions = match extensions {
-            Some(extensions) => Der(extensions.content).expect(SEQUENCE)?,
+            Some(extensions) => Der(extensions.content).expect_tag(SEQUENCE)?,
             None => &[],
         };
         Some(Self {
@@ -124,11 +124,11 @@ impl<'a> Fields<'a> {
     fn extension(&self, oid: &[u8]) -> Option<&'a [u8]> {
         Der(self.extensions).find_map(|extension| {
             let mut fields = Der(extension.content);
-            if fields.expect(OID)? != oid {
+            if fields.expect_tag(OID)? != oid {
                 return None;
             }
-            fields.optional(BOOLEAN);
-            fields.expect(OCTET_STRING)
+            fields.read_optional(BOOLEAN);
+            fields.expect_tag(OCTET_STRING)
         })
     }
 
@@ -138,13 +138,13 @@ impl<'a> Fields<'a> {
             return self.issuer == self.subject;
         }
         let constraints = self.extension(&BASIC_CONSTRAINTS);
-        let constraints = constraints.and_then(|value| Der(value).sequence());
+        let constraints = constraints.and_then(|value| Der(value).read_sequence());
         let is_ca = constraints
-            .and_then(|mut fields| fields.optional(BOOLEAN))
+            .and_then(|mut fields| fields.read_optional(BOOLEAN))
             .is_some_and(|flag| flag != [0]);
         // The sixth bit, keyCertSign.
         let may_sign = self.extension(&KEY_USAGE).is_none_or(|usage| {
-            let bits = Der(usage).expect(BIT_STRING);
+            let bits = Der(usage).expect_tag(BIT_STRING);
             bits.is_some_and(|bits| bits.get(1).is_some_and(|byte| byte & 0x04 != 0))
         });
         is_ca && may_sign
@@ -152,20 +152,20 @@ impl<'a> Fields<'a> {
 
     /// Algorithm and bits of the public key.
     pub(super) fn key(&self) -> Option<(&'a [u8], &'a [u8])> {
-        let mut fields = Der(self.public_key).sequence()?;
-        let algorithm = fields.expect(SEQUENCE)?;
-        Some((algorithm, fields.expect(BIT_STRING)?.get(1..)?))
+        let mut fields = Der(self.public_key).read_sequence()?;
+        let algorithm = fields.expect_tag(SEQUENCE)?;
+        Some((algorithm, fields.expect_tag(BIT_STRING)?.get(1..)?))
     }
 
     /// Host names and addresses of the extension for them.
     fn names(&self) -> (Vec<String>, Vec<IpAddr>) {
         let (mut hosts, mut addresses) = (Vec::new(), Vec::new());
         let names = self.extension(&ALTERNATIVE_NAMES);
-        let names = names.and_then(|value| Der(value).sequence());
+        let names = names.and_then(|value| Der(value).read_sequence());
         for name in names.into_iter().flatten() {
             match (name.tag, name.content) {
                 (DNS_NAME, host) => hosts.push(String::from_utf8_lossy(host).into_owned()),
-                (ADDRESS, bytes) => addresses.extend(address(bytes)),
+                (ADDRESS, bytes) => addresses.extend(parse_address(bytes)),
                 _ => {}
             }
         }
@@ -174,7 +174,7 @@ impl<'a> Fields<'a> {
 
     /// Whether it is for a server that clients call `host`. The common name counts where there are no other
     /// names.
-    pub(super) fn is_for(&self, host: &str) -> bool {
+    pub(super) fn matches_host(&self, host: &str) -> bool {
         let (hosts, addresses) = self.names();
         let common_name = || name::common_name(self.subject);
         if let Ok(wanted) = host.parse::<IpAddr>() {
@@ -207,7 +207,7 @@ fn matches(host: &str, pattern: &str) -> bool {
         && covered.is_some_and(|c| !c.is_empty() && !c.contains('.'))
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn parse_address(bytes: &[u8]) -> Option<IpAddr> {
     match bytes.len() {
         4 => Some(Ipv4Addr::from(<[u8; 4]>::try_from(bytes).ok()?).into()),
         16 => Some(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?).into()),
@@ -216,7 +216,7 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
 }
 
 /// `UTCTime` (two digits of the year) or `GeneralizedTime`, in seconds since 1970.
-fn seconds(time: Value<'_>) -> Option<i64> {
+fn parse_time(time: Value<'_>) -> Option<i64> {
     let text = std::str::from_utf8(time.content).ok()?.strip_suffix('Z')?;
     if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn times_are_seconds_since_1970() {
         let time = |tag, text: &'static str| {
-            seconds(Value {
+            parse_time(Value {
                 tag,
                 content: text.as_bytes(),
                 whole: &[],

@@ -26,28 +26,28 @@ pub struct Connector(Arc<Live<ClientConfig>>);
 impl Connector {
     /// Reads the stores. `name` begins log lines.
     pub fn new(name: impl Into<String>, settings: Settings) -> Result<Self, String> {
-        Live::new(name, settings, Settings::client).map(|live| Self(Arc::new(live)))
+        Live::new(name, settings, Settings::client_config).map(|live| Self(Arc::new(live)))
     }
 
-    /// The settings and certificates. [`Live::watch`] keeps them up to date.
+    /// The settings and certificates. [`Live::spawn_reloader`] keeps them up to date.
     pub fn live(&self) -> &Arc<Live<ClientConfig>> {
         &self.0
     }
 
     /// Does the handshake with a server that was called by the name `host`. The caller limits the time.
     pub async fn connect(&self, host: &str, stream: TcpStream) -> io::Result<Stream> {
-        let name = name_of(host)?;
+        let name = server_name(host)?;
         let connector = TlsConnector::from(self.0.config());
         match connector.connect(name, stream).await {
             Ok(stream) => Ok(Stream::Tls(Box::new(stream))),
-            Err(error) => Err(explained(error)),
+            Err(error) => Err(explain_error(error)),
         }
     }
 
     /// Does the handshake as [`Self::connect`], for a connection that any thread may write.
-    pub async fn share(&self, host: &str, stream: TcpStream) -> io::Result<Duplex> {
-        let broken = |error| explained(io::Error::new(io::ErrorKind::InvalidData, error));
-        let records = Records::client(self.0.config(), name_of(host)?);
+    pub async fn connect_duplex(&self, host: &str, stream: TcpStream) -> io::Result<Duplex> {
+        let broken = |error| explain_error(io::Error::new(io::ErrorKind::InvalidData, error));
+        let records = Records::client(self.0.config(), server_name(host)?);
         let mut records = Box::new(records.map_err(broken)?);
         let mut received = BytesMut::new();
         let mut socket = Duplex::plain(stream);
@@ -62,23 +62,23 @@ impl Connector {
                     sent?;
                     return Ok(socket.with_records(records, &plain));
                 }
-                Progress::Closed => return Err(explained(io::ErrorKind::UnexpectedEof.into())),
+                Progress::Closed => return Err(explain_error(io::ErrorKind::UnexpectedEof.into())),
             }
             received.clear();
             if socket.read_buf(&mut received).await? == 0 {
-                return Err(explained(io::ErrorKind::UnexpectedEof.into()));
+                return Err(explain_error(io::ErrorKind::UnexpectedEof.into()));
             }
         }
     }
 }
 
-fn name_of(host: &str) -> io::Result<ServerName<'static>> {
+fn server_name(host: &str) -> io::Result<ServerName<'static>> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     ServerName::try_from(bare.to_owned())
         .map_err(|_| io::Error::other(format!("{host} is no host name that TLS can check")))
 }
 
-fn explained(error: io::Error) -> io::Error {
+fn explain_error(error: io::Error) -> io::Error {
     let cause = error
         .get_ref()
         .and_then(|cause| cause.downcast_ref::<Error>());
@@ -131,7 +131,7 @@ impl AsyncRead for Stream {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
             Self::Tls(stream) => match Pin::new(stream).poll_read(context, buffer) {
-                Poll::Ready(Err(error)) => Poll::Ready(Err(explained(error))),
+                Poll::Ready(Err(error)) => Poll::Ready(Err(explain_error(error))),
                 ready => ready,
             },
         }

@@ -40,27 +40,27 @@ impl<'a> Iterator for Der<'a> {
 
 impl<'a> Der<'a> {
     /// The content of the next value, which must have this tag.
-    pub(super) fn expect(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(super) fn expect_tag(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.next()
             .filter(|value| value.tag == tag)
             .map(|value| value.content)
     }
 
     /// The content of the next value if it has this tag; otherwise it stays.
-    pub(super) fn optional(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(super) fn read_optional(&mut self, tag: u8) -> Option<&'a [u8]> {
         (self.0.first() == Some(&tag))
-            .then(|| self.expect(tag))
+            .then(|| self.expect_tag(tag))
             .flatten()
     }
 
     /// The values inside the next one, which must be a sequence.
-    pub(super) fn sequence(&mut self) -> Option<Self> {
-        self.expect(SEQUENCE).map(Self)
+    pub(super) fn read_sequence(&mut self) -> Option<Self> {
+        self.expect_tag(SEQUENCE).map(Self)
     }
 
     /// A number from 0 to `u32::MAX`.
-    pub(super) fn number(&mut self) -> Option<u32> {
-        let bytes = self.expect(INTEGER)?;
+    pub(super) fn read_number(&mut self) -> Option<u32> {
+        let bytes = self.expect_tag(INTEGER)?;
         let significant = bytes.iter().skip_while(|byte| **byte == 0);
         if bytes.is_empty() || bytes[0] & 0x80 != 0 || significant.clone().count() > 4 {
             return None;
@@ -69,7 +69,7 @@ impl<'a> Der<'a> {
     }
 
     /// The bytes of an octet string, which BER may have in pieces.
-    pub(super) fn octets(&mut self) -> Option<Cow<'a, [u8]>> {
+    pub(super) fn read_octets(&mut self) -> Option<Cow<'a, [u8]>> {
         self.next()?.octets(OCTET_STRING)
     }
 }
@@ -130,7 +130,7 @@ fn read(bytes: &[u8], depth: usize) -> Option<(Value<'_>, &[u8])> {
 }
 
 /// A value of this tag with this content.
-pub(super) fn wrap(tag: u8, content: &[u8]) -> Vec<u8> {
+pub(super) fn encode_value(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = content.len();
     let mut out = vec![tag];
     match length {
@@ -147,7 +147,7 @@ pub(super) fn wrap(tag: u8, content: &[u8]) -> Vec<u8> {
 }
 
 /// `1.2.840.113549.1.9.1`
-pub(super) fn dotted(oid: &[u8]) -> String {
+pub(super) fn format_oid(oid: &[u8]) -> String {
     let mut numbers: Vec<u64> = Vec::new();
     let mut number = 0u64;
     for byte in oid {
@@ -173,16 +173,16 @@ mod tests {
     fn values_come_back_as_they_were_wrapped() {
         for length in [0, 1, 127, 128, 255, 256, 70_000] {
             let content = vec![7; length];
-            let whole = wrap(OCTET_STRING, &content);
+            let whole = encode_value(OCTET_STRING, &content);
             let mut der = Der(&whole);
-            assert_eq!(der.expect(OCTET_STRING), Some(&content[..]));
+            assert_eq!(der.expect_tag(OCTET_STRING), Some(&content[..]));
             assert!(der.next().is_none());
         }
         assert_eq!(
-            dotted(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d]),
+            format_oid(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d]),
             "1.2.840.113549"
         );
-        assert_eq!(dotted(&[0x55, 4, 3]), "2.5.4.3");
+        assert_eq!(format_oid(&[0x55, 4, 3]), "2.5.4.3");
     }
 
     #[test]
@@ -190,8 +190,8 @@ mod tests {
         // A constructed octet string without a length: two pieces and an end.
         let bytes = [0x24, 0x80, 4, 2, 1, 2, 4, 1, 3, 0, 0, 2, 1, 9];
         let mut der = Der(&bytes);
-        assert_eq!(der.octets().as_deref(), Some(&[1, 2, 3][..]));
-        assert_eq!(der.number(), Some(9));
+        assert_eq!(der.read_octets().as_deref(), Some(&[1, 2, 3][..]));
+        assert_eq!(der.read_number(), Some(9));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::der::{Der, OCTET_STRING, SEQUENCE};
-use super::store::{KeyEntry, OTHER_KEY_PASSWORD, Reason, Store, damaged, wrong_password};
+use super::store::{KeyEntry, OTHER_KEY_PASSWORD, Reason, Store, damaged_message, wrong_password};
 
 /// Java puts this behind the password for the checksum of the file.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
@@ -17,31 +17,34 @@ pub(super) fn read(
     password: Option<&str>,
     key_password: &str,
 ) -> Result<Store, Reason> {
-    let at = bytes.len().checked_sub(CHECKSUM).ok_or_else(damaged)?;
+    let at = bytes
+        .len()
+        .checked_sub(CHECKSUM)
+        .ok_or_else(damaged_message)?;
     let (content, checksum) = bytes.split_at(at);
     if let Some(password) = password {
         if sha1(&[&utf16(password), WHITENER, content]) != checksum {
             return Err(wrong_password());
         }
     }
-    let mut input = Input(content.get(4..).ok_or_else(damaged)?);
-    entries(&mut input, key_password).unwrap_or_else(|| Err(damaged()))
+    let mut input = Input(content.get(4..).ok_or_else(damaged_message)?);
+    read_entries(&mut input, key_password).unwrap_or_else(|| Err(damaged_message()))
 }
 
 /// `None` where the bytes end early.
-fn entries(input: &mut Input<'_>, key_password: &str) -> Option<Result<Store, Reason>> {
+fn read_entries(input: &mut Input<'_>, key_password: &str) -> Option<Result<Store, Reason>> {
     let mut store = Store::default();
-    let version = input.number()?;
-    for _ in 0..input.number()? {
-        let kind = input.number()?;
-        let _alias = input.text()?;
+    let version = input.read_u32()?;
+    for _ in 0..input.read_u32()? {
+        let kind = input.read_u32()?;
+        let _alias = input.read_utf()?;
         let _created = input.take(8)?;
         match kind {
             KEY => {
-                let encrypted = input.block()?;
+                let encrypted = input.read_block()?;
                 let mut chain = Vec::new();
-                for _ in 0..input.number()? {
-                    chain.push(input.certificate(version)?);
+                for _ in 0..input.read_u32()? {
+                    chain.push(input.read_certificate(version)?);
                 }
                 match decrypt(encrypted, key_password) {
                     Some(key) => store.keys.push(KeyEntry {
@@ -53,7 +56,7 @@ fn entries(input: &mut Input<'_>, key_password: &str) -> Option<Result<Store, Re
                     }
                 }
             }
-            TRUSTED => store.trusted.push(input.certificate(version)?),
+            TRUSTED => store.trusted.push(input.read_certificate(version)?),
             _ => return None,
         }
     }
@@ -69,33 +72,33 @@ impl<'a> Input<'a> {
         Some(taken)
     }
 
-    fn number(&mut self) -> Option<u32> {
+    fn read_u32(&mut self) -> Option<u32> {
         Some(u32::from_be_bytes(self.take(4)?.try_into().ok()?))
     }
 
-    fn text(&mut self) -> Option<&'a [u8]> {
+    fn read_utf(&mut self) -> Option<&'a [u8]> {
         let length = u16::from_be_bytes(self.take(2)?.try_into().ok()?);
         self.take(usize::from(length))
     }
 
-    fn block(&mut self) -> Option<&'a [u8]> {
-        let length = self.number()?;
+    fn read_block(&mut self) -> Option<&'a [u8]> {
+        let length = self.read_u32()?;
         self.take(usize::try_from(length).ok()?)
     }
 
-    fn certificate(&mut self, version: u32) -> Option<CertificateDer<'static>> {
+    fn read_certificate(&mut self, version: u32) -> Option<CertificateDer<'static>> {
         if version > 1 {
-            self.text()?;
+            self.read_utf()?;
         }
-        Some(CertificateDer::from(self.block()?.to_vec()))
+        Some(CertificateDer::from(self.read_block()?.to_vec()))
     }
 }
 
 /// The key that this password opens: bytes mixed with a chain of hashes that begins with a salt.
 fn decrypt(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
-    let mut info = Der(encrypted).sequence()?;
-    info.expect(SEQUENCE)?;
-    let data = info.expect(OCTET_STRING)?;
+    let mut info = Der(encrypted).read_sequence()?;
+    info.expect_tag(SEQUENCE)?;
+    let data = info.expect_tag(OCTET_STRING)?;
     let (salt, rest) = data.split_at_checked(CHECKSUM)?;
     let (mixed, checksum) = rest.split_at_checked(rest.len().checked_sub(CHECKSUM)?)?;
     let password = utf16(password);

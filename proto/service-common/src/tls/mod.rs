@@ -47,13 +47,13 @@ pub use certificate::{Summary, subject};
 pub use connect::{Connector, Stream};
 pub use duplex::{Duplex, read_buf, write_all};
 pub use records::{Progress, Records};
-pub use reload::{Live, ending};
+pub use reload::{Live, describe_expiry};
 pub use settings::{ClientAuth, Password, Settings, Source, StoreSettings};
 pub use store::{KeyEntry, Store};
 pub use wire::{Received, Wire};
 
 /// The day of a time in seconds since 1970, in UTC: `2027-03-31`.
-pub fn day(seconds: i64) -> String {
+pub fn format_date(seconds: i64) -> String {
     jiff::Timestamp::from_second(seconds).map_or_else(
         |_| "a far day".to_owned(),
         |time| time.strftime("%Y-%m-%d").to_string(),

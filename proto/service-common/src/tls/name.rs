@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::der::{Der, OID, SEQUENCE, SET, dotted};
+use super::der::{Der, OID, SEQUENCE, SET, format_oid};
 
 /// Attributes that Java names in RFC 2253 text. All others are numbers, with their value in hexadecimal.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -41,12 +41,14 @@ const LATIN_STRINGS: [u8; 4] = [19, 20, 22, 27];
 const BMP_STRING: u8 = 30;
 
 /// The text of a name's DER: `CN=a,O=b,C=DE`, its last part first.
-pub fn text(name: &[u8]) -> String {
+pub fn format_name(name: &[u8]) -> String {
     let mut parts = Vec::new();
-    let relative = Der(name).sequence().into_iter().flatten();
+    let relative = Der(name).read_sequence().into_iter().flatten();
     for part in relative.filter(|value| value.tag == SET) {
         let attributes = Der(part.content).filter(|value| value.tag == SEQUENCE);
-        let attributes: Vec<String> = attributes.filter_map(|a| attribute(a.content)).collect();
+        let attributes: Vec<String> = attributes
+            .filter_map(|a| format_attribute(a.content))
+            .collect();
         parts.push(attributes.join("+"));
     }
     parts.reverse();
@@ -55,33 +57,35 @@ pub fn text(name: &[u8]) -> String {
 
 /// The last common name, which names a host where there are no other names.
 pub(super) fn common_name(name: &[u8]) -> Option<String> {
-    let parts = Der(name).sequence()?;
+    let parts = Der(name).read_sequence()?;
     let attributes = parts.flat_map(|part| Der(part.content));
     let values = attributes.filter_map(|attribute| {
         let mut fields = Der(attribute.content);
-        let is_cn = fields.expect(OID)? == [0x55, 4, 3];
+        let is_cn = fields.expect_tag(OID)? == [0x55, 4, 3];
         let value = fields.next()?;
-        is_cn.then(|| string(value.tag, value.content)).flatten()
+        is_cn
+            .then(|| decode_string(value.tag, value.content))
+            .flatten()
     });
     values.last()
 }
 
-fn attribute(content: &[u8]) -> Option<String> {
+fn format_attribute(content: &[u8]) -> Option<String> {
     let mut fields = Der(content);
-    let kind = dotted(fields.expect(OID)?);
+    let kind = format_oid(fields.expect_tag(OID)?);
     let value = fields.next()?;
     let word = KEYWORDS.iter().find(|(oid, _)| *oid == kind);
-    let (Some((_, word)), Some(text)) = (word, string(value.tag, value.content)) else {
+    let (Some((_, word)), Some(text)) = (word, decode_string(value.tag, value.content)) else {
         let mut out = format!("{}=#", word.map_or(kind.as_str(), |(_, word)| word));
         for byte in value.whole {
             let _ = write!(out, "{byte:02x}");
         }
         return Some(out);
     };
-    Some(format!("{word}={}", escaped(&text)))
+    Some(format!("{word}={}", escape_value(&text)))
 }
 
-fn string(tag: u8, content: &[u8]) -> Option<String> {
+fn decode_string(tag: u8, content: &[u8]) -> Option<String> {
     match tag {
         UTF8_STRING => Some(String::from_utf8_lossy(content).into_owned()),
         BMP_STRING => {
@@ -96,7 +100,7 @@ fn string(tag: u8, content: &[u8]) -> Option<String> {
     }
 }
 
-fn escaped(text: &str) -> String {
+fn escape_value(text: &str) -> String {
     let is_blank = |c: char| matches!(c, ' ' | '\r');
     let begin = text.len() - text.trim_start_matches(is_blank).len();
     let end = text.trim_end_matches(is_blank).len();

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::der::{CONTEXT, Der, OCTET_STRING, OID, SEQUENCE, SET, dotted};
+use super::der::{CONTEXT, Der, OCTET_STRING, OID, SEQUENCE, SET, format_oid};
 use super::pbe;
-use super::store::{KeyEntry, Reason, Store, chain_of, damaged, wrong_password};
+use super::store::{KeyEntry, Reason, Store, build_chain, damaged_message, wrong_password};
 
 const DATA: &str = "1.2.840.113549.1.7.1";
 const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
@@ -36,12 +36,13 @@ pub(super) fn read(bytes: &[u8], password: &str, key_password: &str) -> Result<S
         "is no PKCS12 store (BCFKS is not read: convert it to PKCS12 with keytool -importkeystore)"
             .to_owned()
     };
-    let mut file = Der(bytes).sequence().ok_or_else(not_read)?;
-    if file.number() != Some(3) {
+    let mut file = Der(bytes).read_sequence().ok_or_else(not_read)?;
+    if file.read_number() != Some(3) {
         return Err(not_read());
     }
-    let content = content(file.sequence().ok_or_else(damaged)?, DATA).ok_or_else(damaged)?;
-    if let Some(mac) = file.sequence() {
+    let content = read_content(file.read_sequence().ok_or_else(damaged_message)?, DATA)
+        .ok_or_else(damaged_message)?;
+    if let Some(mac) = file.read_sequence() {
         if let Some(is_authentic) = pbe::is_authentic(mac, &content, password) {
             if !is_authentic? {
                 return Err(wrong_password());
@@ -49,12 +50,12 @@ pub(super) fn read(bytes: &[u8], password: &str, key_password: &str) -> Result<S
         }
     }
     let mut bags = Bags::default();
-    for part in Der(&content).sequence().ok_or_else(damaged)? {
+    for part in Der(&content).read_sequence().ok_or_else(damaged_message)? {
         let mut kind = Der(part.content);
-        let kind = dotted(kind.expect(OID).ok_or_else(damaged)?);
+        let kind = format_oid(kind.expect_tag(OID).ok_or_else(damaged_message)?);
         let safe = match kind.as_str() {
-            DATA => self::content(Der(part.content), DATA).ok_or_else(damaged)?,
-            ENCRYPTED_DATA => Cow::Owned(decrypted(part.content, password)?),
+            DATA => self::read_content(Der(part.content), DATA).ok_or_else(damaged_message)?,
+            ENCRYPTED_DATA => Cow::Owned(decrypt_content(part.content, password)?),
             _ => return Err("is encrypted for a certificate, which is not read".to_owned()),
         };
         bags.read(&safe, key_password, 0)?;
@@ -63,42 +64,42 @@ pub(super) fn read(bytes: &[u8], password: &str, key_password: &str) -> Result<S
 }
 
 /// The octets of a `ContentInfo` of this kind.
-fn content<'a>(mut info: Der<'a>, kind: &str) -> Option<Cow<'a, [u8]>> {
-    if dotted(info.expect(OID)?) != kind {
+fn read_content<'a>(mut info: Der<'a>, kind: &str) -> Option<Cow<'a, [u8]>> {
+    if format_oid(info.expect_tag(OID)?) != kind {
         return None;
     }
-    Der(info.expect(CONTEXT)?).octets()
+    Der(info.expect_tag(CONTEXT)?).read_octets()
 }
 
-fn decrypted(info: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
+fn decrypt_content(info: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
     let encrypted = || {
         let mut info = Der(info);
-        info.expect(OID)?;
-        let mut data = Der(info.expect(CONTEXT)?).sequence()?;
-        data.number()?;
-        let mut content = data.sequence()?;
-        content.expect(OID)?;
-        let scheme = content.sequence()?;
+        info.expect_tag(OID)?;
+        let mut data = Der(info.expect_tag(CONTEXT)?).read_sequence()?;
+        data.read_number()?;
+        let mut content = data.read_sequence()?;
+        content.expect_tag(OID)?;
+        let scheme = content.read_sequence()?;
         // Implicitly tagged: the tag stands in the place of an octet string's.
         let bytes = content.next()?.octets(0x80)?;
         Some((scheme, bytes))
     };
-    let (scheme, bytes) = encrypted().ok_or_else(damaged)?;
+    let (scheme, bytes) = encrypted().ok_or_else(damaged_message)?;
     pbe::decrypt(scheme, &bytes, password)
 }
 
 impl Bags {
     fn read(&mut self, safe: &[u8], key_password: &str, depth: usize) -> Result<(), Reason> {
         if depth > MAX_DEPTH {
-            return Err(damaged());
+            return Err(damaged_message());
         }
-        for bag in Der(safe).sequence().ok_or_else(damaged)? {
+        for bag in Der(safe).read_sequence().ok_or_else(damaged_message)? {
             let mut fields = Der(bag.content);
-            let kind = dotted(fields.expect(OID).ok_or_else(damaged)?);
-            let value = fields.expect(CONTEXT).ok_or_else(damaged)?;
-            let attributes = fields.optional(SET).unwrap_or_default();
-            let key_id = attribute(attributes, LOCAL_KEY_ID);
-            let key_id = key_id.and_then(|mut value| value.expect(OCTET_STRING));
+            let kind = format_oid(fields.expect_tag(OID).ok_or_else(damaged_message)?);
+            let value = fields.expect_tag(CONTEXT).ok_or_else(damaged_message)?;
+            let attributes = fields.read_optional(SET).unwrap_or_default();
+            let key_id = find_attribute(attributes, LOCAL_KEY_ID);
+            let key_id = key_id.and_then(|mut value| value.expect_tag(OCTET_STRING));
             let key_id = key_id.map(<[u8]>::to_vec);
             match kind.as_str() {
                 KEY_BAG => self.keys.push((value.to_vec(), key_id)),
@@ -107,11 +108,11 @@ impl Bags {
                         .push((pbe::decrypt_key(value, key_password)?, key_id));
                 }
                 CERTIFICATE_BAG => {
-                    let der = certificate(value).ok_or_else(damaged)?;
+                    let der = read_certificate(value).ok_or_else(damaged_message)?;
                     self.certificates.push(Certificate {
                         der,
                         key_id,
-                        is_trusted: attribute(attributes, TRUSTED_KEY_USAGE).is_some(),
+                        is_trusted: find_attribute(attributes, TRUSTED_KEY_USAGE).is_some(),
                     });
                 }
                 NESTED_BAG => self.read(value, key_password, depth + 1)?,
@@ -131,7 +132,7 @@ impl Bags {
             let own = own.or_else(|| self.certificates.iter().find(|c| !c.is_trusted));
             store.keys.push(KeyEntry {
                 key: PrivatePkcs8KeyDer::from(key).into(),
-                chain: own.map_or_else(Vec::new, |own| chain_of(own.der.clone(), &all)),
+                chain: own.map_or_else(Vec::new, |own| build_chain(own.der.clone(), &all)),
             });
         }
         for certificate in self.certificates {
@@ -146,16 +147,16 @@ impl Bags {
 }
 
 /// The values of an attribute of a bag.
-fn attribute<'a>(attributes: &'a [u8], wanted: &str) -> Option<Der<'a>> {
+fn find_attribute<'a>(attributes: &'a [u8], wanted: &str) -> Option<Der<'a>> {
     Der(attributes).find_map(|attribute| {
         let mut fields = Der(attribute.content);
-        (dotted(fields.expect(OID)?) == wanted).then(|| fields.expect(SET).map(Der))?
+        (format_oid(fields.expect_tag(OID)?) == wanted).then(|| fields.expect_tag(SET).map(Der))?
     })
 }
 
-fn certificate(bag: &[u8]) -> Option<CertificateDer<'static>> {
-    let mut fields = Der(bag).sequence()?;
-    fields.expect(OID)?;
-    let der = Der(fields.expect(CONTEXT)?).octets()?;
+fn read_certificate(bag: &[u8]) -> Option<CertificateDer<'static>> {
+    let mut fields = Der(bag).read_sequence()?;
+    fields.expect_tag(OID)?;
+    let der = Der(fields.expect_tag(CONTEXT)?).read_octets()?;
     (der.first() == Some(&SEQUENCE)).then(|| CertificateDer::from(der.into_owned()))
 }

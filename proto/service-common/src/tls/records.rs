@@ -175,7 +175,7 @@ impl Records {
     }
 
     /// Seals bytes for the other side, and adds them to `out`.
-    pub fn seal(&mut self, content: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
+    pub fn encrypt(&mut self, content: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
         self.check_usable()?;
         self.side
             .write(&mut self.pending, Content::Bytes(content), out)

@@ -53,7 +53,7 @@ impl<C: Send + Sync + 'static> Live<C> {
         make: fn(&Settings, &Material) -> Result<C, String>,
     ) -> Result<Self, String> {
         // Before the files are read: what changes meanwhile is seen by the next look.
-        let digest = digest(&settings);
+        let digest = hash_files(&settings);
         let name = name.into();
         let current = load(&name, &settings, make)?;
         Ok(Self {
@@ -89,16 +89,16 @@ impl<C: Send + Sync + 'static> Live<C> {
     }
 
     /// Reads the files again if one of them has changed. True when a new configuration is in use.
-    pub fn look(&self) -> bool {
+    pub fn reload_if_changed(&self) -> bool {
         let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
-        let digest = digest(&self.settings);
+        let digest = hash_files(&self.settings);
         let mut is_new = false;
         if digest != watched.digest {
             watched.digest = digest;
             match load(&self.name, &self.settings, self.make) {
                 Ok(current) => {
                     for own in &current.own {
-                        let day = super::day(own.not_after);
+                        let day = super::format_date(own.not_after);
                         tracing::info!(
                             "{}: new certificate {}, valid until {day}",
                             self.name,
@@ -114,14 +114,14 @@ impl<C: Send + Sync + 'static> Live<C> {
                 ),
             }
         }
-        for line in self.warnings(&mut watched.warned, now()) {
+        for line in self.expiry_warnings(&mut watched.warned, now()) {
             tracing::warn!("{}: {line}", self.name);
         }
         is_new
     }
 
     /// A line for each certificate that ends soon, once 30, 7 and 1 days before.
-    fn warnings(&self, warned: &mut Vec<(Summary, i64)>, now: i64) -> Vec<String> {
+    fn expiry_warnings(&self, warned: &mut Vec<(Summary, i64)>, now: i64) -> Vec<String> {
         let current = self.current.load();
         let all = current.own.iter().chain(&current.trusted);
         let mut lines = Vec::new();
@@ -135,18 +135,18 @@ impl<C: Send + Sync + 'static> Live<C> {
                 Some((_, known)) => *known = step,
                 None => warned.push((summary.clone(), step)),
             }
-            lines.push(ending(summary, days));
+            lines.push(describe_expiry(summary, days));
         }
         lines
     }
 
     /// Looks every ten seconds, until the last handle is gone.
-    pub fn watch(self: &Arc<Self>) {
+    pub fn spawn_reloader(self: &Arc<Self>) {
         let weak: Weak<Self> = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(live) = weak.upgrade() {
                 // Files may lie on a disk that takes its time.
-                if tokio::task::spawn_blocking(move || live.look())
+                if tokio::task::spawn_blocking(move || live.reload_if_changed())
                     .await
                     .is_err()
                 {
@@ -159,8 +159,8 @@ impl<C: Send + Sync + 'static> Live<C> {
 }
 
 /// Describes the remaining lifetime of a certificate.
-pub fn ending(summary: &Summary, days: i64) -> String {
-    let (subject, day) = (&summary.subject, super::day(summary.not_after));
+pub fn describe_expiry(summary: &Summary, days: i64) -> String {
+    let (subject, day) = (&summary.subject, super::format_date(summary.not_after));
     match days {
         ..0 => format!("the certificate {subject} is out of date since {day}: replace it"),
         0 => format!("the certificate {subject} ends today: replace it"),
@@ -187,7 +187,7 @@ fn load<C>(
 }
 
 /// Of the contents of all files; one that cannot be read counts as its error.
-fn digest(settings: &Settings) -> Vec<u8> {
+fn hash_files(settings: &Settings) -> Vec<u8> {
     let mut context = Context::new(&SHA256);
     for path in settings.files() {
         let content = std::fs::read(path).unwrap_or_else(|error| error.to_string().into_bytes());

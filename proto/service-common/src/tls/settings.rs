@@ -15,7 +15,7 @@ use rustls::{
 };
 
 use super::certificate::{Fields, Summary};
-use super::store::{self, KeyEntry, Store, chain_of, with_public_half};
+use super::store::{self, KeyEntry, Store, add_public_key, build_chain};
 use super::verify::{ClientVerifier, ServerVerifier, Trust};
 
 /// Where keys or certificates are.
@@ -196,7 +196,7 @@ impl Settings {
                     return Err(format!("{name} has no private key"));
                 }
                 let provider = base_provider();
-                let keys = entries.iter().map(|entry| certified(entry, &provider));
+                let keys = entries.iter().map(|entry| certified_key(entry, &provider));
                 let keys: Result<_, _> = keys.collect();
                 keys.map_err(|why| format!("{name} {why}"))?
             }
@@ -231,7 +231,7 @@ impl Settings {
         })
     }
 
-    fn place(&self) -> String {
+    fn trust_store_name(&self) -> String {
         let store = self.trust_store.as_ref();
         store.map_or_else(
             || "a trust store (none is configured)".to_owned(),
@@ -239,7 +239,7 @@ impl Settings {
         )
     }
 
-    fn provider(&self) -> Result<Arc<CryptoProvider>, String> {
+    fn crypto_provider(&self) -> Result<Arc<CryptoProvider>, String> {
         let mut all = vec![
             suites::TLS13_AES_128_GCM_SHA256,
             suites::TLS13_AES_256_GCM_SHA384,
@@ -252,10 +252,14 @@ impl Settings {
             suites::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
         ];
         if !has_aes() {
-            all.sort_by_key(|suite| !name_of(suite).contains("CHACHA20"));
+            all.sort_by_key(|suite| !java_suite_name(suite).contains("CHACHA20"));
         }
         if !self.ciphers.is_empty() {
-            all.retain(|suite| self.ciphers.iter().any(|name| *name == name_of(suite)));
+            all.retain(|suite| {
+                self.ciphers
+                    .iter()
+                    .any(|name| *name == java_suite_name(suite))
+            });
             if all.is_empty() {
                 return Err(format!(
                     "none of the cipher suites {} is served",
@@ -283,8 +287,8 @@ impl Settings {
         versions
     }
 
-    pub(super) fn server(&self, material: &Material) -> Result<ServerConfig, String> {
-        let provider = self.provider()?;
+    pub(super) fn server_config(&self, material: &Material) -> Result<ServerConfig, String> {
+        let provider = self.crypto_provider()?;
         let keys = Keys(material.keys.clone());
         if keys.0.is_empty() {
             return Err("a server with TLS needs a key store".to_owned());
@@ -297,7 +301,7 @@ impl Settings {
         let builder = match self.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             asked => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
-                trust: Trust::new(self.place(), trusted, algorithms),
+                trust: Trust::new(self.trust_store_name(), trusted, algorithms),
                 is_optional: asked == ClientAuth::Want,
             })),
         };
@@ -309,15 +313,15 @@ impl Settings {
         Ok(config)
     }
 
-    pub(super) fn client(&self, material: &Material) -> Result<ClientConfig, String> {
-        let provider = self.provider()?;
+    pub(super) fn client_config(&self, material: &Material) -> Result<ClientConfig, String> {
+        let provider = self.crypto_provider()?;
         let keys = Keys(material.keys.clone());
         let Some(trusted) = material.trusted.clone() else {
             return Err("a client with TLS needs a trust store".to_owned());
         };
         let algorithms = provider.signature_verification_algorithms;
         let verifier = ServerVerifier {
-            trust: Trust::new(self.place(), trusted, algorithms),
+            trust: Trust::new(self.trust_store_name(), trusted, algorithms),
             checks_names: self.checks_names,
         };
         let mut config = ClientConfig::builder_with_provider(provider)
@@ -337,8 +341,8 @@ impl Material {
         let own = self.keys.iter().filter_map(|own| own.cert.first());
         let trusted = self.trusted.iter().flatten();
         (
-            own.filter_map(Summary::of).collect(),
-            trusted.filter_map(Summary::of).collect(),
+            own.filter_map(Summary::parse).collect(),
+            trusted.filter_map(Summary::parse).collect(),
         )
     }
 }
@@ -352,7 +356,7 @@ fn base_provider() -> CryptoProvider {
 }
 
 /// Java's name of a cipher suite.
-fn name_of(suite: &SupportedCipherSuite) -> String {
+fn java_suite_name(suite: &SupportedCipherSuite) -> String {
     format!("{:?}", suite.suite()).replacen("TLS13_", "TLS_", 1)
 }
 
@@ -378,12 +382,12 @@ impl Keys {
     }
 }
 
-fn certified(entry: &KeyEntry, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, String> {
+fn certified_key(entry: &KeyEntry, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, String> {
     let Some(first) = entry.chain.first() else {
         return Err("has no certificate for its private key".to_owned());
     };
     let completed = match &entry.key {
-        PrivateKeyDer::Pkcs8(key) => with_public_half(key.secret_pkcs8_der(), first),
+        PrivateKeyDer::Pkcs8(key) => add_public_key(key.secret_pkcs8_der(), first),
         _ => None,
     };
     let key = match completed {
@@ -404,7 +408,7 @@ fn certified(entry: &KeyEntry, provider: &CryptoProvider) -> Result<Arc<Certifie
     let Some(own) = entry.chain.iter().find(is_own) else {
         return Err("has a private key and a certificate that do not belong together".to_owned());
     };
-    let chain = chain_of(own.clone(), &entry.chain);
+    let chain = build_chain(own.clone(), &entry.chain);
     Ok(Arc::new(CertifiedKey::new(chain, key)))
 }
 

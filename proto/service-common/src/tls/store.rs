@@ -39,7 +39,7 @@ pub(super) fn wrong_password() -> Reason {
     WRONG_PASSWORD.to_owned()
 }
 
-pub(super) fn damaged() -> Reason {
+pub(super) fn damaged_message() -> Reason {
     "is damaged: it ends early, or its parts do not fit together".to_owned()
 }
 
@@ -70,7 +70,7 @@ pub(super) fn read(
             ..Store::default()
         }),
         [SEQUENCE, ..] => pkcs12::read(bytes, password.unwrap_or_default(), key_password),
-        _ => pem(bytes, key_password),
+        _ => parse_pem(bytes, key_password),
     };
     store.map_err(|why| match why.as_str() {
         WRONG_PASSWORD | OTHER_KEY_PASSWORD if !has_password => {
@@ -80,21 +80,21 @@ pub(super) fn read(
     })
 }
 
-fn pem(bytes: &[u8], password: &str) -> Result<Store, Reason> {
+fn parse_pem(bytes: &[u8], password: &str) -> Result<Store, Reason> {
     let text = String::from_utf8_lossy(bytes);
     let (mut certificates, mut keys) = (Vec::new(), Vec::new());
     let mut rest = &*text;
     while let Some((_, after)) = rest.split_once("-----BEGIN ") {
-        let (label, after) = after.split_once("-----").ok_or_else(damaged)?;
+        let (label, after) = after.split_once("-----").ok_or_else(damaged_message)?;
         let end = format!("-----END {label}-----");
-        let (body, after) = after.split_once(&end).ok_or_else(damaged)?;
+        let (body, after) = after.split_once(&end).ok_or_else(damaged_message)?;
         rest = after;
         if label.ends_with("CERTIFICATE") {
             let der = decode(body)?;
             Fields::read(&der).ok_or("has a certificate that cannot be read")?;
             certificates.push(CertificateDer::from(der));
         } else if label.ends_with("PRIVATE KEY") {
-            keys.push(pem_key(label, body, password)?);
+            keys.push(parse_pem_key(label, body, password)?);
         }
     }
     if certificates.is_empty() && keys.is_empty() {
@@ -118,10 +118,14 @@ fn pem(bytes: &[u8], password: &str) -> Result<Store, Reason> {
 
 fn decode(body: &str) -> Result<Vec<u8>, Reason> {
     let text: String = body.split_whitespace().collect();
-    STANDARD.decode(text).map_err(|_| damaged())
+    STANDARD.decode(text).map_err(|_| damaged_message())
 }
 
-fn pem_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'static>, Reason> {
+fn parse_pem_key(
+    label: &str,
+    body: &str,
+    password: &str,
+) -> Result<PrivateKeyDer<'static>, Reason> {
     if body.contains("Proc-Type:") {
         return Err(
             "has a key that is encrypted in an old form: convert it with openssl pkcs8 -topk8 -in FILE"
@@ -141,7 +145,7 @@ fn pem_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'sta
 }
 
 /// The certificates that lead from the first one to a root, in order, out of `all` (Java: `PKCS12KeyStore`).
-pub(super) fn chain_of(
+pub(super) fn build_chain(
     first: CertificateDer<'static>,
     all: &[CertificateDer<'static>],
 ) -> Vec<CertificateDer<'static>> {
@@ -160,26 +164,26 @@ pub(super) fn chain_of(
 
 /// A PKCS8 key of an elliptic curve with its public half, which Java leaves out and our cryptography asks for.
 /// All other keys stay as they are.
-pub(super) fn with_public_half(key: &[u8], certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
-    use super::der::{BIT_STRING, CONTEXT, INTEGER, OCTET_STRING, OID, wrap};
+pub(super) fn add_public_key(key: &[u8], certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
+    use super::der::{BIT_STRING, CONTEXT, INTEGER, OCTET_STRING, OID, encode_value};
     const EC_PUBLIC_KEY: [u8; 7] = [0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
-    let mut fields = Der(key).sequence()?;
+    let mut fields = Der(key).read_sequence()?;
     let version = fields.next()?;
     let algorithm = fields.next()?;
-    if Der(algorithm.content).expect(OID)? != EC_PUBLIC_KEY {
+    if Der(algorithm.content).expect_tag(OID)? != EC_PUBLIC_KEY {
         return None;
     }
-    let mut private = Der(fields.expect(OCTET_STRING)?).sequence()?;
+    let mut private = Der(fields.expect_tag(OCTET_STRING)?).read_sequence()?;
     let inner_version = private.next().filter(|value| value.tag == INTEGER)?;
     let secret = private.next()?;
     if private.any(|value| value.tag == CONTEXT | 1) {
         return None;
     }
     let (_, point) = Fields::read(certificate)?.key()?;
-    let public = wrap(BIT_STRING, &[&[0], point].concat());
-    let public = wrap(CONTEXT | 1, &public);
+    let public = encode_value(BIT_STRING, &[&[0], point].concat());
+    let public = encode_value(CONTEXT | 1, &public);
     let private = [inner_version.whole, secret.whole, &public].concat();
-    let private = wrap(OCTET_STRING, &wrap(SEQUENCE, &private));
+    let private = encode_value(OCTET_STRING, &encode_value(SEQUENCE, &private));
     let all = [version.whole, algorithm.whole, &private].concat();
-    Some(wrap(SEQUENCE, &all))
+    Some(encode_value(SEQUENCE, &all))
 }

@@ -32,7 +32,7 @@ impl fmt::Display for Untrusted {
 
 impl std::error::Error for Untrusted {}
 
-fn untrusted(why: String) -> Error {
+fn untrusted_error(why: String) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(Untrusted(
         why,
     )))))
@@ -105,7 +105,7 @@ impl Trust {
             Err(webpki::Error::UnsupportedCertVersion) => self.check_old(&fields, now),
             Err(error) => Err(error),
         };
-        checked.map_err(|error| untrusted(self.explain(leaf, &error)))
+        checked.map_err(|error| untrusted_error(self.explain_error(leaf, &error)))
     }
 
     /// A certificate of version 1, which openssl makes where no extensions are asked for. An authority of the store
@@ -142,8 +142,8 @@ impl Trust {
         Err(webpki::Error::UnknownIssuer)
     }
 
-    fn explain(&self, leaf: &CertificateDer<'_>, error: &webpki::Error) -> String {
-        let Some(summary) = Summary::of(leaf) else {
+    fn explain_error(&self, leaf: &CertificateDer<'_>, error: &webpki::Error) -> String {
+        let Some(summary) = Summary::parse(leaf) else {
             return format!("its certificate cannot be read: {error}");
         };
         let Summary {
@@ -154,7 +154,7 @@ impl Trust {
         } = summary;
         let why = match error {
             webpki::Error::CertExpired { .. } => {
-                format!("is out of date: its last day was {}", super::day(not_after))
+                format!("is out of date: its last day was {}", super::format_date(not_after))
             }
             webpki::Error::CertNotValidYet { .. } => {
                 "is not valid yet: compare the clocks of both machines".to_owned()
@@ -286,16 +286,16 @@ impl ServerCertVerifier for ServerVerifier {
         self.trust.check(leaf, intermediates, now, usage)?;
         let host = host.to_str();
         let fields = Fields::read(leaf).ok_or(CertificateError::BadEncoding)?;
-        if self.checks_names && !fields.is_for(&host) {
-            let names = Summary::of(leaf).map_or_else(Vec::new, |summary| summary.names);
+        if self.checks_names && !fields.matches_host(&host) {
+            let names = Summary::parse(leaf).map_or_else(Vec::new, |summary| summary.names);
             let names = match names.is_empty() {
                 true => "nobody".to_owned(),
                 false => names.join(", "),
             };
-            return Err(untrusted(format!(
+            return Err(untrusted_error(format!(
                 "its certificate {} is not for {host}, but for {names}: use one of these, or make a certificate \
                  with {host} in its subjectAltName",
-                name::text(fields.subject)
+                name::format_name(fields.subject)
             )));
         }
         Ok(ServerCertVerified::assertion())

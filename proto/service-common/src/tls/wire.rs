@@ -154,7 +154,7 @@ impl TlsWire {
         let State {
             records, sealed, ..
         } = &mut *state;
-        records.seal(bytes, sealed).map_err(io::Error::other)?;
+        records.encrypt(bytes, sealed).map_err(io::Error::other)?;
         if state.write_to(&self.socket)? {
             return Ok(bytes.len());
         }

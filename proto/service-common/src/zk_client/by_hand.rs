@@ -20,20 +20,20 @@ pub struct ByHand {
 impl ByHand {
     pub fn new(session: &Session) -> (ZkClient, Self) {
         let (commands, receiver) = mpsc::channel(MAX_OUTSTANDING);
-        let (status, seen) = watch::channel(Status::of(session));
+        let (status, seen) = watch::channel(Status::from_session(session));
         let this = Self {
             commands: receiver,
             callers: Callers::new(status),
             is_left: false,
         };
-        (ZkClient::of(commands, seen), this)
+        (ZkClient::from_channels(commands, seen), this)
     }
 
     /// Gives the machine what was called. Once all handles are gone the session closes.
-    pub fn take_calls(&mut self, session: &mut Session, now: u64) {
+    pub fn submit_pending_calls(&mut self, session: &mut Session, now: u64) {
         while !self.is_left {
             match self.commands.try_recv() {
-                Ok(command) => self.callers.command(session, now, command),
+                Ok(command) => self.callers.handle_command(session, now, command),
                 Err(TryRecvError::Empty) => return,
                 Err(TryRecvError::Disconnected) => {
                     self.is_left = true;
@@ -44,8 +44,8 @@ impl ByHand {
     }
 
     /// Lets the handles see the session as it is now: before they get an event or an answer that follows from it.
-    pub fn show(&self, session: &Session) {
-        self.callers.show(session);
+    pub fn publish_status(&self, session: &Session) {
+        self.callers.publish_status(session);
     }
 
     /// The machine's reply to a call.

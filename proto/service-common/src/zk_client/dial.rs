@@ -26,7 +26,7 @@ pub(super) struct Found {
 /// random.
 pub(super) async fn look_up(server: Server) -> io::Result<Found> {
     let addresses = resolver::look_up(&server.host, server.port).await?;
-    let addresses = in_order(addresses, random_seed());
+    let addresses = shuffle_ipv4_first(addresses, random_seed());
     Ok(Found { server, addresses })
 }
 
@@ -39,7 +39,7 @@ pub(super) async fn dial(found: Found, tls: Option<Arc<Connector>>) -> io::Resul
             Ok(stream) => {
                 stream.set_nodelay(true)?;
                 // the next server is there before the session ends
-                silence::limit(&stream, silence::DARK_AFTER)?;
+                silence::set_dead_peer_timeout(&stream, silence::DARK_AFTER)?;
                 return match tls {
                     Some(tls) => tls.connect(&server.host, stream).await,
                     None => Ok(Stream::Plain(stream)),
@@ -51,7 +51,7 @@ pub(super) async fn dial(found: Found, tls: Option<Arc<Connector>>) -> io::Resul
     Err(last)
 }
 
-fn in_order(mut addresses: Vec<SocketAddr>, seed: u64) -> Vec<SocketAddr> {
+fn shuffle_ipv4_first(mut addresses: Vec<SocketAddr>, seed: u64) -> Vec<SocketAddr> {
     shuffle(&mut addresses, seed);
     ipv4_first(addresses.into_iter())
 }
@@ -80,7 +80,9 @@ mod tests {
         let all = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "[::1]:1"];
         let all: Vec<SocketAddr> = all.map(|address| address.parse().unwrap()).to_vec();
         let seeds = (0..100u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let firsts: Vec<SocketAddr> = seeds.map(|seed| in_order(all.clone(), seed)[0]).collect();
+        let firsts: Vec<SocketAddr> = seeds
+            .map(|seed| shuffle_ipv4_first(all.clone(), seed)[0])
+            .collect();
         assert!(all[..3].iter().all(|address| firsts.contains(address)));
         assert!(!firsts.contains(&all[3]));
     }

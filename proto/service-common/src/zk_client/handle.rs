@@ -110,7 +110,7 @@ impl ZkClient {
         let session = Session::new(machine, 0);
         let (commands, receiver) = mpsc::channel(MAX_OUTSTANDING);
         let (event_sender, events) = mpsc::channel(MAX_UNREAD_EVENTS);
-        let (status_sender, status) = watch::channel(Status::of(&session));
+        let (status_sender, status) = watch::channel(Status::from_session(&session));
         let reach = Arc::<Reach>::default();
         let task = Task::new(
             session,
@@ -136,7 +136,10 @@ impl ZkClient {
     }
 
     /// A handle of a session that somebody drives by hand.
-    pub(super) fn of(commands: mpsc::Sender<Command>, status: watch::Receiver<Status>) -> Self {
+    pub(super) fn from_channels(
+        commands: mpsc::Sender<Command>,
+        status: watch::Receiver<Status>,
+    ) -> Self {
         Self {
             calls: Calls::default(),
             commands,
@@ -221,7 +224,7 @@ impl ZkClient {
                 _ => ErrorCode::SessionExpired,
             }),
         };
-        self.latency.took(begun.elapsed());
+        self.latency.record(begun.elapsed());
         call.reader.read(&self.calls.chroot, answer)
     }
 }

@@ -27,20 +27,20 @@ pub struct LoginProperties {
 
 impl LoginProperties {
     /// Reads the definitions among the options of a Java machine, like `-Dname=value`.
-    pub fn of_options(options: &str) -> Self {
+    pub fn from_options(options: &str) -> Self {
         let mut properties = Self::default();
         for option in options.split_ascii_whitespace() {
             // docker --env-file leaves quotes around a value
             let definition = option.trim_matches(['"', '\'']).strip_prefix("-D");
             if let Some((key, value)) = definition.and_then(|d| d.split_once('=')) {
-                properties.take(key, value);
+                properties.set_property(key, value);
             }
         }
         properties
     }
 
     /// Takes a property if it is about the login; a later one counts more.
-    pub fn take(&mut self, key: &str, value: &str) {
+    pub fn set_property(&mut self, key: &str, value: &str) {
         let text = || Some(value.to_owned()).filter(|text| !text.is_empty());
         match key {
             "java.security.auth.login.config" => self.file = text(),
@@ -70,7 +70,7 @@ impl LoginProperties {
         let path = jaas::path_of(location);
         let bytes = std::fs::read(Path::new(path))
             .map_err(|error| format!("{path} (java.security.auth.login.config): {error}"))?;
-        let home = |name: &str| crate::console::variable("HOME").filter(|_| name == "user.home");
+        let home = |name: &str| crate::console::env_var("HOME").filter(|_| name == "user.home");
         let file = JaasFile::parse(path, &decode(&bytes), home).map_err(|e| e.to_string())?;
         let section = self.section();
         let Some([module, ..]) = file.section(section) else {
@@ -78,7 +78,7 @@ impl LoginProperties {
         };
         let invalid = |why: &str| format!("{path}: the section {section} {why}");
         if Account::is_module(module) {
-            let account = Account::of_client(module).map_err(invalid)?;
+            let account = Account::for_client(module).map_err(invalid)?;
             account.check()?;
             let server = self.server.clone();
             client.kerberos = Some(KerberosLogin { account, server });
@@ -95,7 +95,7 @@ impl LoginProperties {
     }
 
     /// Sentence about a JAAS file without a login for clients.
-    pub fn missing_section(&self) -> Option<String> {
+    pub fn missing_section_warning(&self) -> Option<String> {
         let file = self.file.as_ref().filter(|_| !self.is_off)?;
         let section = self.section();
         Some(format!(
@@ -122,7 +122,7 @@ mod tests {
             let options =
                 format!("-Xmx1g \"-Djava.security.auth.login.config=file:{file} {options}\"");
             let mut client = ClientConfig::new("localhost", std::time::Duration::ZERO);
-            let applied = LoginProperties::of_options(&options).apply(&mut client);
+            let applied = LoginProperties::from_options(&options).apply(&mut client);
             applied.map(|()| client.login)
         };
         let bob = login("").unwrap().unwrap();

@@ -26,7 +26,7 @@ pub struct ServerPrincipal {
 
 impl ServerPrincipal {
     /// `host` is from the connect string, and `address` is that of the connection.
-    pub(super) fn of(&self, host: &str, address: Option<IpAddr>) -> Service {
+    pub(super) fn service_for(&self, host: &str, address: Option<IpAddr>) -> Service {
         let mut service = match &self.fixed {
             Some(principal) => Service::parse(principal),
             None => Service {

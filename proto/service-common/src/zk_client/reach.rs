@@ -23,30 +23,30 @@ impl Reach {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn dialing(&self, server: &Server) {
+    pub(super) fn record_attempt(&self, server: &Server) {
         self.lock().trying = Some(server.to_string());
     }
 
-    pub(super) fn failed(&self, why: impl ToString) {
+    pub(super) fn record_failure(&self, why: impl ToString) {
         let mut known = self.lock();
         if let Some(server) = known.trying.clone() {
             known.failures.insert(server, why.to_string());
         }
     }
 
-    pub(super) fn connected(&self) {
+    pub(super) fn record_connected(&self) {
         let mut known = self.lock();
         known.connected = known.trying.clone();
         known.failures.clear();
     }
 
     /// The server of the last connection that stood.
-    pub fn server(&self) -> Option<String> {
+    pub fn connected_server(&self) -> Option<String> {
         self.lock().connected.clone()
     }
 
     /// `host:port: why` of each server that has failed since the last connection that stood.
-    pub fn failures(&self) -> String {
+    pub fn describe_failures(&self) -> String {
         let known = self.lock();
         let failures = known.failures.iter();
         let failures: Vec<_> = failures.map(|(s, why)| format!("{s}: {why}")).collect();
@@ -66,15 +66,18 @@ mod tests {
         };
         let reach = Reach::default();
         for (host, why) in [("a", "refused"), ("b", "no name"), ("a", "no answer")] {
-            reach.dialing(&server(host));
-            reach.failed(why);
+            reach.record_attempt(&server(host));
+            reach.record_failure(why);
         }
-        assert_eq!(reach.failures(), "a:2181: no answer; b:2181: no name");
-        assert_eq!(reach.server(), None);
-        reach.dialing(&server("b"));
-        reach.connected();
-        reach.dialing(&server("a"));
-        assert_eq!(reach.server().as_deref(), Some("b:2181"));
-        assert_eq!(reach.failures(), "");
+        assert_eq!(
+            reach.describe_failures(),
+            "a:2181: no answer; b:2181: no name"
+        );
+        assert_eq!(reach.connected_server(), None);
+        reach.record_attempt(&server("b"));
+        reach.record_connected();
+        reach.record_attempt(&server("a"));
+        assert_eq!(reach.connected_server().as_deref(), Some("b:2181"));
+        assert_eq!(reach.describe_failures(), "");
     }
 }

@@ -89,7 +89,7 @@ pub(super) struct Status {
 }
 
 impl Status {
-    pub(super) fn of(session: &Session) -> Self {
+    pub(super) fn from_session(session: &Session) -> Self {
         Self {
             states: session.states(),
             credentials: session.credentials().clone(),
@@ -116,7 +116,7 @@ impl Callers {
         }
     }
 
-    pub(super) fn command(&mut self, session: &mut Session, now: u64, command: Command) {
+    pub(super) fn handle_command(&mut self, session: &mut Session, now: u64, command: Command) {
         match command {
             Command::Call { request, answer } => {
                 let id = self.next_id;
@@ -136,8 +136,8 @@ impl Callers {
         }
     }
 
-    pub(super) fn show(&self, session: &Session) {
-        let status = Status::of(session);
+    pub(super) fn publish_status(&self, session: &Session) {
+        let status = Status::from_session(session);
         self.status.send_if_modified(|old| {
             let changed = *old != status;
             if changed {
@@ -178,7 +178,7 @@ enum Step {
 
 impl Connection {
     /// Waits for the next thing; nothing is lost when the wait is given up.
-    async fn step(&mut self, read: bool) -> Step {
+    async fn next_step(&mut self, read: bool) -> Step {
         match self {
             Self::None => pending().await,
             Self::LookingUp(answer) => Step::LookedUp(answer.await),
@@ -282,19 +282,19 @@ impl Task {
         let now = self.now();
         self.session.handle_timeout(now);
         loop {
-            self.carry_out();
+            self.apply_session_output();
             if self.session.is_dead() && self.blocked.is_none() {
                 break;
             }
             let woken = self.wait().await;
-            self.react(woken);
+            self.handle_wakeup(woken);
         }
         // Commands that came too late are refused by the machine like any others.
         self.commands.close();
         while let Ok(command) = self.commands.try_recv() {
-            self.command(command);
+            self.handle_command(command);
         }
-        self.carry_out();
+        self.apply_session_output();
     }
 
     async fn wait(&mut self) -> Woken {
@@ -304,14 +304,14 @@ impl Task {
         let takes_commands = !blocked && !self.is_left && self.session.has_room();
         tokio::select! {
             command = self.commands.recv(), if takes_commands => Woken::Command(command),
-            step = self.connection.step(!blocked) => Woken::Step(step),
+            step = self.connection.next_step(!blocked) => Woken::Step(step),
             probed = wait_for(&mut self.probe), if self.probe.is_some() => Woken::Probed(probed),
             _ = self.events.reserve(), if blocked => Woken::EventRoom,
             () = tokio::time::sleep_until(at.into()), if due.is_some() => Woken::Timeout,
         }
     }
 
-    fn react(&mut self, woken: Woken) {
+    fn handle_wakeup(&mut self, woken: Woken) {
         let now = self.now();
         match woken {
             Woken::Command(None) => {
@@ -319,7 +319,7 @@ impl Task {
                 self.session.close(now);
             }
             Woken::Command(Some(command)) => {
-                self.command(command);
+                self.handle_command(command);
                 for _ in 0..MAX_BATCH {
                     if !self.session.has_room() {
                         break;
@@ -327,10 +327,10 @@ impl Task {
                     let Ok(command) = self.commands.try_recv() else {
                         break;
                     };
-                    self.command(command);
+                    self.handle_command(command);
                 }
             }
-            Woken::Step(step) => self.step(now, step),
+            Woken::Step(step) => self.handle_step(now, step),
             Woken::Probed(read_write) => {
                 self.probe = None;
                 self.session.on_probe_result(now, read_write);
@@ -342,12 +342,12 @@ impl Task {
         }
     }
 
-    fn command(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) {
         let now = self.now();
-        self.callers.command(&mut self.session, now, command);
+        self.callers.handle_command(&mut self.session, now, command);
     }
 
-    fn step(&mut self, now: u64, step: Step) {
+    fn handle_step(&mut self, now: u64, step: Step) {
         match step {
             Step::LookedUp(Ok(found)) => {
                 self.session.on_lookup_done(now);
@@ -359,7 +359,8 @@ impl Task {
                     self.open(stream);
                     return self.session.on_connected(now);
                 };
-                let service = server.of(&self.host, stream.peer_addr().ok().map(|at| at.ip()));
+                let service =
+                    server.service_for(&self.host, stream.peer_addr().ok().map(|at| at.ip()));
                 let begun = ClientExchange::begin(account.clone(), service);
                 let ticket = async { Ok(Box::new((stream, begun.await?))) };
                 self.connection = Connection::AwaitingTicket(Box::pin(ticket));
@@ -371,7 +372,7 @@ impl Task {
                 self.session.on_connected_with(now, Some(exchange));
             }
             Step::Ticket(Err(error)) if error.is_transient => {
-                self.failed(error);
+                self.on_connection_failed(error);
                 self.drop_connection(now);
             }
             Step::Ticket(Err(error)) => {
@@ -389,11 +390,11 @@ impl Task {
             | Step::Read(Err(error))
             | Step::Written(Err(error)) => {
                 tracing::debug!(%error, "connection to ZooKeeper failed");
-                self.failed(error);
+                self.on_connection_failed(error);
                 self.drop_connection(now);
             }
             Step::Read(Ok(_)) => {
-                self.failed("the server closed the connection");
+                self.on_connection_failed("the server closed the connection");
                 self.drop_connection(now);
             }
         }
@@ -409,7 +410,7 @@ impl Task {
 
     /// Kafka's broker, too, takes the connection and sends nothing: to it the request is one without an
     /// answer.
-    fn failed(&self, why: impl Display) {
+    fn on_connection_failed(&self, why: impl Display) {
         let silent = matches!(self.connection, Connection::Open(_)) && !self.answered;
         let more = match (silent, &self.tls) {
             (true, None) => {
@@ -420,7 +421,7 @@ impl Task {
             }
             (false, _) => "",
         };
-        self.reach.failed(format_args!("{why}{more}"));
+        self.reach.record_failure(format_args!("{why}{more}"));
     }
 
     fn drop_connection(&mut self, now: u64) {
@@ -429,12 +430,12 @@ impl Task {
     }
 
     /// Does what the machine asks for.
-    fn carry_out(&mut self) {
+    fn apply_session_output(&mut self) {
         if let Some(why) = self.session.take_login_failure() {
-            self.reach.failed(why);
+            self.reach.record_failure(why);
         }
         // Handles see the state before they see an event or a reply that follows from it.
-        self.callers.show(&self.session);
+        self.callers.publish_status(&self.session);
         if let Some(event) = self.blocked.take() {
             self.notify(event);
         }
@@ -445,7 +446,7 @@ impl Task {
             match event {
                 Event::Dial(server) => {
                     tracing::debug!(%server, "connecting to ZooKeeper");
-                    self.reach.dialing(&server);
+                    self.reach.record_attempt(&server);
                     self.answered = false;
                     self.host.clone_from(&server.host);
                     self.session.on_lookup_started();
@@ -453,9 +454,9 @@ impl Task {
                 }
                 Event::HangUp => {
                     if let Connection::AwaitingTicket(_) = self.connection {
-                        self.failed("no ticket from a KDC in time");
+                        self.on_connection_failed("no ticket from a KDC in time");
                     } else if self.session.states() != States::AuthFailed {
-                        self.failed("no answer in time");
+                        self.on_connection_failed("no answer in time");
                     }
                     self.connection = Connection::None;
                 }
@@ -465,7 +466,7 @@ impl Task {
                 }
                 Event::State(state) => {
                     if let SessionState::SyncConnected | SessionState::ConnectedReadOnly = state {
-                        self.reach.connected();
+                        self.reach.record_connected();
                         self.answered = true;
                     }
                     self.notify(ZkEvent::State(state));

@@ -21,7 +21,7 @@ PurgeTxnLog dataLogDir [snapDir] -n count
 \tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3";
 
 pub(crate) fn main() -> ExitCode {
-    service_common::console::end_with_the_reader();
+    service_common::console::exit_on_broken_pipe();
     let args = service_common::console::arguments();
     let (config, retain) = match read(&args) {
         Ok(asked) => asked,

@@ -73,7 +73,7 @@ fn server_main() -> ExitCode {
     }
     // Apache's zkServer.sh puts them behind its own options, so that they count.
     for name in ["SERVER_JVMFLAGS", "JVMFLAGS", "KAFKA_OPTS"] {
-        if let Some(options) = service_common::console::variable(name) {
+        if let Some(options) = service_common::console::env_var(name) {
             flags.add(name, &options);
         }
     }
@@ -82,18 +82,18 @@ fn server_main() -> ExitCode {
     }
     match arguments.first().map(String::as_str) {
         Some("--version") => {
-            service_common::console::end_with_the_reader();
+            service_common::console::exit_on_broken_pipe();
             // Scripts read the output.
             print_error(&environment::own_version());
             println!("Apache ZooKeeper, version {}", environment::version_line());
             ExitCode::SUCCESS
         }
         Some("--four-letter-word") => {
-            service_common::console::end_with_the_reader();
+            service_common::console::exit_on_broken_pipe();
             four_letter_word(&arguments[1..])
         }
         Some("--secure-four-letter-word") => {
-            service_common::console::end_with_the_reader();
+            service_common::console::exit_on_broken_pipe();
             secure_four_letter_word(&arguments[1..], flags)
         }
         Some("-h" | "--help") => {
@@ -152,7 +152,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
     match loaded {
         Ok((config, text)) => {
             let file = file.map(PathBuf::from);
-            let _listed = jps::list(&format!("{MAIN_CLASS} {}", arguments.join(" ")));
+            let _listed = jps::register_process(&format!("{MAIN_CLASS} {}", arguments.join(" ")));
             run(config, Origin { file, text }, log_file.as_deref(), &dump)
         }
         Err(error) => refuse(&error),
@@ -161,7 +161,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
 
 /// Reads everything as a start does, and prints what counts. Opens no port and writes nothing.
 fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
-    service_common::console::end_with_the_reader();
+    service_common::console::exit_on_broken_pipe();
     let [file] = arguments else {
         print_error(&USAGE);
         return ExitCode::from(INVALID);
@@ -251,7 +251,7 @@ fn print_certificates(all: &[tls::Summary]) {
             own.subject,
             own.names.join(" "),
             own.issuer,
-            tls::day(own.not_after)
+            tls::format_date(own.not_after)
         );
     }
 }

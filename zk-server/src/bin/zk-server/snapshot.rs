@@ -53,7 +53,7 @@ impl From<io::Error> for Failure {
 }
 
 pub(crate) fn main() -> ExitCode {
-    service_common::console::end_with_the_reader();
+    service_common::console::exit_on_broken_pipe();
     let args = service_common::console::arguments();
     let result = match args.first().map(String::as_str) {
         Some("recursive-summary") => run_summary(&args[1..]),

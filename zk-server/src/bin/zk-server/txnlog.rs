@@ -40,7 +40,7 @@ usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
  -z,--zxid <arg>   Used with chop. Zxid to which to chop.";
 
 pub(crate) fn main() -> ExitCode {
-    service_common::console::end_with_the_reader();
+    service_common::console::exit_on_broken_pipe();
     let parsed = match parse(OPTIONS, Group::Free, &service_common::console::arguments()) {
         Ok(parsed) => parsed,
         Err(ParseError { message, .. }) => {

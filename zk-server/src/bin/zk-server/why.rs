@@ -12,7 +12,7 @@ use service_common::history::Question;
 use zk_server::threads::why::answer_from_files;
 
 pub(crate) fn main(arguments: &[String]) -> ExitCode {
-    service_common::console::end_with_the_reader();
+    service_common::console::exit_on_broken_pipe();
     let answer = match arguments {
         [data_dir, log_dir, name, value] => Question::parse(&[(name.clone(), value.clone())])
             .and_then(|asked| answer_from_files(Path::new(data_dir), Path::new(log_dir), &asked)),

@@ -60,7 +60,7 @@ pub(super) fn run(past: &Past, root: &str, options: &Options) -> Result<(), Fail
         let connected = ZkClient::connect(config);
         let (zk, _events) = connected.map_err(|error| Failure::new(error.to_string()))?;
         if let Err(error) = zk.wait_connected(timeout).await {
-            let why = zk.reach().failures();
+            let why = zk.reach().describe_failures();
             return Err(Failure::new(format!(
                 "No session with {server}: {error}. {why}"
             )));

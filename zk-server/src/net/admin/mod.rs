@@ -39,10 +39,10 @@ impl Port {
 pub async fn bind(admin: &Admin) -> Result<Port, String> {
     let acceptor = admin.tls.as_ref().map(|tls| tls.acceptor()).transpose()?;
     let (address, port) = (&admin.address, admin.port);
-    match service_common::listen::on(address, port).await {
+    match service_common::listen::bind_host(address, port).await {
         Ok(listener) => Ok(Port { listener, acceptor }),
         Err(error) => {
-            let holder = service_common::port_holder::of_port(port)
+            let holder = service_common::port_holder::find_holder(port)
                 .map_or_else(String::new, |who| format!(", which {who} holds"));
             Err(format!(
                 "cannot bind {address}:{port}{holder}: {error}. Change admin.serverPort, or set \
@@ -58,7 +58,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
     let limits = Limits {
         idle: Duration::from_millis(admin.idle_timeout_ms.max(1)),
         connections: 64,
-        crowded_from: net.descriptors.crowded_from(),
+        crowded_from: net.descriptors.crowded_threshold(),
     };
     let is_unified = admin.tls.as_ref().is_some_and(|tls| tls.is_unified);
     let https = port.acceptor.map(|acceptor| Https {

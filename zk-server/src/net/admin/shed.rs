@@ -31,7 +31,7 @@ pub(super) async fn shed(request: &mut Request, net: &Net) -> Response {
 
 async fn percentage(request: &mut Request) -> Result<usize, String> {
     let mut text = Vec::new();
-    while let Some(piece) = request.body.next().await.map_err(unreadable)? {
+    while let Some(piece) = request.body.next_chunk().await.map_err(unreadable)? {
         if text.len() + piece.len() > MAX_REQUEST_BYTES {
             return Err(unreadable(format!(
                 "it has more than {MAX_REQUEST_BYTES} bytes"

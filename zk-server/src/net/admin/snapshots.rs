@@ -116,7 +116,7 @@ fn not_restored(status: u16, why: &str, request: &Request, net: &Net) -> Respons
 async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, String)> {
     let mut incoming = net.intake.begin(request.body.length()).map_err(text)?;
     loop {
-        let piece = request.body.next().await;
+        let piece = request.body.next_chunk().await;
         let piece = piece.map_err(|error| (500, format!("the request breaks off: {error}")))?;
         let Some(piece) = piece else { break };
         deferred_flush::block(|| incoming.write(&piece)).map_err(text)?;

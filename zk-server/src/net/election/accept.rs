@@ -141,7 +141,7 @@ async fn accept(
             }
         };
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-        let crowded = net.descriptors.are_few(&stream);
+        let crowded = net.descriptors.is_crowded(&stream);
         let place = pending_handshakes.enter(remote.ip(), crowded);
         let task = net.clone();
         net.runtime.spawn(async move {
@@ -252,7 +252,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
             true => "",
             false => &address.host,
         };
-        let bound = service_common::listen::on(host, address.port).await;
+        let bound = service_common::listen::bind_host(host, address.port).await;
         let listener = bound.map_err(|error| {
             bind::explained(
                 "election",

@@ -195,7 +195,7 @@ fn session_sets(
 fn expiry_line(count: usize, at_ms: u64, now: crate::ids::Now, out: &mut String) {
     let left = i64::try_from(at_ms).unwrap_or(i64::MAX)
         - i64::try_from(now.mono_us / 1000).unwrap_or(i64::MAX);
-    let at = LocalTime::at(now.wall_ms.saturating_add(left));
+    let at = LocalTime::from_millis(now.wall_ms.saturating_add(left));
     put!(out, "{count} expire at {}:\n", at.java_date());
 }
 

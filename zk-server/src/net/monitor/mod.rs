@@ -90,7 +90,7 @@ fn with_name_of_3_10(counter: &MetricFamily) -> MetricFamily {
 fn families(net: &Net) -> Vec<MetricFamily> {
     let mut families = Figures::of(net).families();
     if net.config.metrics.export_process {
-        service_common::process::families(&mut families);
+        service_common::process::export_metrics(&mut families);
     }
     families
 }

@@ -38,10 +38,10 @@ pub async fn serve(net: &Arc<Net>) {
 async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Https>) {
     let metrics = &net.config.metrics;
     let host = &metrics.host;
-    let listener = match service_common::listen::on(host, port).await {
+    let listener = match service_common::listen::bind_host(host, port).await {
         Ok(listener) => listener,
         Err(error) => {
-            let who = service_common::port_holder::of_port(port)
+            let who = service_common::port_holder::find_holder(port)
                 .map_or_else(String::new, |who| format!(", held by {who}"));
             tracing::warn!(
                 target: STARTUP,
@@ -59,7 +59,7 @@ async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Http
     let limits = Limits {
         idle: IDLE_TIMEOUT,
         connections: MAX_CONNECTIONS,
-        crowded_from: net.descriptors.crowded_from(),
+        crowded_from: net.descriptors.crowded_threshold(),
     };
     let net = net.clone();
     tokio::spawn(serve_with_tls(

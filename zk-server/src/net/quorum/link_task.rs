@@ -86,7 +86,7 @@ pub(super) async fn accepted(
     peer: SocketAddr,
     place: Place,
 ) {
-    let crowded = net.descriptors.are_few(&stream);
+    let crowded = net.descriptors.is_crowded(&stream);
     let stall_timeout = net.settings.stall_timeout;
     let mut buf = BytesMut::new();
     let received = tokio::select! {

@@ -39,7 +39,7 @@ async fn accept_on(listener: TcpListener, net: Arc<QuorumNet>) {
             Ok((stream, peer)) => {
                 let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
                 let Some(core) = net.core() else { return };
-                let crowded = net.descriptors.are_few(&stream);
+                let crowded = net.descriptors.is_crowded(&stream);
                 take(stream, peer, &net, core);
                 if crowded {
                     net.pending_handshakes.without_evicted().await;
@@ -62,7 +62,7 @@ fn take(stream: TcpStream, peer: SocketAddr, net: &Arc<QuorumNet>, core: Arc<Cor
     prepare(&stream, settings.accepted_nodelay, settings.keep_alive);
     let place = net
         .pending_handshakes
-        .enter(peer.ip(), net.descriptors.are_few(&stream));
+        .enter(peer.ip(), net.descriptors.is_crowded(&stream));
     // A task of its own: it outlives the listener.
     net.runtime
         .spawn(link_task::accepted(net.clone(), core, stream, peer, place));
@@ -172,7 +172,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
         } else {
             &host
         };
-        let bound = service_common::listen::on(bound_host, port).await;
+        let bound = service_common::listen::bind_host(bound_host, port).await;
         listeners.push(bound.map_err(|error| {
             let (what, line) = match which {
                 Port::Quorum => ("quorum", format!("server.{} ({})", server.id, server.place)),

@@ -54,7 +54,9 @@ impl Moment {
 
 /// Formats milliseconds since 1970 as local time, in a form that `--at` reads.
 pub fn show_time(time_ms: i64) -> String {
-    LocalTime::at(time_ms).to_string().replace(',', ".")
+    LocalTime::from_millis(time_ms)
+        .to_string()
+        .replace(',', ".")
 }
 
 /// Whether `path` is `top` or lies below it.

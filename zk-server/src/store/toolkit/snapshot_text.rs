@@ -34,7 +34,7 @@ pub fn details(tree: &Tree, zxid: Zxid, data: bool, out: &mut dyn Write) -> io::
 
 fn stat(node: &Node, data: bool, out: &mut dyn Write) -> io::Result<()> {
     let s = &node.stat;
-    let date = |millis| LocalTime::at(millis).java_date().to_string();
+    let date = |millis| LocalTime::from_millis(millis).java_date().to_string();
     writeln!(out, "  cZxid = {:#016x}", s.czxid)?;
     writeln!(out, "  ctime = {}", date(s.ctime))?;
     writeln!(out, "  mZxid = {:#016x}", s.mzxid)?;

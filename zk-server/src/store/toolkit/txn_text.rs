@@ -31,7 +31,7 @@ pub fn line(bytes: &[u8]) -> Result<Vec<u8>, ReadError> {
 
 /// Java's `DateFormat` with a short date and a long time, in English.
 fn short_date(millis: i64) -> String {
-    let t = LocalTime::at(millis);
+    let t = LocalTime::from_millis(millis);
     let (hour, half) = half_day(t.hour);
     format!(
         "{}/{}/{:02}, {hour}:{:02}:{:02} {half} {}",
@@ -49,7 +49,7 @@ pub fn medium_date(millis: i64) -> String {
     const MONTHS: [&str; 12] = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ];
-    let t = LocalTime::at(millis);
+    let t = LocalTime::from_millis(millis);
     let (hour, half) = half_day(t.hour);
     format!(
         "{} {}, {}, {hour}:{:02}:{:02} {half}",

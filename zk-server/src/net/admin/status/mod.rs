@@ -156,7 +156,7 @@ impl StatusPage {
         {
             reasons::explain_server(finding, &recent, &servers.all);
         }
-        page.add(ensemble::table(query, &servers.all));
+        page.add(ensemble::server_table(query, &servers.all));
         add_own_state(net, &mut page);
         if let Some(kafka) = &*kafka {
             let Kafka {
@@ -165,7 +165,7 @@ impl StatusPage {
             summary = format!("{summary} {}", cluster.summary());
             cluster.add_brokers(query, &mut page);
             self.explain_brokers(&mut page, net, kafka).await;
-            page.add(cluster.trouble_table(query));
+            page.add(cluster.unhealthy_table(query));
             page.add(cluster.topic_table(query));
             if !chroot.is_empty() {
                 page.facts.push(("Kafka in", znodes::link(chroot, chroot)));
@@ -200,7 +200,7 @@ fn add_own_state(net: &Net, page: &mut Page) {
     if is_full {
         let sentence = format!("The disk of this server is full: {} are free.", size(free));
         let finding = Finding::new(Level::Error, "disk-full", "", sentence);
-        page.findings.push(finding.command("df -h".to_owned()));
+        page.findings.push(finding.with_command("df -h".to_owned()));
     }
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
     if let Some(days) = days.filter(|days| *days < CERTIFICATE_WARNING_DAYS) {
@@ -219,6 +219,6 @@ fn add_own_state(net: &Net, page: &mut Page) {
         };
         let finding = Finding::new(level, "certificate", "", sentence);
         page.findings
-            .push(finding.command("zkServer.sh --check".to_owned()));
+            .push(finding.with_command("zkServer.sh --check".to_owned()));
     }
 }

@@ -17,7 +17,7 @@ pub(super) async fn respond(net: &Net, question: &Question) -> Response {
         Question::Znode(path) if !is_public(net, path) => {
             Site::forbidden("Not every client may read this znode: run zkWhy.sh on this machine.\n")
         }
-        _ => Site::why(&why::answer(net, question).await),
+        _ => Site::why_response(&why::answer(net, question).await),
     }
 }
 

@@ -4,7 +4,7 @@
 use proto::quorum::PeerState;
 use service_common::listen::is_every_interface;
 use service_common::page::ensemble::{self, Server, State};
-use service_common::page::{Finding, Level, counted};
+use service_common::page::{Finding, Level, format_count};
 
 use crate::config::QuorumServer;
 use crate::election::links::Contact;
@@ -48,7 +48,7 @@ impl Servers {
         };
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
-        ensemble::ask(&mut all).await;
+        ensemble::query_servers(&mut all).await;
         correct(net, &mut all);
         Self {
             all,
@@ -64,7 +64,7 @@ impl Servers {
     pub(super) fn summary(&self) -> String {
         match self.leader() {
             Some(leader) => {
-                let servers = counted(self.all.len(), "ZooKeeper server");
+                let servers = format_count(self.all.len(), "ZooKeeper server");
                 format!("Server {} leads {servers}.", leader.name())
             }
             None => "ZooKeeper runs on one server.".to_owned(),
@@ -125,7 +125,7 @@ fn own_state(net: &Net) -> Server {
     let stats = ServerStats::of(net);
     Server {
         host,
-        state: State::of_mode(stats.mode.name()),
+        state: State::from_mode(stats.mode.name()),
         zxid: Some(stats.zxid),
         connections: stats.connections.try_into().ok(),
         znodes: stats.node_count.try_into().ok(),

@@ -62,7 +62,7 @@ impl Voter {
 
     fn look(&self, zxid: i64) {
         let basis = Basis { zxid, epoch: 0 };
-        self.with(|election, now, out| election.look(basis, now, out));
+        self.with(|election, now, out| election.start_round(basis, now, out));
     }
 
     fn with(&self, f: impl FnOnce(&mut Election, Now, &mut Vec<Effect>)) {
@@ -82,9 +82,9 @@ impl Voter {
     fn receive(&self, message: FromServer) {
         self.with(|election, now, out| match message {
             FromServer::Notification { from, notification } => {
-                election.notification(from, &notification, now, out);
+                election.on_notification(from, &notification, now, out);
             }
-            FromServer::Reach { server, gone } => election.out_of_reach(server, gone, now, out),
+            FromServer::Reach { server, gone } => election.set_unreachable(server, gone, now, out),
         });
     }
 

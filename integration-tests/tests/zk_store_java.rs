@@ -45,7 +45,7 @@ impl Replay for Restore {
         &mut self.0
     }
     fn loaded(&mut self, zxid: Zxid) -> Result<(), String> {
-        if self.0.loaded(zxid) {
+        if self.0.finish_load(zxid) {
             Ok(())
         } else {
             Err("its digest is not the tree's".to_owned())

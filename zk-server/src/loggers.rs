@@ -29,7 +29,7 @@ const CLASSES: &[(&str, &str)] = &[
 ];
 
 /// The class for a `tracing` target.
-pub fn class(target: &str) -> Cow<'_, str> {
+pub fn java_class(target: &str) -> Cow<'_, str> {
     match logging::find_by_module(CLASSES, target) {
         Some(class) => class.into(),
         None => camel_case(target.rsplit("::").next().unwrap_or(target)).into(),
@@ -60,7 +60,7 @@ mod tests {
             ("service_common::port_holder", "PortHolder"),
             ("startup", "Startup"),
         ] {
-            assert_eq!(class(target), expected);
+            assert_eq!(java_class(target), expected);
         }
     }
 }

@@ -102,13 +102,13 @@ pub fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Parsed, Pa
         only_args: false,
     };
     for word in words {
-        parser.word(word)?;
+        parser.parse_word(word)?;
     }
     parser.check_open()?;
     if group == Group::ExactlyOne && parser.parsed.options.is_empty() {
         let one = |o: &Opt| format!("-{} {}", o.name, o.help);
         let all: Vec<_> = known.iter().map(one).collect();
-        return Err(exception(
+        return Err(parse_error(
             "MissingOption",
             format!("Missing required option: [{}]", all.join(", ")),
         ));
@@ -116,16 +116,16 @@ pub fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Parsed, Pa
     Ok(parser.parsed)
 }
 
-fn exception(class: &'static str, message: String) -> ParseError {
+fn parse_error(class: &'static str, message: String) -> ParseError {
     ParseError { class, message }
 }
 
-fn unrecognized(word: &str) -> ParseError {
-    exception("UnrecognizedOption", format!("Unrecognized option: {word}"))
+fn unrecognized_option_error(word: &str) -> ParseError {
+    parse_error("UnrecognizedOption", format!("Unrecognized option: {word}"))
 }
 
 /// Without the double quotes around it, if there are none inside.
-fn unquoted(value: &str) -> &str {
+fn strip_quotes(value: &str) -> &str {
     match value.strip_prefix('"').and_then(|v| v.strip_suffix('"')) {
         Some(inner) if !inner.contains('"') => inner,
         _ => value,
@@ -137,20 +137,20 @@ impl<'a> Parser<'a> {
         self.known.iter().find(|o| o.name == name)
     }
 
-    fn word(&mut self, word: &str) -> Result<(), ParseError> {
+    fn parse_word(&mut self, word: &str) -> Result<(), ParseError> {
         if self.open.is_some_and(|open| open.long.is_some()) {
             if word.starts_with('-') {
                 return self.check_open();
             }
-            self.give(word);
+            self.set_option_value(word);
         } else if self.only_args {
             self.parsed.args.push(word.to_owned());
         } else if word == "--" {
             self.only_args = true;
         } else if self.open.is_some() && !self.looks_like_option(word) {
-            self.give(unquoted(word));
+            self.set_option_value(strip_quotes(word));
         } else if word.starts_with('-') && word != "-" {
-            self.option_word(word)?;
+            self.parse_option_word(word)?;
         } else {
             self.parsed.args.push(word.to_owned());
         }
@@ -167,26 +167,26 @@ impl<'a> Parser<'a> {
         self.find(name).is_some() || first.is_some_and(|first| self.find(&first).is_some())
     }
 
-    fn option_word(&mut self, word: &str) -> Result<(), ParseError> {
+    fn parse_option_word(&mut self, word: &str) -> Result<(), ParseError> {
         let (name, value) = match word.split_once('=') {
             Some((name, value)) => (name, Some(value)),
             None => (word, None),
         };
         let name = name.trim_start_matches('-');
-        let whole = self.named(word, name)?;
+        let whole = self.find_by_name(word, name)?;
         // Among short options only a letter that takes a value may have `=`.
         let allows_equals = self.known.iter().any(|o| o.long.is_some())
             || whole.is_some_and(|o| o.takes_value && o.name.len() == 1);
         match whole {
-            _ if value.is_some() && !allows_equals => Err(unrecognized(word)),
-            Some(option) => self.option(option, value),
-            None if word.starts_with("--") => Err(unrecognized(word)),
-            None => self.joined_options(word, name, value),
+            _ if value.is_some() && !allows_equals => Err(unrecognized_option_error(word)),
+            Some(option) => self.add_option(option, value),
+            None if word.starts_with("--") => Err(unrecognized_option_error(word)),
+            None => self.parse_joined_options(word, name, value),
         }
     }
 
     /// The option that has `name`, or the only one whose long name begins with it.
-    fn named(&self, word: &str, name: &str) -> Result<Option<&'a Opt>, ParseError> {
+    fn find_by_name(&self, word: &str, name: &str) -> Result<Option<&'a Opt>, ParseError> {
         let has_two_dashes = word.starts_with("--");
         let long = self.known.iter().find(|o| o.long == Some(name));
         if let Some(option) = long.or(self.find(name).filter(|_| !has_two_dashes)) {
@@ -200,14 +200,14 @@ impl<'a> Parser<'a> {
                 let names: Vec<_> = longer.iter().map(|o| format!("'{}'", o.key())).collect();
                 let names = names.join(", ");
                 let message = format!("Ambiguous option: '{word}'  (could be: {names})");
-                Err(exception("AmbiguousOption", message))
+                Err(parse_error("AmbiguousOption", message))
             }
             _ => Ok(None),
         }
     }
 
     /// `-sw`, `-t5`: one letter an option, what follows one with a value is its value.
-    fn joined_options(
+    fn parse_joined_options(
         &mut self,
         word: &str,
         letters: &str,
@@ -215,18 +215,18 @@ impl<'a> Parser<'a> {
     ) -> Result<(), ParseError> {
         for (at, letter) in letters.char_indices() {
             let option = self.find(letter.encode_utf8(&mut [0; 4]));
-            let option = option.ok_or_else(|| unrecognized(word))?;
+            let option = option.ok_or_else(|| unrecognized_option_error(word))?;
             if option.takes_value {
                 let rest = &letters[at + letter.len_utf8()..];
-                return self.option(option, if rest.is_empty() { value } else { Some(rest) });
+                return self.add_option(option, if rest.is_empty() { value } else { Some(rest) });
             }
-            self.option(option, None)?;
+            self.add_option(option, None)?;
         }
         Ok(())
     }
 
     /// Adds an option. `value` is what its own word has.
-    fn option(&mut self, option: &'a Opt, value: Option<&str>) -> Result<(), ParseError> {
+    fn add_option(&mut self, option: &'a Opt, value: Option<&str>) -> Result<(), ParseError> {
         let name = option.key();
         self.check_open()?;
         if self.group != Group::Free {
@@ -235,7 +235,7 @@ impl<'a> Parser<'a> {
                 let message = format!(
                     "The option '{name}' was specified but an option from this group has already been selected: '{other}'"
                 );
-                return Err(exception("AlreadySelected", message));
+                return Err(parse_error("AlreadySelected", message));
             }
         }
         let value = value.filter(|_| option.takes_value);
@@ -244,7 +244,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn give(&mut self, value: &str) {
+    fn set_option_value(&mut self, value: &str) {
         if let Some((_, slot)) = self.parsed.options.last_mut() {
             *slot = Some(value.to_owned());
         }
@@ -254,7 +254,7 @@ impl<'a> Parser<'a> {
     fn check_open(&self) -> Result<(), ParseError> {
         match self.open {
             None => Ok(()),
-            Some(Opt { name, .. }) => Err(exception(
+            Some(Opt { name, .. }) => Err(parse_error(
                 "MissingArgument",
                 format!("Missing argument for option: {name}"),
             )),
@@ -345,7 +345,7 @@ mod tests {
         ] {
             assert_eq!(
                 run(line),
-                Err(exception(name, message.to_owned())),
+                Err(parse_error(name, message.to_owned())),
                 "{line}"
             );
         }

@@ -79,7 +79,7 @@ impl Replay for Restoring {
 
     fn loaded(&mut self, zxid: Zxid) -> Result<(), String> {
         assert!(
-            self.database.loaded(zxid),
+            self.database.finish_load(zxid),
             "digest of the snapshot at {zxid:?}"
         );
         Ok(())

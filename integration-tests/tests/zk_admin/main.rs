@@ -152,7 +152,7 @@ fn digest(bytes: &[u8]) -> i64 {
     };
     let mut database = settings.for_snapshot();
     snapshot::load(&RealDisk, &path, &mut database).expect("a whole snapshot");
-    database.loaded(Zxid(1));
+    database.finish_load(Zxid(1));
     database.tree().digest().expect("a digest")
 }
 

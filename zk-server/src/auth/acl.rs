@@ -11,7 +11,7 @@ use super::ip;
 use super::provider::{Identity, Providers};
 
 /// `cdrwa` (Java: `ZKUtil.getPermString`)
-pub fn permissions(bits: i32) -> String {
+pub fn format_permissions(bits: i32) -> String {
     [
         (perms::CREATE, 'c'),
         (perms::DELETE, 'd'),

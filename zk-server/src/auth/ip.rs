@@ -34,7 +34,7 @@ fn v4(address: &str) -> Option<[u8; 4]> {
     parts.next().is_none().then_some(bytes)
 }
 
-fn groups(part: &str, out: &mut [u8]) -> Option<()> {
+fn parse_groups(part: &str, out: &mut [u8]) -> Option<()> {
     if part.is_empty() {
         return Some(());
     }
@@ -65,14 +65,14 @@ fn v6(address: &str) -> Option<[u8; 16]> {
         Some(tail) if count(head) + count(tail) >= 8 => return None,
         _ => {}
     }
-    groups(head, &mut bytes)?;
+    parse_groups(head, &mut bytes)?;
     let tail = tail.unwrap_or_default();
-    groups(tail, &mut bytes[16 - 2 * count(tail)..])?;
+    parse_groups(tail, &mut bytes[16 - 2 * count(tail)..])?;
     Some(bytes)
 }
 
 /// Address and number of bits that must be equal.
-fn expression(text: &str) -> Option<(Bytes, usize)> {
+fn parse_cidr(text: &str) -> Option<(Bytes, usize)> {
     let (address, bits) = match text.split_once('/') {
         Some((address, bits)) => (address, Some(bits)),
         None => (text, None),
@@ -86,7 +86,7 @@ fn expression(text: &str) -> Option<(Bytes, usize)> {
     (bits <= all).then_some((address, bits))
 }
 
-fn mask(bytes: &mut [u8], bits: usize) {
+fn apply_mask(bytes: &mut [u8], bits: usize) {
     for (i, byte) in bytes.iter_mut().enumerate() {
         let keep = bits.saturating_sub(i * 8).min(8);
         *byte &= (0xff00u16 >> keep) as u8;
@@ -94,20 +94,20 @@ fn mask(bytes: &mut [u8], bits: usize) {
 }
 
 pub fn is_valid(text: &str) -> bool {
-    expression(text).is_some()
+    parse_cidr(text).is_some()
 }
 
 pub fn matches(id: &str, text: &str) -> bool {
-    let (Some((mut wanted, bits)), Some(mut address)) = (expression(text), parse(id)) else {
+    let (Some((mut wanted, bits)), Some(mut address)) = (parse_cidr(text), parse(id)) else {
         return false;
     };
-    mask(wanted.as_mut(), bits);
-    mask(address.as_mut(), bits);
+    apply_mask(wanted.as_mut(), bits);
+    apply_mask(address.as_mut(), bits);
     wanted.as_mut() == address.as_mut()
 }
 
 /// An address as Java's `getHostAddress` prints it: all eight groups, none shortened.
-pub fn host_address(address: IpAddr) -> String {
+pub fn format_host_address(address: IpAddr) -> String {
     match address {
         IpAddr::V4(v4) => v4.to_string(),
         IpAddr::V6(v6) => match v6.to_ipv4_mapped() {
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn printed_as_java_does() {
-        let print = |a: &str| host_address(a.parse().unwrap());
+        let print = |a: &str| format_host_address(a.parse().unwrap());
         assert_eq!(print("::1"), "0:0:0:0:0:0:0:1");
         assert_eq!(print("::ffff:1.2.3.4"), "1.2.3.4");
         assert_eq!(print("127.0.0.1"), "127.0.0.1");

@@ -81,7 +81,7 @@ impl Default for Providers {
 }
 
 impl Providers {
-    pub fn knows(&self, scheme: &str) -> bool {
+    pub fn has_scheme(&self, scheme: &str) -> bool {
         scheme == "ip"
             || (scheme == "digest" && self.digest_enabled)
             || (scheme == "x509" && self.x509)
@@ -89,7 +89,7 @@ impl Providers {
     }
 
     /// The identities of a client whose certificate has this subject.
-    pub fn of_certificate(&self, subject: &str) -> Vec<Identity> {
+    pub fn certificate_identities(&self, subject: &str) -> Vec<Identity> {
         let mut ids = Vec::new();
         if self.x509_super.as_deref() == Some(subject) {
             ids.push(Identity::new("super", subject));

@@ -90,7 +90,7 @@ pub struct LoginFailure {
 
 impl SaslLogins {
     /// Whether clients can log in.
-    pub fn is_on(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.users.is_some() || self.kerberos.is_some()
     }
 
@@ -116,7 +116,7 @@ impl SaslLogins {
     }
 
     /// The nonce follows from the connection's number, so nothing has to be kept for it.
-    fn exchange(&self, conn: ConnId) -> (DigestServer, Vec<u8>) {
+    fn start_exchange(&self, conn: ConnId) -> (DigestServer, Vec<u8>) {
         let hash = Sha256::new()
             .chain_update(self.secret)
             .chain_update(conn.0.to_be_bytes())
@@ -128,7 +128,7 @@ impl SaslLogins {
 
     /// The server's first message.
     pub fn challenge(&self, conn: ConnId) -> Vec<u8> {
-        self.exchange(conn).1
+        self.start_exchange(conn).1
     }
 
     /// Checks the client's response to the challenge. Returns its identities and the server's last message.
@@ -141,7 +141,7 @@ impl SaslLogins {
             user,
             why: why.to_string(),
         };
-        let login = self.exchange(conn).0.read(response);
+        let login = self.start_exchange(conn).0.read(response);
         let login = login.map_err(|why| failure(None, why))?;
         let user = login.user().to_owned();
         let password = self.users.as_ref().and_then(|users| users.get(&user));

@@ -4,7 +4,7 @@
 use proto::zk::acl::perms;
 use service_common::zk_client::{OwnedAcl, ZkClient};
 
-use crate::auth::acl::permissions;
+use crate::auth::acl::format_permissions;
 
 use super::fail::Failure;
 use super::options::Parsed;
@@ -55,11 +55,11 @@ pub(super) async fn get_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
             "'{},'{}\n: {}",
             entry.scheme,
             entry.id,
-            permissions(entry.perms)
+            format_permissions(entry.perms)
         );
     }
     if parsed.has("s") {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }
@@ -78,7 +78,7 @@ pub(super) async fn set_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
     }
     let stat = zk.set_acl(&args[0], &acl, version).await?;
     if parsed.has("s") {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }

@@ -66,7 +66,7 @@ impl Arguments {
                 "r" if !has_value => parsed.read_only = true,
                 "waitforconnection" if !has_value => parsed.wait = true,
                 "noprompt" if !has_value => parsed.has_no_prompt = true,
-                _ => return Err(unknown(word)),
+                _ => return Err(unknown_option_message(word)),
             }
         }
         for (option, value) in [("server", &parsed.server), ("timeout", &parsed.timeout)] {
@@ -81,7 +81,7 @@ impl Arguments {
     }
 }
 
-fn unknown(option: &str) -> String {
+fn unknown_option_message(option: &str) -> String {
     let of_java = option.starts_with("-D") || option.starts_with("-X");
     let more = match of_java {
         true => "; options for a JVM belong into CLIENT_JVMFLAGS",
@@ -102,7 +102,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn collect(file: Option<&str>) -> Result<Self, String> {
+    pub(super) fn load(file: Option<&str>) -> Result<Self, String> {
         let mut settings = Self::default();
         for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS"] {
             let flags = service_common::console::env_var(variable).unwrap_or_default();
@@ -112,7 +112,7 @@ impl Settings {
                 .map(|flag| flag.trim_matches(['"', '\'']))
                 .filter_map(|f| f.strip_prefix("-D"));
             for (key, value) in definitions.filter_map(|d| d.split_once('=')) {
-                settings.take(key, value, variable)?;
+                settings.set_property(key, value, variable)?;
             }
         }
         if let Some(file) = file {
@@ -121,13 +121,13 @@ impl Settings {
             let properties = Properties::parse(file, &bytes).map_err(|error| error.to_string())?;
             for property in properties.iter() {
                 let place = format!("{file}, line {}", property.line);
-                settings.take(trim(&property.key), &property.value, &place)?;
+                settings.set_property(trim(&property.key), &property.value, &place)?;
             }
         }
         Ok(settings)
     }
 
-    fn take(&mut self, key: &str, value: &str, place: &str) -> Result<(), String> {
+    fn set_property(&mut self, key: &str, value: &str, place: &str) -> Result<(), String> {
         let value = trim(value);
         match key {
             "jute.maxbuffer" => {
@@ -139,7 +139,7 @@ impl Settings {
             }
             _ => {
                 self.login.set_property(key, value);
-                self.tls.take(key, value, place)
+                self.tls.set_property(key, value, place)
             }
         }
     }
@@ -204,7 +204,7 @@ mod tests {
         let name = file.to_str().unwrap();
         let collect = |text: &str| {
             std::fs::write(&file, text).unwrap();
-            Settings::collect(Some(name))
+            Settings::load(Some(name))
         };
         let settings = collect("jute.maxbuffer = 4096\nzookeeper.client.secure=false\n").unwrap();
         assert_eq!(settings.max_buffer, Some(4096));
@@ -221,7 +221,7 @@ mod tests {
             refused.contains("line 1: jute.maxbuffer=many is not a number"),
             "{refused}"
         );
-        assert!(Settings::collect(Some("/no/such/file")).is_err());
+        assert!(Settings::load(Some("/no/such/file")).is_err());
     }
 
     #[test]

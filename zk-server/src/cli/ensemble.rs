@@ -13,16 +13,16 @@ use super::text;
 
 type Done = Result<(), Failure>;
 
-pub(super) async fn config(zk: &ZkClient, parsed: &Parsed) -> Done {
+pub(super) async fn print_config(zk: &ZkClient, parsed: &Parsed) -> Done {
     let (data, stat) = zk.get_config(parsed.has("w")).await?;
-    let data = text::plain(data.as_deref());
+    let data = text::lossy_text(data.as_deref());
     if parsed.has("c") {
         out!("{}", client_config(&data));
     } else {
         out!("{data}");
     }
     if parsed.has("s") {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }
@@ -107,10 +107,10 @@ pub(super) async fn reconfig(zk: &ZkClient, command: &Command, parsed: &Parsed) 
     let (data, stat) = call.await?;
     out!(
         "Committed new configuration:\n{}",
-        text::plain(data.as_deref())
+        text::lossy_text(data.as_deref())
     );
     if parsed.has("s") {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }
@@ -141,7 +141,7 @@ fn read_members(file: &str) -> Result<String, Failure> {
     Ok(lines.concat())
 }
 
-pub(super) fn version(command: &Command, parsed: &Parsed) -> Done {
+pub(super) fn print_version(command: &Command, parsed: &Parsed) -> Done {
     if parsed.args.len() > 1 {
         return Err(Failure::new(command.usage_text()));
     }

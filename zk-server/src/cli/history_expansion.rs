@@ -10,8 +10,8 @@ pub(super) struct CommandHistory {
 impl CommandHistory {
     /// The line with what it recalls, which is part of the past from now on. It stays as it is when
     /// something in it cannot be found.
-    pub(super) fn enter(&mut self, line: String) -> String {
-        let line = self.expanded(&line).unwrap_or(line);
+    pub(super) fn expand_and_add(&mut self, line: String) -> String {
+        let line = self.expand(&line).unwrap_or(line);
         let kept = line.trim();
         let hidden = kept.is_empty() || line.starts_with(' ');
         if !hidden && self.lines.last().is_none_or(|last| last != kept) {
@@ -20,7 +20,7 @@ impl CommandHistory {
         line
     }
 
-    fn expanded(&self, line: &str) -> Option<String> {
+    fn expand(&self, line: &str) -> Option<String> {
         let change = line.strip_prefix('^');
         if let Some((old, new)) = change.and_then(|change| change.split_once('^')) {
             let new = new.split('^').next().unwrap_or_default();
@@ -103,7 +103,7 @@ mod tests {
             ("!0", "!0"),
             ("é!?ü", "é!?ü"),
         ] {
-            assert_eq!(past.enter(line.to_owned()), expected, "{line}");
+            assert_eq!(past.expand_and_add(line.to_owned()), expected, "{line}");
         }
     }
 }

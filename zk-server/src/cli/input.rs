@@ -25,7 +25,7 @@ pub(super) struct ZnodeCompleter {
 }
 
 impl ZnodeCompleter {
-    fn paths(&self, token: &str) -> Vec<String> {
+    fn complete_path(&self, token: &str) -> Vec<String> {
         let Some(zk) = self.zk.as_ref().filter(|zk| zk.state().is_connected()) else {
             return Vec::new();
         };
@@ -56,7 +56,7 @@ impl Completer for ZnodeCompleter {
         let start = line[..pos].rfind(' ').map_or(0, |at| at + 1);
         let token = &line[start..pos];
         let candidates = if token.starts_with('/') {
-            self.paths(token)
+            self.complete_path(token)
         } else {
             let names = COMMANDS.iter().map(|command| command.name);
             names
@@ -121,7 +121,7 @@ impl Input {
     }
 
     /// The next line; `None` at the end of the input.
-    pub(super) fn line(&mut self, prompt: &str) -> Option<String> {
+    pub(super) fn read_line(&mut self, prompt: &str) -> Option<String> {
         match self {
             Self::Pipe { from, has_prompt } => {
                 if *has_prompt {

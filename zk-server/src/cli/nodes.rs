@@ -12,7 +12,7 @@ use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 
 use super::access::parse_acl;
 use super::fail::Failure;
-use super::options::{Parsed, help};
+use super::options::{Parsed, format_help};
 use super::table::Command;
 use super::{text, tree};
 
@@ -21,7 +21,7 @@ const MAX_TTL: i64 = 0x00ff_ffff_ffff;
 
 type Done = Result<(), Failure>;
 
-fn version(parsed: &Parsed) -> Result<i32, Failure> {
+fn version_option(parsed: &Parsed) -> Result<i32, Failure> {
     Ok(parsed.number("v")?.unwrap_or(-1))
 }
 
@@ -35,7 +35,7 @@ fn create_mode(parsed: &Parsed) -> Result<(CreateMode, i64), Failure> {
     }
     let text = parsed.value("t").unwrap_or("0");
     let Ok(ttl) = text.parse::<i64>() else {
-        let instead = text::instead(text, Unit::Time(1.0));
+        let instead = text::number_hint(text, Unit::Time(1.0));
         return fail(&format!("-t argument must be a long value{instead}"));
     };
     if t && e {
@@ -93,7 +93,7 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
             "'delete path [version]' has been deprecated. Please use 'delete [-v version] path' instead."
         );
     }
-    Ok(zk.delete(&args[0], version(parsed)?).await?)
+    Ok(zk.delete(&args[0], version_option(parsed)?).await?)
 }
 
 pub(super) async fn delete_all(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
@@ -120,15 +120,17 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     } else {
         args[1].as_bytes()
     };
-    let stat = zk.set_data(&args[0], Some(data), version(parsed)?).await?;
+    let stat = zk
+        .set_data(&args[0], Some(data), version_option(parsed)?)
+        .await?;
     if parsed.has("s") {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }
 
 /// Before 3.5 a last word `watch` asked for a watch.
-fn old_watch(name: &str, instead: &str, args: &[String]) -> bool {
+fn has_legacy_watch(name: &str, instead: &str, args: &[String]) -> bool {
     if args.len() > 1 {
         err!("'{name} path [watch]' has been deprecated. Please use '{instead} path' instead.");
     }
@@ -137,7 +139,7 @@ fn old_watch(name: &str, instead: &str, args: &[String]) -> bool {
 
 pub(super) async fn get(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 1)?;
-    let watch = old_watch("get", "get [-s] [-w]", args) || parsed.has("w");
+    let watch = has_legacy_watch("get", "get [-s] [-w]", args) || parsed.has("w");
     let (data, stat) = zk.get_data(&args[0], watch).await?;
     let bytes = data.as_deref().unwrap_or(b"null");
     if parsed.has("x") {
@@ -145,17 +147,17 @@ pub(super) async fn get(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     } else if parsed.has("b") {
         out!("{}", BASE64.encode(bytes));
     } else {
-        out!("{}", text::plain(Some(bytes)));
+        out!("{}", text::lossy_text(Some(bytes)));
     }
     if parsed.has("s") {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }
 
 pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     if parsed.has("?") {
-        let options = help(command.options.unwrap_or_default());
+        let options = format_help(command.options.unwrap_or_default());
         out!(
             "usage: ls [options] path\n{}",
             options.trim_end_matches('\n')
@@ -166,7 +168,7 @@ pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Don
         err!("'ls2' has been deprecated. Please use 'ls [-s] path' instead.");
         args.len() > 1
     } else {
-        old_watch("ls", "ls [-w]", args)
+        has_legacy_watch("ls", "ls [-w]", args)
     };
     let args = command.arguments(parsed, 1)?;
     let (path, watch) = (&args[0], old || parsed.has("w"));
@@ -174,20 +176,20 @@ pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Don
         return Ok(tree::visit(zk, path, watch, async |path| out!("{path}")).await?);
     }
     let (mut children, stat) = zk.get_children(path, watch).await?;
-    tree::sort(&mut children);
+    tree::sort_like_java(&mut children);
     out!("[{}]", children.join(", "));
     if parsed.has("s") || command.name == "ls2" {
-        out!("{}", text::stat(&stat));
+        out!("{}", text::format_stat(&stat));
     }
     Ok(())
 }
 
 pub(super) async fn stat(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 1)?;
-    let watch = old_watch("stat", "stat [-w]", args) || parsed.has("w");
+    let watch = has_legacy_watch("stat", "stat [-w]", args) || parsed.has("w");
     match zk.exists(&args[0], watch).await? {
         Some(stat) => {
-            out!("{}", text::stat(&stat));
+            out!("{}", text::format_stat(&stat));
             Ok(())
         }
         None => {
@@ -209,13 +211,17 @@ pub(super) async fn sync(zk: &ZkClient, command: &Command, parsed: &Parsed) -> D
     Ok(())
 }
 
-pub(super) async fn all_children(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
+pub(super) async fn print_descendant_count(
+    zk: &ZkClient,
+    command: &Command,
+    parsed: &Parsed,
+) -> Done {
     let args = command.arguments(parsed, 1)?;
     out!("{}", zk.get_all_children_number(&args[0]).await?);
     Ok(())
 }
 
-pub(super) async fn ephemerals(zk: &ZkClient, parsed: &Parsed) -> Done {
+pub(super) async fn print_ephemerals(zk: &ZkClient, parsed: &Parsed) -> Done {
     let prefix = parsed.args.get(1).map_or("/", String::as_str);
     out!("[{}]", zk.get_ephemerals(prefix).await?.join(", "));
     Ok(())

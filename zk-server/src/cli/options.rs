@@ -27,7 +27,7 @@ pub(super) fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Par
 }
 
 /// The table of options of a usage text; each line ends with a newline.
-pub(super) fn help(known: &[Opt]) -> String {
+pub(super) fn format_help(known: &[Opt]) -> String {
     let mut sorted: Vec<_> = known.iter().collect();
     sorted.sort_by_key(|o| o.name.to_lowercase());
     let label = |o: &Opt| format!("-{}{}", o.name, if o.takes_value { " <arg>" } else { "" });

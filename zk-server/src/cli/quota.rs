@@ -10,7 +10,7 @@ use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use super::fail::Failure;
 use super::options::Parsed;
 use super::table::Command;
-use super::text::instead;
+use super::text::number_hint;
 use super::tree;
 
 const ROOT: &str = "/zookeeper/quota";
@@ -62,7 +62,7 @@ impl Track {
     }
 
     /// The two old limits first, then the others behind a mark that old readers skip.
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         let mut text = format!(
             "{COUNT_KEY}={},{BYTES_KEY}={}",
             self.get(COUNT_KEY),
@@ -94,20 +94,20 @@ pub(super) async fn list(zk: &ZkClient, command: &Command, parsed: &Parsed) -> D
     let get = async |node| zk.get_data(&format!("{ROOT}{path}/{node}"), false).await;
     let (limits, stats) = match (get(LIMITS_NODE).await, get(STATS).await) {
         (Ok((limits, _)), Ok((stats, _))) => (limits, stats),
-        (Err(error), _) | (_, Err(error)) => return missing(path, error),
+        (Err(error), _) | (_, Err(error)) => return report_missing_quota(path, error),
     };
     out!(
         "Output quota for {path} {}",
-        Track::parse(limits.as_deref())?.text()
+        Track::parse(limits.as_deref())?.to_text()
     );
     out!(
         "Output stat for {path} {}",
-        Track::parse(stats.as_deref())?.text()
+        Track::parse(stats.as_deref())?.to_text()
     );
     Ok(())
 }
 
-fn missing(path: &str, error: Error) -> Done {
+fn report_missing_quota(path: &str, error: Error) -> Done {
     if error.code() != Some(ErrorCode::NoNode) {
         return Err(error.into());
     }
@@ -127,13 +127,13 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
     match KEYS.iter().find(|(option, _)| parsed.has(option)) {
         Some((_, key)) => {
             quota.set(key, -1);
-            zk.set_data(&limits, Some(quota.text().as_bytes()), -1)
+            zk.set_data(&limits, Some(quota.to_text().as_bytes()), -1)
                 .await?;
             Ok(())
         }
         None => match remove(zk, format!("{ROOT}{path}")).await {
             Ok(()) => Ok(()),
-            Err(error) => missing(path, error),
+            Err(error) => report_missing_quota(path, error),
         },
     }
 }
@@ -157,7 +157,7 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
         err!("cannot set a quota under the path: {ROOT}");
         return Ok(());
     }
-    let Some((key, limit)) = wanted(parsed) else {
+    let Some((key, limit)) = requested_limit(parsed) else {
         return Ok(());
     };
     if zk.exists(path, false).await?.is_none() {
@@ -180,21 +180,21 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
             (COUNT_KEY.to_owned(), 0),
             (BYTES_KEY.to_owned(), 0),
         ]));
-        make(zk, &limits, Some(&quota.text())).await?;
-        make(zk, &stats, Some(&none.text())).await?;
+        create_znode(zk, &limits, Some(&quota.to_text())).await?;
+        create_znode(zk, &stats, Some(&none.to_text())).await?;
         warn_if_exceeded(&read(zk, &limits).await?, &read(zk, &stats).await?);
     } else {
         let mut quota = read(zk, &limits).await?;
         quota.set(key, limit);
         warn_if_exceeded(&quota, &read(zk, &stats).await?);
-        zk.set_data(&limits, Some(quota.text().as_bytes()), -1)
+        zk.set_data(&limits, Some(quota.to_text().as_bytes()), -1)
             .await?;
     }
     Ok(())
 }
 
 /// The limit that the options ask for; prints what is wrong with it.
-fn wanted(parsed: &Parsed) -> Option<(&'static str, i64)> {
+fn requested_limit(parsed: &Parsed) -> Option<(&'static str, i64)> {
     let (option, key) = KEYS.into_iter().find(|(option, _)| parsed.has(option))?;
     let text = parsed.value(option)?;
     let counts = matches!(option, "n" | "N");
@@ -206,7 +206,7 @@ fn wanted(parsed: &Parsed) -> Option<(&'static str, i64)> {
     match number {
         Err(_) => err!(
             "NumberFormatException happens when parsing the option value{}",
-            instead(text, Unit::None)
+            number_hint(text, Unit::None)
         ),
         Ok(count) if counts && count <= 0 => err!("the num quota must be greater than zero"),
         Ok(bytes) if bytes < 0 => err!("the bytes quota must be greater than or equal to zero"),
@@ -260,7 +260,7 @@ async fn check_above(zk: &ZkClient, path: &str) -> Done {
     Ok(())
 }
 
-async fn make(zk: &ZkClient, path: &str, data: Option<&str>) -> Result<(), Error> {
+async fn create_znode(zk: &ZkClient, path: &str, data: Option<&str>) -> Result<(), Error> {
     let data = data.map(str::as_bytes);
     zk.create(path, data, &[OwnedAcl::OPEN], CreateMode::Persistent)
         .await?;
@@ -278,7 +278,7 @@ async fn make_parents(zk: &ZkClient, path: &str) -> Result<String, Error> {
         node.push('/');
         node.push_str(name);
         if zk.exists(&node, false).await?.is_none() {
-            match make(zk, &node, None).await {
+            match create_znode(zk, &node, None).await {
                 Err(error) if error.code() != Some(ErrorCode::NodeExists) => return Err(error),
                 _ => {}
             }
@@ -316,9 +316,9 @@ mod tests {
             ),
             (5, -1, 9)
         );
-        assert_eq!(track.text(), text);
+        assert_eq!(track.to_text(), text);
         assert_eq!(
-            Track::parse(Some(b"count=1,bytes=2")).unwrap().text(),
+            Track::parse(Some(b"count=1,bytes=2")).unwrap().to_text(),
             "count=1,bytes=2"
         );
         assert!(Track::parse(Some(b"count=x")).is_err());

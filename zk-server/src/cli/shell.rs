@@ -27,7 +27,7 @@ const PROMPT_WAIT: Duration = Duration::from_secs(1);
 const INVALID_INVOCATION: i32 = 2;
 
 /// The events of one connection: taken by the task that prints them while a line is awaited,
-/// otherwise by [`Shell::while_printing`].
+/// otherwise by [`Shell::block_on_with_events`].
 type SharedEvents = Arc<tokio::sync::Mutex<ZkEvents>>;
 
 /// Prints events, unless `printwatches off`; as in Java also into a line that is being typed.
@@ -39,7 +39,7 @@ struct Watcher {
 impl Watcher {
     fn print(&self, event: &ZkEvent) {
         if self.enabled.load(Ordering::Relaxed) {
-            out!("{}", text::event(event));
+            out!("{}", text::format_event(event));
         }
     }
 
@@ -101,11 +101,9 @@ pub fn run(args: &[String]) -> ! {
 /// Collects the settings of a connection: servers, timeout, TLS and login.
 pub(super) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failure> {
     let settings =
-        Settings::collect(arguments.client_configuration.as_deref()).map_err(|message| {
-            Failure {
-                message,
-                code: INVALID_INVOCATION,
-            }
+        Settings::load(arguments.client_configuration.as_deref()).map_err(|message| Failure {
+            message,
+            code: INVALID_INVOCATION,
         })?;
     let tls = settings.tls.connector().map_err(|message| Failure {
         message,
@@ -176,7 +174,7 @@ impl Shell {
     /// One command of the arguments, or the prompt; the exit code.
     fn run(&mut self, command: Vec<String>, input: Option<Input>) -> i32 {
         let Some(mut input) = input else {
-            self.process(&command);
+            self.process_command(&command);
             return self.exit_code;
         };
         out!("Welcome to ZooKeeper!");
@@ -191,16 +189,16 @@ impl Shell {
             "JLine support is {}",
             if is_plain { "disabled" } else { "enabled" }
         );
-        self.settle();
+        self.wait_for_first_event();
         let mut past = CommandHistory::default();
         loop {
             input.set_client(Some(self.zk.clone()));
-            let Some(line) = self.line(&mut input) else {
+            let Some(line) = self.read_line(&mut input) else {
                 break;
             };
             let line = match is_plain {
                 true => line,
-                false => words::unescape(&past.enter(line)),
+                false => words::unescape(&past.expand_and_add(line)),
             };
             if !line.is_empty() && self.execute(line) == Flow::Exit {
                 return self.exit_code;
@@ -225,18 +223,18 @@ impl Shell {
     }
 
     /// The next line; events are printed as they come.
-    fn line(&self, input: &mut Input) -> Option<String> {
+    fn read_line(&self, input: &mut Input) -> Option<String> {
         let (watcher, events) = (self.watcher.clone(), self.events.clone());
         let printing = self
             .runtime
             .spawn(async move { watcher.print_all(&events).await });
-        let line = input.line(&self.prompt());
+        let line = input.read_line(&self.prompt());
         printing.abort();
         line
     }
 
     /// Waits for `work`; events that came before its end are printed before it goes on.
-    fn while_printing<T>(&self, work: impl Future<Output = T>) -> T {
+    fn block_on_with_events<T>(&self, work: impl Future<Output = T>) -> T {
         self.runtime.block_on(async {
             let mut events = self.events.lock().await;
             let moment = tokio::time::sleep(MOMENT);
@@ -250,7 +248,7 @@ impl Shell {
                     () = &mut moment, if !is_told => {
                         is_told = true;
                         if self.zk.state() == States::Connecting {
-                            err!("{}", self.without_connection());
+                            err!("{}", self.not_connected_message());
                         }
                     }
                 }
@@ -258,7 +256,7 @@ impl Shell {
         })
     }
 
-    fn without_connection(&self) -> String {
+    fn not_connected_message(&self) -> String {
         let host = &self.host;
         match self.zk.reach().describe_failures().as_str() {
             "" => format!("{host} has not answered yet"),
@@ -267,7 +265,7 @@ impl Shell {
     }
 
     /// Waits a moment for a new session, and prints its first event.
-    fn settle(&self) {
+    fn wait_for_first_event(&self) {
         let first = self.runtime.block_on(async {
             let mut events = self.events.lock().await;
             tokio::time::timeout(PROMPT_WAIT, events.recv()).await
@@ -283,7 +281,7 @@ impl Shell {
             return Ok(());
         }
         let limit = self.config.session_timeout;
-        self.while_printing(self.zk.wait_connected(limit))
+        self.block_on_with_events(self.zk.wait_connected(limit))
             .map_err(|error| {
                 let (host, ms) = (&self.host, limit.as_millis());
                 Failure::new(format!("{error}: no session with {host} within {ms} ms"))
@@ -294,14 +292,14 @@ impl Shell {
         let words = words::split(&line);
         self.history.push(line);
         // While it runs, the line's own number is the count.
-        self.process(&words)
+        self.process_command(&words)
     }
 
-    fn process(&mut self, words: &[String]) -> Flow {
+    fn process_command(&mut self, words: &[String]) -> Flow {
         if let Some(warning) = stray_in_path(words) {
             err!("{warning}");
         }
-        match self.command(words) {
+        match self.dispatch_command(words) {
             Ok(Flow::Exit) => Flow::Exit,
             Ok(Flow::Continue) => {
                 self.exit_code = 0;
@@ -312,8 +310,8 @@ impl Shell {
                 err!(
                     "{}{}{}",
                     failure.message,
-                    too_large(&failure, words),
-                    stray_in(words)
+                    too_large_hint(&failure, words),
+                    stray_character_hint(words)
                 );
                 // Java's client logs it.
                 let why = self.zk.reach().describe_failures();
@@ -327,7 +325,7 @@ impl Shell {
         }
     }
 
-    fn command(&mut self, words: &[String]) -> Result<Flow, Failure> {
+    fn dispatch_command(&mut self, words: &[String]) -> Result<Flow, Failure> {
         let Some(name) = words.first() else {
             print_usage();
             return Err(Failure::new("No command entered"));
@@ -369,12 +367,12 @@ impl Shell {
         if command.name == "close" {
             self.close();
         }
-        self.while_printing(carry_out(&self.zk, command, &parsed))?;
+        self.block_on_with_events(run_server_command(&self.zk, command, &parsed))?;
         Ok(Flow::Continue)
     }
 
     fn close(&self) {
-        self.while_printing(self.zk.close());
+        self.block_on_with_events(self.zk.close());
         // The session has ended, so its events end too.
         self.runtime.block_on(self.watcher.print_all(&self.events));
     }
@@ -387,7 +385,7 @@ impl Shell {
         let (zk, events) = connect(&self.runtime, self.config.clone())?;
         (self.zk, self.events, self.host) = (zk, events, host);
         self.wait_for_connection()?;
-        self.settle();
+        self.wait_for_first_event();
         Ok(())
     }
 
@@ -407,7 +405,7 @@ impl Shell {
             return Err(Failure::new("No redoing redos"));
         }
         self.history[last] = line;
-        Ok(self.process(&words))
+        Ok(self.process_command(&words))
     }
 
     /// The last ten lines and this one.
@@ -423,19 +421,23 @@ impl Shell {
 }
 
 /// The commands that ask the server.
-async fn carry_out(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Result<(), Failure> {
+async fn run_server_command(
+    zk: &ZkClient,
+    command: &Command,
+    parsed: &Parsed,
+) -> Result<(), Failure> {
     match command.name {
         "addWatch" => watching::add(zk, command, parsed).await,
         "addauth" => access::add_auth(zk, command, parsed).await,
-        "config" => ensemble::config(zk, parsed).await,
+        "config" => ensemble::print_config(zk, parsed).await,
         "create" => nodes::create(zk, command, parsed).await,
         "delete" => nodes::delete(zk, command, parsed).await,
         "deleteall" | "rmr" => nodes::delete_all(zk, command, parsed).await,
         "delquota" => quota::delete(zk, command, parsed).await,
         "get" => nodes::get(zk, command, parsed).await,
         "getAcl" => access::get_acl(zk, command, parsed).await,
-        "getAllChildrenNumber" => nodes::all_children(zk, command, parsed).await,
-        "getEphemerals" => nodes::ephemerals(zk, parsed).await,
+        "getAllChildrenNumber" => nodes::print_descendant_count(zk, command, parsed).await,
+        "getEphemerals" => nodes::print_ephemerals(zk, parsed).await,
         "listquota" => quota::list(zk, command, parsed).await,
         "ls" | "ls2" => nodes::ls(zk, command, parsed).await,
         "reconfig" => ensemble::reconfig(zk, command, parsed).await,
@@ -445,7 +447,7 @@ async fn carry_out(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Result<
         "setquota" => quota::set(zk, command, parsed).await,
         "stat" => nodes::stat(zk, command, parsed).await,
         "sync" => nodes::sync(zk, command, parsed).await,
-        "version" => ensemble::version(command, parsed),
+        "version" => ensemble::print_version(command, parsed),
         "whoami" => access::who_am_i(zk).await,
         // About the shell itself: done already.
         _ => Ok(()),
@@ -453,7 +455,7 @@ async fn carry_out(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Result<
 }
 
 /// Names the character for which a pasted command fails, where nobody sees it. A path gets a warning of its own.
-fn stray_in(words: &[String]) -> String {
+fn stray_character_hint(words: &[String]) -> String {
     let mut found = words.iter().filter(|word| !word.starts_with('/'));
     let found = found.find_map(|word| Some((word, Stray::find(word)?)));
     found.map_or_else(String::new, |(word, stray)| {
@@ -473,7 +475,7 @@ fn stray_in_path(words: &[String]) -> Option<String> {
 }
 
 /// A server closes the connection without an answer when a request is longer than its jute.maxbuffer.
-fn too_large(failure: &Failure, words: &[String]) -> String {
+fn too_large_hint(failure: &Failure, words: &[String]) -> String {
     const MAX_DATA_BYTES: usize = 0xf_ffff;
     let size: usize = words.iter().map(String::len).sum();
     match size > MAX_DATA_BYTES && failure.message.contains("ConnectionLoss") {
@@ -491,27 +493,30 @@ mod tests {
     #[test]
     fn pasted_characters_are_named() {
         let words = |line: &str| -> Vec<String> { words::split(line) };
-        let said = stray_in(&words("ls\u{a0}/a"));
+        let said = stray_character_hint(&words("ls\u{a0}/a"));
         assert!(
             said.contains("a no-break space (U+00A0) as its character 3"),
             "{said}"
         );
-        let said = stray_in(&words("ls \u{2013}R /a"));
+        let said = stray_character_hint(&words("ls \u{2013}R /a"));
         assert!(said.contains("a long dash (U+2013)"), "{said}");
         let said = stray_in_path(&words("get /a\u{feff} x")).unwrap();
         assert!(said.contains("(U+FEFF) as its character 3"), "{said}");
         for line in ["create /a caf\u{e9}\u{2013}x", "get /donn\u{e9}es", "ls /"] {
             assert_eq!(stray_in_path(&words(line)), None, "{line}");
         }
-        assert_eq!(stray_in(&words("set /a caf\u{e9}\u{2013}x")), "");
+        assert_eq!(
+            stray_character_hint(&words("set /a caf\u{e9}\u{2013}x")),
+            ""
+        );
     }
 
     #[test]
     fn a_request_that_is_too_large_is_named() {
         let lost = Failure::new("KeeperErrorCode = ConnectionLoss for /a");
         let words = |size: usize| vec!["create".to_owned(), "x".repeat(size)];
-        assert_eq!(too_large(&lost, &words(1000)), "");
-        assert!(too_large(&lost, &words(1 << 20)).contains("jute.maxbuffer"));
-        assert_eq!(too_large(&Failure::new("else"), &words(1 << 20)), "");
+        assert_eq!(too_large_hint(&lost, &words(1000)), "");
+        assert!(too_large_hint(&lost, &words(1 << 20)).contains("jute.maxbuffer"));
+        assert_eq!(too_large_hint(&Failure::new("else"), &words(1 << 20)), "");
     }
 }

@@ -2,7 +2,7 @@
 //! in the package `cli`, `ZooKeeperMain.commandMap`).
 
 use super::fail::Failure;
-use super::options::{Group, Opt, Parsed, flag, help, value};
+use super::options::{Group, Opt, Parsed, flag, format_help, value};
 
 /// One command.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl Command {
         let mut text = format!("{} {}", self.name, self.usage);
         if self.shows_options {
             text.push('\n');
-            text.push_str(&help(self.options.unwrap_or_default()));
+            text.push_str(&format_help(self.options.unwrap_or_default()));
         }
         text
     }
@@ -42,7 +42,7 @@ impl Command {
     }
 }
 
-const fn plain(name: &'static str, usage: &'static str) -> Command {
+const fn plain_command(name: &'static str, usage: &'static str) -> Command {
     Command {
         name,
         usage,
@@ -52,7 +52,11 @@ const fn plain(name: &'static str, usage: &'static str) -> Command {
     }
 }
 
-const fn with(name: &'static str, usage: &'static str, options: &'static [Opt]) -> Command {
+const fn command_with_options(
+    name: &'static str,
+    usage: &'static str,
+    options: &'static [Opt],
+) -> Command {
     let options = Some(options);
     Command {
         name,
@@ -74,14 +78,14 @@ const LS: &[Opt] = &[
 
 /// All commands, in the order of Java's usage.
 pub(super) static COMMANDS: &[Command] = &[
-    with(
+    command_with_options(
         "addWatch",
         "[-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is PERSISTENT_RECURSIVE",
         &[value("m", "")],
     ),
-    with("addauth", "scheme auth", NO_OPTIONS),
-    plain("close", ""),
-    with(
+    command_with_options("addauth", "scheme auth", NO_OPTIONS),
+    plain_command("close", ""),
+    command_with_options(
         "config",
         "[-c] [-w] [-s]",
         &[
@@ -90,8 +94,8 @@ pub(super) static COMMANDS: &[Command] = &[
             flag("c", "client connection string"),
         ],
     ),
-    plain("connect", "host:port"),
-    with(
+    plain_command("connect", "host:port"),
+    command_with_options(
         "create",
         "[-s] [-e] [-c] [-t ttl] path [data] [acl]",
         &[
@@ -101,8 +105,8 @@ pub(super) static COMMANDS: &[Command] = &[
             value("t", "ttl"),
         ],
     ),
-    with("delete", "[-v version] path", &[value("v", "version")]),
-    with("deleteall", "path [-b batch size]", DELETE_ALL),
+    command_with_options("delete", "[-v version] path", &[value("v", "version")]),
+    command_with_options("deleteall", "path [-b batch size]", DELETE_ALL),
     Command {
         name: "delquota",
         usage: "[-n|-b|-N|-B] path",
@@ -115,7 +119,7 @@ pub(super) static COMMANDS: &[Command] = &[
         group: Group::AtMostOne,
         shows_options: false,
     },
-    plain("exit", ""),
+    plain_command("exit", ""),
     Command {
         name: "get",
         usage: "[-s] [-w] [-b] [-x] path",
@@ -128,15 +132,15 @@ pub(super) static COMMANDS: &[Command] = &[
         group: Group::Free,
         shows_options: true,
     },
-    with("getAcl", "[-s] path", &[flag("s", "stats")]),
-    with("getAllChildrenNumber", "path", NO_OPTIONS),
-    with("getEphemerals", "path", NO_OPTIONS),
-    plain("history", ""),
-    with("listquota", "path", NO_OPTIONS),
-    with("ls", "[-s] [-w] [-R] path", LS),
-    plain("printwatches", "on|off"),
-    plain("quit", ""),
-    with(
+    command_with_options("getAcl", "[-s] path", &[flag("s", "stats")]),
+    command_with_options("getAllChildrenNumber", "path", NO_OPTIONS),
+    command_with_options("getEphemerals", "path", NO_OPTIONS),
+    plain_command("history", ""),
+    command_with_options("listquota", "path", NO_OPTIONS),
+    command_with_options("ls", "[-s] [-w] [-R] path", LS),
+    plain_command("printwatches", "on|off"),
+    plain_command("quit", ""),
+    command_with_options(
         "reconfig",
         "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
         &[
@@ -154,8 +158,8 @@ pub(super) static COMMANDS: &[Command] = &[
             value("remove", "comma-separated list of server IDs to remove"),
         ],
     ),
-    plain("redo", "cmdno"),
-    with(
+    plain_command("redo", "cmdno"),
+    command_with_options(
         "removewatches",
         "path [-c|-d|-a] [-l]",
         &[
@@ -178,7 +182,7 @@ pub(super) static COMMANDS: &[Command] = &[
         group: Group::Free,
         shows_options: true,
     },
-    with(
+    command_with_options(
         "setAcl",
         "[-s] [-v version] [-R] path acl",
         &[
@@ -199,16 +203,16 @@ pub(super) static COMMANDS: &[Command] = &[
         group: Group::ExactlyOne,
         shows_options: false,
     },
-    with("stat", "[-w] path", &[flag("w", "watch")]),
-    with("sync", "path", NO_OPTIONS),
-    with("version", "", NO_OPTIONS),
-    plain("whoami", ""),
+    command_with_options("stat", "[-w] path", &[flag("w", "watch")]),
+    command_with_options("sync", "path", NO_OPTIONS),
+    command_with_options("version", "", NO_OPTIONS),
+    plain_command("whoami", ""),
 ];
 
 /// Names of 3.4 and 3.5 that 3.9 has dropped; understood, and not listed.
 pub(super) static OLD_COMMANDS: &[Command] = &[
-    with("ls2", "path [watch]", LS),
-    with("rmr", "path", DELETE_ALL),
+    command_with_options("ls2", "path [watch]", LS),
+    command_with_options("rmr", "path", DELETE_ALL),
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static Command> {

@@ -10,7 +10,7 @@ use service_common::local_time::LocalTime;
 use service_common::zk_client::ZkEvent;
 
 /// The lines of a Stat.
-pub(super) fn stat(stat: &Stat) -> String {
+pub(super) fn format_stat(stat: &Stat) -> String {
     format!(
         "cZxid = 0x{:x}\nctime = {}\nmZxid = 0x{:x}\nmtime = {}\npZxid = 0x{:x}\ncversion = {}\n\
          dataVersion = {}\naclVersion = {}\nephemeralOwner = 0x{:x}\ndataLength = {}\n\
@@ -42,7 +42,7 @@ fn event_name(event: EventType) -> &'static str {
 }
 
 /// Formats an event as a watcher prints it, without the last line end.
-pub(super) fn event(event: &ZkEvent) -> String {
+pub(super) fn format_event(event: &ZkEvent) -> String {
     let (state, kind, path, zxid) = match event {
         ZkEvent::State(state) => (state.java_name(), "None", "null", -1),
         ZkEvent::Watch(w) => (
@@ -56,7 +56,7 @@ pub(super) fn event(event: &ZkEvent) -> String {
 }
 
 /// Suggests a number for text that cannot be parsed, where that is clear; Java's message precedes it.
-pub(super) fn instead(text: &str, unit: Unit) -> String {
+pub(super) fn number_hint(text: &str, unit: Unit) -> String {
     let number = intended_number(text, unit);
     number.map_or_else(String::new, |number| {
         format!(" (write {number} for {text})")
@@ -64,7 +64,7 @@ pub(super) fn instead(text: &str, unit: Unit) -> String {
 }
 
 /// Bytes as UTF-8, with U+FFFD for what is not.
-pub(super) fn plain(data: Option<&[u8]>) -> String {
+pub(super) fn lossy_text(data: Option<&[u8]>) -> String {
     String::from_utf8_lossy(data.unwrap_or(b"null")).into_owned()
 }
 
@@ -102,9 +102,12 @@ mod tests {
 
     #[test]
     fn a_number_with_a_unit_gets_the_one_to_write() {
-        assert_eq!(instead("1e3", Unit::None), " (write 1000 for 1e3)");
-        assert_eq!(instead("7d", Unit::Time(1.0)), " (write 604800000 for 7d)");
-        assert_eq!(instead("x", Unit::None), "");
+        assert_eq!(number_hint("1e3", Unit::None), " (write 1000 for 1e3)");
+        assert_eq!(
+            number_hint("7d", Unit::Time(1.0)),
+            " (write 604800000 for 7d)"
+        );
+        assert_eq!(number_hint("x", Unit::None), "");
     }
 
     #[test]

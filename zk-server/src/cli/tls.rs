@@ -36,7 +36,12 @@ impl Store {
 
 impl TlsProperties {
     /// Takes a property if it is about TLS. `place` is where it was set.
-    pub(super) fn take(&mut self, key: &str, value: &str, place: &str) -> Result<(), String> {
+    pub(super) fn set_property(
+        &mut self,
+        key: &str,
+        value: &str,
+        place: &str,
+    ) -> Result<(), String> {
         let list = || value.split(',').map(|name| trim(name).to_owned()).collect();
         if key == "zookeeper.client.secure" {
             self.is_secure = is_word(value, "true");

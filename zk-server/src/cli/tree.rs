@@ -70,7 +70,7 @@ pub(super) async fn visit(
             Err(error) if error.code() == Some(ErrorCode::NoNode) => continue,
             Err(error) => return Err(error),
         };
-        sort(&mut children);
+        sort_like_java(&mut children);
         let paths: Vec<_> = children
             .iter()
             .map(|child| child_path(&node, child))
@@ -84,6 +84,6 @@ pub(super) async fn visit(
 }
 
 /// Java's order of strings: by UTF-16 units.
-pub(super) fn sort(names: &mut [String]) {
+pub(super) fn sort_like_java(names: &mut [String]) {
     names.sort_by(|a, b| a.encode_utf16().cmp(b.encode_utf16()));
 }

@@ -23,7 +23,7 @@ pub(super) fn split(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut at = 0;
     while at < chars.len() {
-        let start = skip(&chars, at, is_space);
+        let start = skip_while(&chars, at, is_space);
         let quote = chars.get(start).copied();
         match quote {
             Some(q @ ('"' | '\'')) => {
@@ -32,29 +32,29 @@ pub(super) fn split(line: &str) -> Vec<String> {
                     words.push(chars[start + 1..start + 1 + length].iter().collect());
                     at = start + length + 2;
                 } else if start > at {
-                    at = word(&chars, start - 1, &mut words);
+                    at = read_word(&chars, start - 1, &mut words);
                 } else {
                     at += 1;
                     continue;
                 }
             }
-            Some(_) => at = word(&chars, start, &mut words),
+            Some(_) => at = read_word(&chars, start, &mut words),
             // Only white space is left: Java takes its last character for a word.
-            None => at = word(&chars, start - 1, &mut words),
+            None => at = read_word(&chars, start - 1, &mut words),
         }
-        at = skip(&chars, at, is_space);
+        at = skip_while(&chars, at, is_space);
     }
     words
 }
 
-fn skip(chars: &[char], from: usize, skipped: impl Fn(char) -> bool) -> usize {
+fn skip_while(chars: &[char], from: usize, skipped: impl Fn(char) -> bool) -> usize {
     let more = chars[from..].iter().take_while(|&&c| skipped(c)).count();
     from + more
 }
 
 /// Reads the word from `start`, whatever character is there, to the next white space.
-fn word(chars: &[char], start: usize, words: &mut Vec<String>) -> usize {
-    let end = skip(chars, start + 1, |c| !is_space(c));
+fn read_word(chars: &[char], start: usize, words: &mut Vec<String>) -> usize {
+    let end = skip_while(chars, start + 1, |c| !is_space(c));
     words.push(chars[start..end].iter().collect());
     end
 }

@@ -8,7 +8,7 @@ use crate::auth::sasl::SaslLogins;
 
 use super::error::ConfigError;
 use super::resolve::Settings;
-use super::sasl::{JaasText, sasl_logins};
+use super::sasl::{JaasText, read_sasl_logins};
 
 const PACKAGE: &str = "org.apache.zookeeper.server.auth.";
 
@@ -78,9 +78,12 @@ pub struct Access {
     pub forwarded_for: bool,
 }
 
-pub(super) fn access(set: &mut Settings, jaas: Option<&JaasText>) -> Result<Access, ConfigError> {
-    let logins = sasl_logins(set, jaas)?;
-    let classes: Vec<String> = set.family("authProvider.");
+pub(super) fn read_access(
+    set: &mut Settings,
+    jaas: Option<&JaasText>,
+) -> Result<Access, ConfigError> {
+    let logins = read_sasl_logins(set, jaas)?;
+    let classes: Vec<String> = set.values_with_prefix("authProvider.");
     let named = |class: &str| {
         classes
             .iter()
@@ -107,17 +110,17 @@ pub(super) fn access(set: &mut Settings, jaas: Option<&JaasText>) -> Result<Acce
         forwarded_for: set.bool("IPAuthenticationProvider.usexforwardedfor"),
     };
     if access.enforced {
-        known_schemes(set, &access)?;
+        check_schemes(set, &access)?;
     }
     Ok(access)
 }
 
 /// A scheme that nobody can prove would keep everybody out.
-fn known_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
+fn check_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
     if access.schemes.is_empty() {
         return Err(ConfigError::invalid(format!(
             "{}: enforce.auth.schemes is not set: name the schemes that count, like digest.",
-            set.at("enforce.auth.enabled")
+            set.describe_key("enforce.auth.enabled")
         )));
     }
     if access.schemes.iter().any(|scheme| scheme == "sasl") {
@@ -136,7 +139,7 @@ fn known_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
         Some(scheme) => Err(ConfigError::invalid(format!(
             "{}: Authentication scheme {scheme} is not available: digest and ip are, x509 with \
              secureClientPort, and sasl with a JAAS file.",
-            set.at("enforce.auth.schemes")
+            set.describe_key("enforce.auth.schemes")
         ))),
         None => Ok(()),
     }
@@ -144,7 +147,7 @@ fn known_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
 
 /// Clients can log in, and the scheme is known.
 fn sasl_can_be_proved(set: &Settings, access: &Access) -> Result<(), ConfigError> {
-    let missing = match (access.sasl, access.logins.is_on()) {
+    let missing = match (access.sasl, access.logins.is_enabled()) {
         (false, _) => format!("add the line authProvider.1={PACKAGE}SASLAuthenticationProvider"),
         (true, false) => {
             "name a JAAS file with the users by -Djava.security.auth.login.config=FILE in SERVER_JVMFLAGS"
@@ -158,15 +161,15 @@ fn sasl_can_be_proved(set: &Settings, access: &Access) -> Result<(), ConfigError
     };
     Err(ConfigError::invalid(format!(
         "{}: Authentication scheme sasl is not available: {missing}.",
-        set.at(key)
+        set.describe_key(key)
     )))
 }
 
-pub(super) fn connection_throttle(set: &mut Settings) -> ThrottleSettings {
+pub(super) fn read_connection_throttle(set: &mut Settings) -> ThrottleSettings {
     let number = |value: i32| u32::try_from(value).unwrap_or(0);
-    let local = weight(set, "connection_throttle_local_session_weight", 1, 1);
-    let new = weight(set, "connection_throttle_global_session_weight", 3, local);
-    let renew = weight(set, "connection_throttle_renew_session_weight", 2, local);
+    let local = read_weight(set, "connection_throttle_local_session_weight", 1, 1);
+    let new = read_weight(set, "connection_throttle_global_session_weight", 3, local);
+    let renew = read_weight(set, "connection_throttle_renew_session_weight", 2, local);
     ThrottleSettings {
         tokens: number(set.int("connection_throttle_tokens")),
         fill_time_ms: u64::from(number(set.int("connection_throttle_fill_time"))).max(1),
@@ -183,12 +186,12 @@ pub(super) fn connection_throttle(set: &mut Settings) -> ThrottleSettings {
 }
 
 /// A weight over 0, and at least that of a local session.
-fn weight(set: &mut Settings, key: &str, fallback: u32, least: u32) -> u32 {
+fn read_weight(set: &mut Settings, key: &str, fallback: u32, least: u32) -> u32 {
     match u32::try_from(set.int(key)) {
         Ok(weight) if weight > 0 && weight < least => {
             set.warn(format!(
                 "{}: less than the weight of a local session, {least}, which counts.",
-                set.at(key)
+                set.describe_key(key)
             ));
             least
         }
@@ -196,7 +199,7 @@ fn weight(set: &mut Settings, key: &str, fallback: u32, least: u32) -> u32 {
         _ => {
             set.warn(format!(
                 "{}: it should be larger than 0; {fallback} counts.",
-                set.at(key)
+                set.describe_key(key)
             ));
             fallback
         }

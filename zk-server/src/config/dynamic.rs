@@ -35,45 +35,51 @@ impl DynamicFiles {
     }
 
     /// `zoo.cfg.dynamic.next`
-    pub fn next(config: &Path) -> PathBuf {
-        beside(config, ".dynamic.next")
+    pub fn next_path(config: &Path) -> PathBuf {
+        with_suffix(config, ".dynamic.next")
     }
 
     /// Keeps zoo.cfg as the operator wrote it, before a reconfiguration moves the servers out of it.
     pub fn backup(&self) -> io::Result<()> {
         let text = std::fs::read(&self.config)?;
-        replace(&beside(&self.config, ".bak"), &text)
+        write_atomically(&with_suffix(&self.config, ".bak"), &text)
     }
 
     /// A configuration was proposed.
-    pub fn seen(&self, quorum: &QuorumConfig) -> io::Result<()> {
-        replace(&Self::next(&self.config), lines(quorum, true).as_bytes())
+    pub fn write_proposed(&self, quorum: &QuorumConfig) -> io::Result<()> {
+        write_atomically(
+            &Self::next_path(&self.config),
+            config_lines(quorum, true).as_bytes(),
+        )
     }
 
     /// A configuration is in use from here on.
-    pub fn activated(&self, quorum: &QuorumConfig) -> io::Result<()> {
-        let dynamic = beside(&self.config, &format!(".dynamic.{:x}", quorum.version));
-        replace(&dynamic, lines(quorum, false).as_bytes())?;
+    pub fn write_active(&self, quorum: &QuorumConfig) -> io::Result<()> {
+        let dynamic = with_suffix(&self.config, &format!(".dynamic.{:x}", quorum.version));
+        write_atomically(&dynamic, config_lines(quorum, false).as_bytes())?;
         let own = quorum.server(self.me);
         let erase_client = own.is_some_and(|server| server.client.is_some());
         let text = std::fs::read(&self.config)?;
         let named = std::fs::canonicalize(&dynamic)?;
-        replace(&self.config, &edited(&text, &named, erase_client))?;
-        match std::fs::remove_file(Self::next(&self.config)) {
+        write_atomically(
+            &self.config,
+            &rewrite_static_config(&text, &named, erase_client),
+        )?;
+        match std::fs::remove_file(Self::next_path(&self.config)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
     }
 }
 
-fn beside(config: &Path, suffix: &str) -> PathBuf {
+fn with_suffix(config: &Path, suffix: &str) -> PathBuf {
     let mut name: OsString = config.as_os_str().to_owned();
     name.push(suffix);
     name.into()
 }
 
 /// The lines as Java sorts them; the version only where the file's name does not hold it.
-fn lines(quorum: &QuorumConfig, version: bool) -> String {
+fn config_lines(quorum: &QuorumConfig, version: bool) -> String {
     let text = quorum.to_string();
     let mut lines: Vec<&str> = text
         .lines()
@@ -85,7 +91,7 @@ fn lines(quorum: &QuorumConfig, version: bool) -> String {
 
 /// zoo.cfg without the lines that the dynamic file has, and with that file's name. Comments stay, unlike in
 /// Java, and so do letters of any encoding.
-fn edited(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec<u8> {
+fn rewrite_static_config(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec<u8> {
     let text = strip_bom_to_latin_1(file);
     let mut out = Vec::with_capacity(text.len());
     let mut dropping = false;
@@ -96,7 +102,7 @@ fn edited(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec<u8> {
             .take_while(|b| matches!(b, b' ' | b'\t' | b'\x0c'));
         let begin = &line[blanks.count()..];
         if !continued {
-            dropping = moved(begin, erase_client);
+            dropping = is_dynamic_line(begin, erase_client);
         }
         let comment = !continued && matches!(begin, [b'#' | b'!', ..]);
         continued = !comment && line.iter().rev().take_while(|b| **b == b'\\').count() % 2 == 1;
@@ -110,7 +116,7 @@ fn edited(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec<u8> {
     out
 }
 
-fn moved(line: &[u8], erase_client: bool) -> bool {
+fn is_dynamic_line(line: &[u8], erase_client: bool) -> bool {
     let dynamic = [
         "server.",
         "group",
@@ -122,8 +128,8 @@ fn moved(line: &[u8], erase_client: bool) -> bool {
         || erase_client && line.starts_with(b"clientPort")
 }
 
-fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
-    let tmp = beside(path, ".tmp");
+fn write_atomically(path: &Path, text: &[u8]) -> io::Result<()> {
+    let tmp = with_suffix(path, ".tmp");
     let mut file = std::fs::File::create(&tmp)?;
     file.write_all(text)?;
     file.sync_all()?;
@@ -154,12 +160,12 @@ mod tests {
 
         files.backup().unwrap();
         assert_eq!(read("zoo.cfg.bak"), text);
-        files.seen(&quorum("100000003")).unwrap();
+        files.write_proposed(&quorum("100000003")).unwrap();
         assert!(read("zoo.cfg.dynamic.next").ends_with("2181\nversion=100000003"));
 
-        files.activated(&quorum("100000003")).unwrap();
+        files.write_active(&quorum("100000003")).unwrap();
         assert!(!read("zoo.cfg.dynamic.100000003").contains("version"));
-        assert!(!DynamicFiles::next(&config).exists());
+        assert!(!DynamicFiles::next_path(&config).exists());
         let named = dir.path().canonicalize().unwrap();
         let named = named.join("zoo.cfg.dynamic.100000003");
         assert_eq!(
@@ -188,7 +194,7 @@ mod tests {
             std::fs::write(&config, &text).unwrap();
             files.backup().unwrap();
             assert_eq!(std::fs::read(folder.join("zoo.cfg.bak")).unwrap(), text);
-            files.activated(&quorum("1")).unwrap();
+            files.write_active(&quorum("1")).unwrap();
             let edited = std::fs::read(&config).unwrap();
             let edited = proto::properties::Properties::parse("zoo.cfg", &edited).unwrap();
             assert_eq!(edited.len(), 2, "{edited:?}");

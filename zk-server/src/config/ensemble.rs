@@ -7,7 +7,7 @@ use proto::properties::Properties;
 use proto::text::trim;
 
 use super::error::ConfigError;
-use super::quorum::{QuorumConfig, QuorumServer, Role, addresses_twice, is_wildcard};
+use super::quorum::{QuorumConfig, QuorumServer, Role, find_shared_addresses, is_wildcard};
 use super::resolve::Settings;
 
 /// Role of this server in its ensemble. A server that is alone reads none of it.
@@ -85,20 +85,23 @@ pub(super) struct MemberFiles<'a> {
     pub(super) no_data_dir: Option<&'static str>,
 }
 
-pub(super) fn members(set: &mut Settings, files: &MemberFiles<'_>) -> Result<Members, ConfigError> {
+pub(super) fn read_members(
+    set: &mut Settings,
+    files: &MemberFiles<'_>,
+) -> Result<Members, ConfigError> {
     let multi = set.bool("multiAddress.enabled");
     let quorum = match files.dynamic {
-        Some(file) => dynamic_members(set, file, multi)?,
+        Some(file) => read_dynamic_members(set, file, multi)?,
         None => QuorumConfig::parse(set.file(), false, multi)?,
     };
     let role = set.text("peerType");
     let Some(role) = Role::parse(&role) else {
         return Err(ConfigError::invalid(format!(
             "{}: Unrecognised peertype: write participant or observer.",
-            set.at("peerType")
+            set.describe_key("peerType")
         )));
     };
-    let distributed = judge(set, &quorum)?;
+    let distributed = check_is_distributed(set, &quorum)?;
     if distributed {
         let listed = files.server_id.and_then(|id| quorum.server(id));
         let listed = listed.map_or(Role::Participant, |server| server.role);
@@ -106,7 +109,7 @@ pub(super) fn members(set: &mut Settings, files: &MemberFiles<'_>) -> Result<Mem
             set.warn(format!(
                 "{}: Peer type from servers list ({}) doesn't match peerType ({}). Defaulting to \
                  servers list.",
-                set.at("peerType"),
+                set.describe_key("peerType"),
                 role_name(listed),
                 role_name(role)
             ));
@@ -140,7 +143,7 @@ pub(super) fn members(set: &mut Settings, files: &MemberFiles<'_>) -> Result<Mem
     })
 }
 
-fn dynamic_members(
+fn read_dynamic_members(
     set: &mut Settings,
     file: &Properties,
     multi: bool,
@@ -166,12 +169,12 @@ fn dynamic_members(
         )));
     }
     let mut quorum = QuorumConfig::parse(file, true, multi)?;
-    quorum.version = version_of(Path::new(&**file.source()));
+    quorum.version = version_from_name(Path::new(&**file.source()));
     Ok(quorum)
 }
 
 /// The hexadecimal number that ends the name of a dynamic file (Java: `getVersionFromFilename`).
-fn version_of(file: &Path) -> i64 {
+fn version_from_name(file: &Path) -> i64 {
     let name = file.file_name().and_then(|name| name.to_str());
     let end = name.and_then(|name| name.rsplit_once('.'));
     end.and_then(|(_, version)| i64::from_str_radix(version, 16).ok())
@@ -179,13 +182,13 @@ fn version_of(file: &Path) -> i64 {
 }
 
 /// Whether these servers make an ensemble (Java: `parseDynamicConfig`, `isDistributed`).
-fn judge(set: &mut Settings, quorum: &QuorumConfig) -> Result<bool, ConfigError> {
+fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<bool, ConfigError> {
     let standalone = set.bool("standaloneEnabled");
     let voters = quorum.voter_count();
     let refuse = |place: String, why: &str| Err(ConfigError::invalid(format!("{place}: {why}.")));
     if voters == 0 && !standalone {
         return refuse(
-            set.at("standaloneEnabled"),
+            set.describe_key("standaloneEnabled"),
             "standaloneEnabled = false then number of participants should be >0",
         );
     }
@@ -240,7 +243,7 @@ fn check(
     for key in ["initLimit", "syncLimit"] {
         if set.int(key) <= 0 {
             let place = match set.value(key) {
-                Some(_) => set.at(key),
+                Some(_) => set.describe_key(key),
                 None => source.to_string(),
             };
             return Err(ConfigError::invalid(format!(
@@ -250,10 +253,10 @@ fn check(
         }
     }
     let Some(id) = files.server_id else {
-        return Err(no_myid(set, files));
+        return Err(no_myid_error(set, files));
     };
     let Some(own) = quorum.server(id) else {
-        return Err(not_listed(set, quorum, files, id));
+        return Err(not_listed_error(set, quorum, files, id));
     };
     if let Some((host, port)) = &own.secure_client {
         return Err(ConfigError::invalid(format!(
@@ -268,14 +271,14 @@ fn check(
     if observers > i32::from(u16::MAX) {
         return Err(ConfigError::invalid(format!(
             "{}: observerMasterPort={observers}: a port is a number up to 65535.",
-            set.at("observerMasterPort")
+            set.describe_key("observerMasterPort")
         )));
     }
     Ok(())
 }
 
 /// The line of `dataDir` is named too: a wrong folder is as likely as a forgotten file.
-fn no_myid(set: &Settings, files: &MemberFiles<'_>) -> ConfigError {
+fn no_myid_error(set: &Settings, files: &MemberFiles<'_>) -> ConfigError {
     let myid = files.data_dir.join("myid");
     let why = match files.no_data_dir {
         Some(what) => format!("{} {what}: correct dataDir, or", files.data_dir.display()),
@@ -284,14 +287,14 @@ fn no_myid(set: &Settings, files: &MemberFiles<'_>) -> ConfigError {
     ConfigError::invalid(format!(
         "{}: myid file is missing: {why} write the N of this server's line server.N into the file {} \
          (zkServer-initialize.sh --myid=N does it).",
-        set.at("dataDir"),
+        set.describe_key("dataDir"),
         myid.display()
     ))
 }
 
 /// Java: "My id N not in the peer list". The operator may not know the dynamic file: the ensemble writes it,
 /// also when it has taken this server out, or has not taken it in yet.
-fn not_listed(
+fn not_listed_error(
     set: &Settings,
     quorum: &QuorumConfig,
     files: &MemberFiles<'_>,
@@ -307,7 +310,11 @@ fn not_listed(
             format!("change the number in that file or add a line server.{id}=host:2888:3888"),
         ),
         Some(dynamic) => (
-            format!("{} ({})", dynamic.source(), set.at("dynamicConfigFile")),
+            format!(
+                "{} ({})",
+                dynamic.source(),
+                set.describe_key("dynamicConfigFile")
+            ),
             format!(
                 "the ensemble wrote this file, and has taken this server out or not taken it in yet. To let it \
                  join, copy {file}.bak, which has your own lines, back to {file}, start this server, and say \
@@ -324,7 +331,7 @@ fn not_listed(
 /// Java starts all the same, and a leader of Java's may have committed it: one of the two never gets its
 /// port, the others serve.
 fn warn_of_addresses_twice(set: &mut Settings, quorum: &QuorumConfig) {
-    for twice in addresses_twice(quorum) {
+    for twice in find_shared_addresses(quorum) {
         set.warn(format!(
             "{}: server.{} and server.{} ({}) both have {}:{}: two servers cannot listen at one address, \
              correct one of the lines on all servers.",
@@ -369,18 +376,18 @@ fn role_name(role: Role) -> &'static str {
 }
 
 /// The number of observers that are synchronized at a time. A Java server never leads with less than one.
-fn syncs(set: &mut Settings, key: &str) -> usize {
+fn read_sync_limit(set: &mut Settings, key: &str) -> usize {
     let limit = usize::try_from(set.int(key)).unwrap_or(0);
     if limit == 0 {
         set.warn(format!(
             "{}: no observer would ever be let in; 1 counts.",
-            set.at(key)
+            set.describe_key(key)
         ));
     }
     limit.max(1)
 }
 
-pub(super) fn ensemble(set: &mut Settings) -> Ensemble {
+pub(super) fn read_ensemble(set: &mut Settings) -> Ensemble {
     let at_least_0 = |value: i32| u32::try_from(value).unwrap_or(0);
     let ms = |value: i64| u64::try_from(value).unwrap_or(0);
     let many = |value: i32| usize::try_from(value).unwrap_or(0);
@@ -405,8 +412,8 @@ pub(super) fn ensemble(set: &mut Settings) -> Ensemble {
         max_wait_for_epoch_ms: set.long("leader.maxTimeToWaitForEpoch"),
         initial_counter: u32::try_from(set.long("testingonly.initialZxid")).unwrap_or(0),
         ack_frequency: set.int("leader.ackLoggingFrequency").max(0).into(),
-        max_snap_syncs: syncs(set, "leader.maxConcurrentSnapSyncs"),
-        max_diff_syncs: syncs(set, "leader.maxConcurrentDiffSyncs"),
+        max_snap_syncs: read_sync_limit(set, "leader.maxConcurrentSnapSyncs"),
+        max_diff_syncs: read_sync_limit(set, "leader.maxConcurrentDiffSyncs"),
         connect_retry_ms: ms(set.long("leaderConnectDelayDuringRetryMs")),
         force_snapshot_sync: set.bool("forceSnapshotSync"),
         snapshot_size_factor: set.float("snapshotSizeFactor"),

@@ -45,7 +45,7 @@ impl ConfigError {
 
     /// With the warnings of the same start. What is known of the value that the message is about belongs to it:
     /// operators see the last line first.
-    pub(super) fn among(mut self, warnings: &[String]) -> Self {
+    pub(super) fn with_warnings(mut self, warnings: &[String]) -> Self {
         let (place, rest) = self.message.split_once(": ").unwrap_or_default();
         let (place, key) = (
             format!("{place}: "),

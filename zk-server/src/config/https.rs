@@ -7,8 +7,8 @@ use service_common::tls::{Acceptor, ClientAuth, Settings as TlsSettings};
 
 use super::error::ConfigError;
 use super::resolve::Settings;
-use super::settings::port_number;
-use super::tls::settings_with;
+use super::settings::read_port;
+use super::tls::read_tls_settings;
 
 /// Time that a client may be silent during its handshake. A browser asks its user for a certificate meanwhile.
 const HANDSHAKE_SILENCE: Duration = Duration::from_secs(30);
@@ -69,13 +69,13 @@ fn acceptor(name: &str, settings: &TlsSettings, prefix: &str) -> Result<Acceptor
 }
 
 /// `quorum` has the settings of `ssl.quorum.*`.
-pub(super) fn admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option<AdminTls> {
+pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option<AdminTls> {
     let is_forced = set.bool("admin.forceHttps");
     let needs_certificate = set.bool("admin.needClientAuth");
     if needs_certificate && !is_forced {
         set.warn(format!(
             "{}: clients without TLS still need no certificate: set admin.forceHttps=true",
-            set.at("admin.needClientAuth")
+            set.describe_key("admin.needClientAuth")
         ));
     }
     let key = ["admin.forceHttps", "admin.portUnification"]
@@ -91,23 +91,23 @@ pub(super) fn admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option<Admi
             client_auth,
             ..quorum.clone()
         },
-        place: set.at(key),
+        place: set.describe_key(key),
     })
 }
 
-pub(super) fn metrics_ports(set: &mut Settings) -> Result<MetricsPorts, ConfigError> {
+pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, ConfigError> {
     const PLAIN: &str = "metricsProvider.httpPort";
     const SECURE: &str = "metricsProvider.httpsPort";
     let secure = match set.int(SECURE) {
         -1 => None,
-        _ => Some(port_number(set, SECURE)?),
+        _ => Some(read_port(set, SECURE)?),
     };
     // The default of the plain port applies only without TLS.
     let plain = match secure.is_some() && (set.value(PLAIN).is_none() || set.int(PLAIN) == -1) {
         true => None,
-        false => Some(port_number(set, PLAIN)?),
+        false => Some(read_port(set, PLAIN)?),
     };
-    let mut settings = settings_with(set, "metricsProvider.ssl.", ClientAuth::Need)?;
+    let mut settings = read_tls_settings(set, "metricsProvider.ssl.", ClientAuth::Need)?;
     if !set.bool("metricsProvider.ssl.need.client.auth") {
         let is_wanted = set.bool("metricsProvider.ssl.want.client.auth");
         settings.client_auth = match is_wanted && settings.trust_store.is_some() {
@@ -119,6 +119,6 @@ pub(super) fn metrics_ports(set: &mut Settings) -> Result<MetricsPorts, ConfigEr
         plain,
         secure,
         settings,
-        place: set.at(SECURE),
+        place: set.describe_key(SECURE),
     })
 }

@@ -125,18 +125,18 @@ impl Key {
         Self::new(name, ReadFrom::Bare, kind, default, since, doc)
     }
 
-    pub(super) const fn held_by(mut self, test: &'static str) -> Self {
+    pub(super) const fn tested_by(mut self, test: &'static str) -> Self {
         self.test = test;
         self
     }
 
-    pub(super) const fn noted(mut self, why: &'static str) -> Self {
+    pub(super) const fn with_note(mut self, why: &'static str) -> Self {
         self.status = Status::Noted(why);
         self.test = NOTED;
         self
     }
 
-    pub(super) const fn warned(
+    pub(super) const fn with_warning(
         mut self,
         unless: &'static [&'static str],
         why: &'static str,
@@ -151,7 +151,7 @@ impl Key {
         self
     }
 
-    pub(super) const fn refused(
+    pub(super) const fn with_refusal(
         mut self,
         unless: &'static [&'static str],
         why: &'static str,
@@ -162,7 +162,7 @@ impl Key {
     }
 
     /// The name of the Java system property, for keys that are one.
-    pub fn property(&self) -> Option<String> {
+    pub fn property_name(&self) -> Option<String> {
         match self.place {
             ReadFrom::Cfg => None,
             ReadFrom::CfgOrProperty | ReadFrom::Property => {

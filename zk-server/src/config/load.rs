@@ -15,7 +15,7 @@ use proto::text::{decode, trim};
 use super::dynamic::DynamicFiles;
 use super::error::ConfigError;
 use super::flags::JvmFlags;
-use super::resolve::misreadings;
+use super::resolve::lint_warnings;
 use super::sasl::JaasText;
 use super::settings::{Config, Sources};
 
@@ -26,24 +26,26 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
     let dynamic = match cfg.trimmed_value("dynamicConfigFile") {
         Some(name) => {
             let name = Path::new(name);
-            let text = read(name).map_err(|error| not_found(error, &cfg))?;
+            let text = read(name).map_err(|error| dynamic_file_error(error, &cfg))?;
             Some(parse(name, &text)?)
         }
         None => None,
     };
-    let next = match dynamic.is_some().then(|| DynamicFiles::next(path)) {
+    let next = match dynamic.is_some().then(|| DynamicFiles::next_path(path)) {
         Some(next) if next.exists() => Some(parse(&next, &read(&next)?)?),
         _ => None,
     };
-    let myid = myid(&cfg)?;
+    let myid = read_myid(&cfg)?;
     let no_data_dir = match cfg.trimmed_value("dataDir") {
-        Some(dir) if myid.is_none() => no_folder(Path::new(dir)),
+        Some(dir) if myid.is_none() => folder_problem(Path::new(dir)),
         _ => None,
     };
     let folders = ["dataDir", "dataLogDir"].into_iter();
-    let warnings = folders.filter_map(|key| left_behind(&cfg, key)).collect();
+    let warnings = folders
+        .filter_map(|key| old_folder_warning(&cfg, key))
+        .collect();
     let sources = Sources {
-        jaas: jaas(&cfg, &flags)?,
+        jaas: read_jaas(&cfg, &flags)?,
         cfg,
         flags,
         dynamic,
@@ -66,7 +68,7 @@ pub fn load_arguments(arguments: &[String], flags: JvmFlags) -> Result<Config, C
         cfg.set((*key).to_owned(), value.clone(), 0);
     }
     Config::new(Sources {
-        jaas: jaas(&cfg, &flags)?,
+        jaas: read_jaas(&cfg, &flags)?,
         cfg,
         flags,
         ..Sources::default()
@@ -75,16 +77,16 @@ pub fn load_arguments(arguments: &[String], flags: JvmFlags) -> Result<Config, C
 
 /// Returns the value of a key for the scripts: the value of a key of this file, as a start reads it, or the
 /// number in `myid`.
-pub fn value(path: &Path, key: &str) -> Result<Option<String>, ConfigError> {
+pub fn read_value(path: &Path, key: &str) -> Result<Option<String>, ConfigError> {
     let cfg = parse(path, &read(path)?)?;
     match key {
-        "myid" => Ok(myid(&cfg)?.map(|text| trim(&text).to_owned())),
+        "myid" => Ok(read_myid(&cfg)?.map(|text| trim(&text).to_owned())),
         key => Ok(cfg.trimmed_value(key).map(str::to_owned)),
     }
 }
 
 /// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
-fn left_behind(cfg: &Properties, key: &str) -> Option<String> {
+fn old_folder_warning(cfg: &Properties, key: &str) -> Option<String> {
     let (place, text) = (cfg.location_of(key)?, cfg.trimmed_value(key)?);
     let former = text.trim();
     let has_data = former != text && Path::new(former).join("version-2").exists();
@@ -97,12 +99,12 @@ fn left_behind(cfg: &Properties, key: &str) -> Option<String> {
 }
 
 /// With what explains that `dynamicConfigFile` names no file: an accent in its name, a comment behind it.
-fn not_found(mut error: ConfigError, cfg: &Properties) -> ConfigError {
+fn dynamic_file_error(mut error: ConfigError, cfg: &Properties) -> ConfigError {
     let place = cfg
         .location_of("dynamicConfigFile")
         .map(|place| place.to_string());
     let place = place.unwrap_or_default();
-    for warning in misreadings(cfg) {
+    for warning in lint_warnings(cfg) {
         if warning.starts_with(&format!("{place}: ")) {
             error.message.push_str(" Look: ");
             error.message.push_str(&warning);
@@ -130,7 +132,7 @@ fn parse(path: &Path, text: &[u8]) -> Result<Properties, ConfigError> {
 }
 
 /// Reads the JAAS file, if one is named.
-fn jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, ConfigError> {
+fn read_jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, ConfigError> {
     const KEY: &str = "java.security.auth.login.config";
     let (path, source) = match (flags.get(KEY), cfg.trimmed_value(KEY)) {
         (Some((path, source)), _) => (path, source),
@@ -158,7 +160,7 @@ fn jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, ConfigEr
 }
 
 /// The first line of `myid`; a standalone server needs none.
-fn myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
+fn read_myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
     let Some(dir) = cfg.trimmed_value("dataDir") else {
         return Ok(None);
     };
@@ -178,7 +180,7 @@ fn myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
     }
 }
 
-fn no_folder(path: &Path) -> Option<&'static str> {
+fn folder_problem(path: &Path) -> Option<&'static str> {
     match std::fs::metadata(path) {
         Ok(found) if !found.is_dir() => Some("is no folder"),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Some("does not exist"),
@@ -229,7 +231,11 @@ mod tests {
                 ("server.2", Some("b:1:2;2182")),
                 ("myid", Some("2")),
             ] {
-                assert_eq!(value(&file, key).unwrap().as_deref(), expected, "{key}");
+                assert_eq!(
+                    read_value(&file, key).unwrap().as_deref(),
+                    expected,
+                    "{key}"
+                );
             }
         }
     }

@@ -35,7 +35,7 @@ impl Default for PathStats {
     }
 }
 
-pub(super) fn path_stats(set: &mut Settings) -> PathStats {
+pub(super) fn read_path_stats(set: &mut Settings) -> PathStats {
     let number = |value: i32| u32::try_from(value).unwrap_or(0);
     let us = |value: i64, unit: u64| u64::try_from(value).unwrap_or(0).saturating_mul(unit);
     PathStats {

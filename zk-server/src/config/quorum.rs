@@ -30,12 +30,12 @@ pub struct Twice<'a> {
 
 /// Pairs of servers that have an address in common, each pair with the first of its addresses. A wildcard
 /// means another machine in each line; names are compared as they stand.
-pub fn addresses_twice(config: &QuorumConfig) -> Vec<Twice<'_>> {
+pub fn find_shared_addresses(config: &QuorumConfig) -> Vec<Twice<'_>> {
     let mut found = Vec::new();
     for (at, server) in config.servers.iter().enumerate() {
         for other in &config.servers[..at] {
-            let shared = sockets(server).find(|(host, port)| {
-                sockets(other)
+            let shared = host_ports(server).find(|(host, port)| {
+                host_ports(other)
                     .any(|(name, taken)| taken == *port && name.eq_ignore_ascii_case(host))
             });
             if let Some((host, port)) = shared {
@@ -51,7 +51,7 @@ pub fn addresses_twice(config: &QuorumConfig) -> Vec<Twice<'_>> {
     found
 }
 
-fn sockets(server: &QuorumServer) -> impl Iterator<Item = (&str, u16)> {
+fn host_ports(server: &QuorumServer) -> impl Iterator<Item = (&str, u16)> {
     server
         .addresses
         .iter()

@@ -67,8 +67,8 @@ impl Settings {
 
     /// Checks every key against the table; a refused one is an error.
     pub fn check(&mut self) -> Result<(), ConfigError> {
-        self.warnings.extend(misreadings(&self.cfg));
-        self.warnings.extend(repeated(&self.cfg));
+        self.warnings.extend(lint_warnings(&self.cfg));
+        self.warnings.extend(repeated_key_warnings(&self.cfg));
         self.check_file()?;
         self.check_flags()
     }
@@ -96,7 +96,7 @@ impl Settings {
     }
 
     /// `file, line n: key=value` for messages about a key, or the key alone.
-    pub(super) fn at(&self, key: &str) -> String {
+    pub(super) fn describe_key(&self, key: &str) -> String {
         match self.value(key) {
             Some(value) if is_secret(key) => format!("{}: {key}", value.place),
             Some(value) => format!("{}: {key}={}", value.place, value.text),
@@ -107,25 +107,25 @@ impl Settings {
     /// The value of a key of the table, if it was set.
     pub fn value(&self, name: &str) -> Option<Value> {
         let key = keys::find(name)?;
-        let in_file = || self.in_file(name);
+        let in_file = || self.file_value(name);
         match key.place {
             ReadFrom::Cfg => in_file(),
             ReadFrom::CfgOrProperty => {
-                in_file().or_else(|| self.in_flags(&format!("zookeeper.{name}")))
+                in_file().or_else(|| self.flag_value(&format!("zookeeper.{name}")))
             }
             ReadFrom::Property => in_file()
-                .or_else(|| self.in_flags(&format!("zookeeper.{name}")))
+                .or_else(|| self.flag_value(&format!("zookeeper.{name}")))
                 .or_else(|| {
                     // Java reads this one without prefix as well (FileTxnLog).
                     let old = name == "fsync.warningthresholdms";
-                    old.then(|| self.in_flags(name)).flatten()
+                    old.then(|| self.flag_value(name)).flatten()
                 }),
-            ReadFrom::Bare => self.in_flags(name).or_else(in_file),
+            ReadFrom::Bare => self.flag_value(name).or_else(in_file),
         }
     }
 
     /// A line for each value that counts and does something: those that are set, and defaults that operators ask for.
-    pub fn in_force(&self) -> Vec<String> {
+    pub fn effective_value_lines(&self) -> Vec<String> {
         let line = |name: &str, value: Option<Value>| match value {
             Some(_) if is_secret(name) => format!("{name}=[hidden]"),
             Some(value) => format!("{name}={} ({})", value.text, value.place),
@@ -144,7 +144,7 @@ impl Settings {
         lines
     }
 
-    fn in_file(&self, name: &str) -> Option<Value> {
+    fn file_value(&self, name: &str) -> Option<Value> {
         let property = self.cfg.get(name)?;
         Some(Value {
             text: trim(&property.value).to_owned(),
@@ -155,7 +155,7 @@ impl Settings {
         })
     }
 
-    fn in_flags(&self, property: &str) -> Option<Value> {
+    fn flag_value(&self, property: &str) -> Option<Value> {
         let (text, source) = self.flags.get(property)?;
         Some(Value {
             text: text.to_owned(),
@@ -201,10 +201,10 @@ impl Settings {
             .collect();
         for name in names {
             let Some(key) = keys::find(&name) else {
-                self.unknown(&name);
+                self.warn_of_unknown(&name);
                 continue;
             };
-            if let Some(value) = self.in_file(&name) {
+            if let Some(value) = self.file_value(&name) {
                 self.check_value(key, &name, &value)?;
             }
         }
@@ -230,7 +230,7 @@ impl Settings {
             if !read || key.place != ReadFrom::Bare && self.cfg.get(name).is_some() {
                 continue;
             }
-            if let Some(value) = self.in_flags(&property) {
+            if let Some(value) = self.flag_value(&property) {
                 self.check_value(key, name, &value)?;
             }
         }
@@ -251,7 +251,7 @@ impl Settings {
 
     fn check_value(&mut self, key: &Key, name: &str, value: &Value) -> Result<(), ConfigError> {
         match key.status {
-            Status::Effective => self.switch(key, name, value),
+            Status::Effective => self.warn_of_bad_switch(key, name, value),
             Status::Noted(why) => self.notes.push(format!(
                 "{}: {name} is accepted and has no effect: {why}.",
                 value.place
@@ -268,15 +268,15 @@ impl Settings {
             Status::Warned { .. } | Status::Refused { .. } => {}
         }
         if key.place.in_cfg() && !key.name.ends_with('*') {
-            self.strict(key, name, value)?;
+            self.check_strict(key, name, value)?;
         }
         Ok(())
     }
 
     /// Warns about a file that `dynamicConfigFile` names as about zoo.cfg itself.
     pub(super) fn check_dynamic(&mut self, file: &Properties) {
-        self.warnings.extend(misreadings(file));
-        self.warnings.extend(repeated(file));
+        self.warnings.extend(lint_warnings(file));
+        self.warnings.extend(repeated_key_warnings(file));
         for property in file.iter() {
             let meant = intended_key(property).filter(|key| keys::find(key).is_some());
             if let Some(key) = meant {
@@ -289,7 +289,7 @@ impl Settings {
     }
 
     /// Java takes a value that is neither on nor off for one of the two, without a warning.
-    fn switch(&mut self, key: &Key, name: &str, value: &Value) {
+    fn warn_of_bad_switch(&mut self, key: &Key, name: &str, value: &Value) {
         let words = match key.default {
             "true" | "false" => ["true", "false"],
             "yes" | "no" => ["yes", "no"],
@@ -297,7 +297,7 @@ impl Settings {
         };
         let text = &value.text;
         let (known, counts) = match key.kind {
-            Kind::Bool => (strict_bool(text).is_some(), "false"),
+            Kind::Bool => (parse_strict_bool(text).is_some(), "false"),
             _ => (words.contains(&text.as_str()), key.default),
         };
         if !known {
@@ -305,28 +305,28 @@ impl Settings {
             self.warnings.push(format!(
                 "{}: {name}={text} is neither {on} nor {off}{}; as in Java, {counts} counts.",
                 value.place,
-                stray(text)
+                stray_character_hint(text)
             ));
         }
     }
 
     /// Keys of zoo.cfg itself must read as what they are, as in Java.
-    fn strict(&self, key: &Key, name: &str, value: &Value) -> Result<(), ConfigError> {
+    fn check_strict(&self, key: &Key, name: &str, value: &Value) -> Result<(), ConfigError> {
         let text = &value.text;
         let problem = match key.kind {
             Kind::Int if text.parse::<i32>().is_err() => "write a whole number",
             Kind::Long if text.parse::<i64>().is_err() => "write a whole number",
-            Kind::Hours if milliseconds(text).is_none() => {
+            Kind::Hours if parse_interval_ms(text).is_none() => {
                 "write a number of hours, or one with its unit, like 30m or 7d"
             }
             Kind::Float if text.parse::<f64>().is_err() => "write a number",
             // a metrics provider reads its own switches, and takes all but true for false
             Kind::Bool if name.starts_with("metricsProvider.") => return Ok(()),
-            Kind::Bool if strict_bool(text).is_none() => {
+            Kind::Bool if parse_strict_bool(text).is_none() => {
                 return Err(ConfigError::invalid(format!(
                     "{}: Invalid option {text} for {name}. Choose 'true' or 'false.'{}",
                     value.place,
-                    stray(text)
+                    stray_character_hint(text)
                 )));
             }
             _ => return Ok(()),
@@ -339,12 +339,12 @@ impl Settings {
         Err(ConfigError::invalid(format!(
             "{}: {name}={text}: {problem}{}{comment}{}.",
             value.place,
-            instead(name, text),
-            stray(text)
+            number_hint(name, text),
+            stray_character_hint(text)
         )))
     }
 
-    fn unknown(&mut self, name: &str) {
+    fn warn_of_unknown(&mut self, name: &str) {
         let property = self.cfg.iter().find(|p| trim(&p.key) == name);
         let meant = property.and_then(|p| Some((p, intended_key(p)?)));
         if let Some((property, key)) = meant.filter(|(_, key)| keys::find(key).is_some()) {
@@ -408,8 +408,8 @@ impl Settings {
                 "{}: {name}={} is not a number{}{}; the default {fallback} counts.",
                 value.place,
                 value.text,
-                instead(name, &value.text),
-                stray(&value.text)
+                number_hint(name, &value.text),
+                stray_character_hint(&value.text)
             ));
             fallback
         })
@@ -418,7 +418,7 @@ impl Settings {
     /// A key of [`Kind::Hours`].
     pub fn milliseconds(&self, name: &str) -> i64 {
         // what cannot be read was refused
-        milliseconds(&self.text(name)).unwrap_or_default()
+        parse_interval_ms(&self.text(name)).unwrap_or_default()
     }
 
     pub fn int(&mut self, name: &str) -> i32 {
@@ -448,7 +448,7 @@ impl Settings {
     }
 
     /// The values of all properties that begin with `prefix`.
-    pub fn family(&self, prefix: &str) -> Vec<String> {
+    pub fn values_with_prefix(&self, prefix: &str) -> Vec<String> {
         let all = self.system_properties().into_iter();
         all.filter_map(|(name, value)| {
             let name = name.strip_prefix("zookeeper.")?;
@@ -465,7 +465,7 @@ impl Settings {
 
 /// Warnings about texts of a file that are not what an editor shows. Numbers and switches that are none get their own
 /// message.
-pub(super) fn misreadings(file: &Properties) -> Vec<String> {
+pub(super) fn lint_warnings(file: &Properties) -> Vec<String> {
     let mut warnings = Vec::new();
     for property in file.iter() {
         let name = trim(&property.key);
@@ -484,7 +484,7 @@ pub(super) fn misreadings(file: &Properties) -> Vec<String> {
     warnings
 }
 
-fn repeated(file: &Properties) -> Vec<String> {
+fn repeated_key_warnings(file: &Properties) -> Vec<String> {
     let warning = |repeated: &Repeated| {
         format!(
             "{}, line {}: {} is set again in line {}, which counts: take one of them out.",
@@ -498,20 +498,20 @@ fn repeated(file: &Properties) -> Vec<String> {
 }
 
 /// Names an invisible character that makes a number or a switch unreadable.
-fn stray(text: &str) -> String {
+fn stray_character_hint(text: &str) -> String {
     let stray = Stray::find(text);
     stray.map_or_else(String::new, |stray| format!(" (it has {stray})"))
 }
 
 /// The number to write, where one is meant.
-fn instead(name: &str, text: &str) -> String {
+fn number_hint(name: &str, text: &str) -> String {
     let number = intended_number(text, Unit::from_key(name));
     number.map_or_else(String::new, |number| format!(", {number}"))
 }
 
 /// Of a text like `12`, `30m` or `7d`: a number alone counts hours, as it did before ZooKeeper 3.10 (Java:
 /// `Time.parseTimeInterval`).
-fn milliseconds(text: &str) -> Option<i64> {
+fn parse_interval_ms(text: &str) -> Option<i64> {
     let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = match text[number.len()..].to_ascii_lowercase().as_str() {
         "ms" => 1,
@@ -531,7 +531,7 @@ fn default(name: &str) -> &'static str {
     keys::find(name).map_or("", |key| key.default)
 }
 
-fn strict_bool(text: &str) -> Option<bool> {
+fn parse_strict_bool(text: &str) -> Option<bool> {
     if is_word(text, "true") {
         Some(true)
     } else if is_word(text, "false") {

@@ -60,7 +60,7 @@ pub(super) fn login_module(
     {
         return Err(ConfigError::invalid(format!(
             "{}: it forbids the logins by DIGEST-MD5 that the section {section} of {file} asks for: take one of them out.",
-            set.at("fips-mode")
+            set.describe_key("fips-mode")
         )));
     }
     Ok(Some(module.clone()))
@@ -75,14 +75,17 @@ fn server_account(
     let module = module.filter(|module| Account::is_module(module));
     let account = module.map(Account::for_server).transpose();
     account.map_err(|why| {
-        ConfigError::invalid(format!("{}: the section {section} {why}.", set.at(KEY)))
+        ConfigError::invalid(format!(
+            "{}: the section {section} {why}.",
+            set.describe_key(KEY)
+        ))
     })
 }
 
-fn kerberos_logins(set: &Settings, account: Account) -> Result<KerberosLogins, ConfigError> {
+fn read_kerberos_logins(set: &Settings, account: Account) -> Result<KerberosLogins, ConfigError> {
     const RULES: &str = "security.auth_to_local";
     let rules = Rules::parse_zookeeper(&set.text(RULES))
-        .map_err(|why| ConfigError::invalid(format!("{}: {why}.", set.at(RULES))))?;
+        .map_err(|why| ConfigError::invalid(format!("{}: {why}.", set.describe_key(RULES))))?;
     // Java takes these two only in lower case.
     Ok(KerberosLogins {
         account,
@@ -93,7 +96,7 @@ fn kerberos_logins(set: &Settings, account: Account) -> Result<KerberosLogins, C
 }
 
 /// Users that may log in as clients.
-pub(super) fn sasl_logins(
+pub(super) fn read_sasl_logins(
     set: &mut Settings,
     jaas: Option<&JaasText>,
 ) -> Result<SaslLogins, ConfigError> {
@@ -102,11 +105,11 @@ pub(super) fn sasl_logins(
     if module.is_none() && set.value(KEY).is_some() {
         set.warn(format!(
             "{}: no such file with a section {section} is here, so clients cannot log in by SASL",
-            set.at(KEY)
+            set.describe_key(KEY)
         ));
     }
     let kerberos = match server_account(&section, module.as_ref(), set)? {
-        Some(account) => Some(kerberos_logins(set, account)?),
+        Some(account) => Some(read_kerberos_logins(set, account)?),
         None => None,
     };
     let users = module.filter(|_| kerberos.is_none()).map(|module| {
@@ -120,7 +123,7 @@ pub(super) fn sasl_logins(
         }
         users
     });
-    let mut super_users = set.family("superUser.");
+    let mut super_users = set.values_with_prefix("superUser.");
     super_users.push(set.text("superUser"));
     super_users.retain(|user| !user.is_empty());
     Ok(SaslLogins {
@@ -172,7 +175,7 @@ impl fmt::Debug for QuorumAuth {
 }
 
 /// `is_member`: the server is one of several.
-pub(super) fn quorum_auth(
+pub(super) fn read_quorum_auth(
     set: &mut Settings,
     jaas: Option<&JaasText>,
     is_member: bool,
@@ -184,7 +187,7 @@ pub(super) fn quorum_auth(
         if set.bool(key) && !set.bool(needed) {
             return Err(ConfigError::invalid(format!(
                 "{}: it needs {needed}=true.",
-                set.at(key)
+                set.describe_key(key)
             )));
         }
     }
@@ -198,7 +201,7 @@ pub(super) fn quorum_auth(
             None => Err(ConfigError::invalid(format!(
                 "{}: servers log in by a JAAS file with the section {section}: name one by -D{KEY}=FILE in \
                  SERVER_JVMFLAGS.",
-                set.at(ENABLED)
+                set.describe_key(ENABLED)
             ))),
         }
     };
@@ -213,7 +216,10 @@ pub(super) fn quorum_auth(
     };
     let login = match set.bool(LEARNER) {
         true => Some(login.map_err(|why| {
-            ConfigError::invalid(format!("{}: the section {section} {why}.", set.at(LEARNER)))
+            ConfigError::invalid(format!(
+                "{}: the section {section} {why}.",
+                set.describe_key(LEARNER)
+            ))
         })?),
         false => None,
     };

@@ -12,16 +12,16 @@ use service_common::page::Audience;
 
 use crate::auth::digest::Algorithm;
 
-use super::access::{Access, ThrottleSettings, access, connection_throttle};
-use super::ensemble::{Ensemble, MemberFiles, Members, ensemble, members};
+use super::access::{Access, ThrottleSettings, read_access, read_connection_throttle};
+use super::ensemble::{Ensemble, MemberFiles, Members, read_ensemble, read_members};
 use super::error::ConfigError;
 use super::flags::JvmFlags;
-use super::https::{AdminTls, MetricsPorts, admin_tls, metrics_ports};
-use super::path_stats::{PathStats, path_stats};
+use super::https::{AdminTls, MetricsPorts, read_admin_tls, read_metrics_ports};
+use super::path_stats::{PathStats, read_path_stats};
 use super::quorum::QuorumConfig;
 use super::resolve::Settings;
-use super::sasl::{JaasText, QuorumAuth, quorum_auth};
-use super::tls::{ClientTls, QuorumTls, client_tls, quorum_tls};
+use super::sasl::{JaasText, QuorumAuth, read_quorum_auth};
+use super::tls::{ClientTls, QuorumTls, read_client_tls, read_quorum_tls};
 
 /// The texts that a configuration is made of.
 #[derive(Debug, Default)]
@@ -210,23 +210,23 @@ impl Config {
         let flags = std::mem::take(&mut sources.flags);
         let mut set = Settings::new(cfg, flags, std::mem::take(&mut sources.warnings));
         let config = match set.check() {
-            Ok(()) => Self::of(&mut set, &sources),
+            Ok(()) => Self::from_settings(&mut set, &sources),
             Err(error) => Err(error),
         };
-        config.map_err(|error| error.among(set.warnings()))
+        config.map_err(|error| error.with_warnings(set.warnings()))
     }
 
-    fn of(set: &mut Settings, sources: &Sources) -> Result<Self, ConfigError> {
+    fn from_settings(set: &mut Settings, sources: &Sources) -> Result<Self, ConfigError> {
         let data_dir = data_dir(set)?;
         let data_log_dir = match set.text("dataLogDir") {
             dir if dir.is_empty() => data_dir.clone(),
             dir => PathBuf::from(dir),
         };
         for dir in [&data_dir, &data_log_dir] {
-            relative_path(set, dir);
+            warn_of_relative_path(set, dir);
         }
-        let client = client_port(set)?;
-        let (tick, min, max) = session_times(set)?;
+        let client = read_client_port(set)?;
+        let (tick, min, max) = read_session_times(set)?;
         let server_id = server_id(sources.myid.as_deref(), &data_dir)?;
         let member_files = MemberFiles {
             dynamic: sources.dynamic.as_ref(),
@@ -235,48 +235,48 @@ impl Config {
             data_dir: &data_dir,
             no_data_dir: sources.no_data_dir,
         };
-        let members = members(set, &member_files)?;
-        let client = dynamic_client(client, &members.quorum, server_id)?;
+        let members = read_members(set, &member_files)?;
+        let client = merge_client_port(client, &members.quorum, server_id)?;
         let mut config = Self {
             data_dir,
             data_log_dir,
             client,
-            tls: client_tls(set)?,
-            quorum_tls: quorum_tls(set, members.distributed)?,
-            quorum_auth: quorum_auth(set, sources.jaas.as_ref(), members.distributed)?,
+            tls: read_client_tls(set)?,
+            quorum_tls: read_quorum_tls(set, members.distributed)?,
+            quorum_auth: read_quorum_auth(set, sources.jaas.as_ref(), members.distributed)?,
             tick_time_ms: tick,
             min_session_timeout_ms: min,
             max_session_timeout_ms: max,
             server_id,
             members,
-            ensemble: ensemble(set),
-            limits: limits(set),
-            core: core(set)?,
-            access: access(set, sources.jaas.as_ref())?,
-            files: files(set),
-            four_letter: four_letter(set),
-            admin: admin(set)?,
-            metrics: metrics(set)?,
-            path_stats: path_stats(set),
+            ensemble: read_ensemble(set),
+            limits: read_limits(set),
+            core: read_core(set)?,
+            access: read_access(set, sources.jaas.as_ref())?,
+            files: read_files(set),
+            four_letter: read_four_letter(set),
+            admin: read_admin(set)?,
+            metrics: read_metrics(set)?,
+            path_stats: read_path_stats(set),
             properties: set.system_properties(),
-            in_force: set.in_force(),
+            in_force: set.effective_value_lines(),
             notes: Vec::new(),
             warnings: Vec::new(),
         };
-        config.admin.tls = admin_tls(set, &config.quorum_tls.settings);
+        config.admin.tls = read_admin_tls(set, &config.quorum_tls.settings);
         config.notes = set.notes().to_vec();
         config.warnings = set.warnings().to_vec();
         Ok(config)
     }
 
     /// The warning about a line that seems to mean this key, which is not set.
-    pub fn misspelt(&self, key: &str) -> Option<&str> {
-        misspelt(&self.warnings, key)
+    pub fn typo_warning(&self, key: &str) -> Option<&str> {
+        typo_warning(&self.warnings, key)
     }
 }
 
 /// The warning that proposes this key, without the punctuation at its end.
-fn misspelt<'a>(warnings: &'a [String], key: &str) -> Option<&'a str> {
+fn typo_warning<'a>(warnings: &'a [String], key: &str) -> Option<&'a str> {
     let ends = [format!(" {key}."), format!(" {key}?")];
     let proposes_key = |line: &&String| ends.iter().any(|end| line.ends_with(end));
     let line = warnings.iter().find(proposes_key)?;
@@ -288,13 +288,14 @@ fn data_dir(set: &Settings) -> Result<PathBuf, ConfigError> {
         dir if dir.is_empty() => Err(ConfigError::invalid(format!(
             "{}: dataDir is not set: {}.",
             set.file().source(),
-            misspelt(set.warnings(), "dataDir").unwrap_or("add a line dataDir=/path/to/a/folder")
+            typo_warning(set.warnings(), "dataDir")
+                .unwrap_or("add a line dataDir=/path/to/a/folder")
         ))),
         dir => Ok(PathBuf::from(dir)),
     }
 }
 
-fn relative_path(set: &mut Settings, dir: &Path) {
+fn warn_of_relative_path(set: &mut Settings, dir: &Path) {
     let text = dir.display().to_string();
     let known = format!("{text} is relative");
     if dir.is_relative()
@@ -314,7 +315,7 @@ fn relative_path(set: &mut Settings, dir: &Path) {
     }
 }
 
-fn client_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
+fn read_client_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
     let host = set
         .value("clientPortAddress")
         .map(|value| match value.text {
@@ -326,14 +327,14 @@ fn client_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
         if host.is_some() {
             return Err(ConfigError::invalid(format!(
                 "{}: clientPortAddress is set but clientPort is not set: {}.",
-                set.at("clientPortAddress"),
-                misspelt(set.warnings(), "clientPort").unwrap_or("add a line clientPort=2181")
+                set.describe_key("clientPortAddress"),
+                typo_warning(set.warnings(), "clientPort").unwrap_or("add a line clientPort=2181")
             )));
         }
         return Ok(None);
     };
     let place = port.place.clone();
-    let port = port_number(set, "clientPort")?;
+    let port = read_port(set, "clientPort")?;
     let backlog = u32::try_from(set.int("clientPortListenBacklog")).ok();
     Ok(Some(ClientPort {
         key: "clientPort",
@@ -345,22 +346,22 @@ fn client_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
     }))
 }
 
-pub(super) fn port_number(set: &mut Settings, key: &str) -> Result<u16, ConfigError> {
+pub(super) fn read_port(set: &mut Settings, key: &str) -> Result<u16, ConfigError> {
     let number = set.int(key);
     u16::try_from(number).map_err(|_| {
         ConfigError::invalid(format!(
             "{}: port out of range: write a number from 1 to 65535.",
-            set.at(key)
+            set.describe_key(key)
         ))
     })
 }
 
-fn session_times(set: &mut Settings) -> Result<(i32, i32, i32), ConfigError> {
+fn read_session_times(set: &mut Settings) -> Result<(i32, i32, i32), ConfigError> {
     let tick = set.int("tickTime");
     if tick <= 0 {
         return Err(ConfigError::invalid(format!(
             "{}: tickTime is not set: write a number of milliseconds over 0.",
-            set.at("tickTime")
+            set.describe_key("tickTime")
         )));
     }
     let or_ticks = |value: i32, ticks: i32| match value {
@@ -372,8 +373,8 @@ fn session_times(set: &mut Settings) -> Result<(i32, i32, i32), ConfigError> {
     if min > max {
         return Err(ConfigError::invalid(format!(
             "{} ({min}) and {} ({max}): minSessionTimeout must not be larger than maxSessionTimeout.",
-            set.at("minSessionTimeout"),
-            set.at("maxSessionTimeout")
+            set.describe_key("minSessionTimeout"),
+            set.describe_key("maxSessionTimeout")
         )));
     }
     Ok((tick, min, max))
@@ -401,7 +402,7 @@ fn server_id(myid: Option<&str>, data_dir: &Path) -> Result<Option<i64>, ConfigE
 }
 
 /// The client address of this server's own line in a dynamic file counts, and must not contradict.
-fn dynamic_client(
+fn merge_client_port(
     client: Option<ClientPort>,
     quorum: &QuorumConfig,
     server_id: Option<i64>,
@@ -437,7 +438,7 @@ fn dynamic_client(
     }))
 }
 
-fn limits(set: &mut Settings) -> Limits {
+fn read_limits(set: &mut Settings) -> Limits {
     let frame = set.int("jute.maxbuffer").clamp(0, LARGEST_FRAME);
     let extra = match set.value("jute.maxbuffer.extrasize") {
         Some(_) => set.int("jute.maxbuffer.extrasize"),
@@ -457,7 +458,7 @@ fn limits(set: &mut Settings) -> Limits {
         throttled_op_wait_ms: u64::from(at_least_0(set.int("throttled_op_wait_time"))),
         stale_latency_check: set.bool("request_stale_latency_check"),
         drop_stale: set.bool("request_throttle_drop_stale"),
-        connection_throttle: connection_throttle(set),
+        connection_throttle: read_connection_throttle(set),
         large_request_max_bytes: u64::from(at_least_0(set.int("largeRequestMaxBytes"))),
         large_request_threshold: u64::try_from(set.int("largeRequestThreshold")).ok(),
         multi_read_max_ops: match usize::try_from(set.int("multiRead.maxOps")) {
@@ -474,13 +475,13 @@ fn limits(set: &mut Settings) -> Limits {
     }
 }
 
-fn core(set: &mut Settings) -> Result<Core, ConfigError> {
+fn read_core(set: &mut Settings) -> Result<Core, ConfigError> {
     let super_digest = set.text("DigestAuthenticationProvider.superDigest");
     let algorithm = set.text("DigestAuthenticationProvider.digestAlg");
     let Some(digest_algorithm) = Algorithm::from_name(&algorithm) else {
         return Err(ConfigError::invalid(format!(
             "{}: not a digest algorithm: write SHA1, SHA-256, SHA-384 or SHA-512.",
-            set.at("DigestAuthenticationProvider.digestAlg")
+            set.describe_key("DigestAuthenticationProvider.digestAlg")
         )));
     };
     Ok(Core {
@@ -508,7 +509,7 @@ fn core(set: &mut Settings) -> Result<Core, ConfigError> {
     })
 }
 
-fn files(set: &mut Settings) -> Files {
+fn read_files(set: &mut Settings) -> Files {
     let over_0 = |value: i64| u64::try_from(value).ok().filter(|&value| value > 0);
     let retain = set.int("autopurge.snapRetainCount");
     if retain < 3 {
@@ -524,7 +525,7 @@ fn files(set: &mut Settings) -> Files {
     if !matches!(compression.as_str(), "" | "gz" | "snappy") {
         set.warn(format!(
             "{}: snapshots are written without compression: write gz or snappy.",
-            set.at("snapshot.compression.method")
+            set.describe_key("snapshot.compression.method")
         ));
         compression.clear();
     }
@@ -550,7 +551,7 @@ fn files(set: &mut Settings) -> Files {
 }
 
 /// `srvr` is always answered (zkServer.sh needs it), `isro` where read-only mode is on.
-fn four_letter(set: &Settings) -> FourLetter {
+fn read_four_letter(set: &Settings) -> FourLetter {
     let text = set.text("4lw.commands.whitelist");
     let words = text.split(',').map(trim);
     let mut enabled: Vec<String> = words
@@ -572,14 +573,14 @@ fn four_letter(set: &Settings) -> FourLetter {
     }
 }
 
-fn admin(set: &mut Settings) -> Result<Admin, ConfigError> {
+fn read_admin(set: &mut Settings) -> Result<Admin, ConfigError> {
     let idle = set.int("admin.idleTimeout");
     let mut command_url = set.text("admin.commandURL");
     if !command_url.starts_with('/') {
         command_url.insert(0, '/');
     }
     let status = Audience::parse(&set.text("admin.status")).ok_or_else(|| {
-        let place = set.at("admin.status");
+        let place = set.describe_key("admin.status");
         ConfigError::invalid(format!("{place}: write local, all or off."))
     })?;
     Ok(Admin {
@@ -587,7 +588,7 @@ fn admin(set: &mut Settings) -> Result<Admin, ConfigError> {
         tls: None,
         enabled: set.text("admin.enableServer") != "false",
         address: set.text("admin.serverAddress"),
-        port: port_number(set, "admin.serverPort")?,
+        port: read_port(set, "admin.serverPort")?,
         idle_timeout_ms: u64::try_from(idle).unwrap_or(0),
         command_url,
         snapshot: set.bool("admin.snapshot.enabled"),
@@ -596,7 +597,7 @@ fn admin(set: &mut Settings) -> Result<Admin, ConfigError> {
     })
 }
 
-fn metrics(set: &mut Settings) -> Result<Metrics, ConfigError> {
+fn read_metrics(set: &mut Settings) -> Result<Metrics, ConfigError> {
     let class = set.text("metricsProvider.className");
     let (prometheus, off) = match class.as_str() {
         "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider" => (true, false),
@@ -607,14 +608,14 @@ fn metrics(set: &mut Settings) -> Result<Metrics, ConfigError> {
                 "{}: metrics provider class was not found: \
                  DefaultMetricsProvider and NullMetricsProvider of org.apache.zookeeper.metrics.impl and \
                  org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider are built in.",
-                set.at("metricsProvider.className")
+                set.describe_key("metricsProvider.className")
             )));
         }
     };
     Ok(Metrics {
         prometheus,
         host: set.text("metricsProvider.httpHost"),
-        ports: metrics_ports(set)?,
+        ports: read_metrics_ports(set)?,
         export_process: set.bool("metricsProvider.exportJvmInfo"),
         off,
     })

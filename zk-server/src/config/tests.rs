@@ -110,7 +110,7 @@ fn effective_keys_reach_the_settings() {
             "{}={value} in zoo.cfg changes nothing",
             key.name
         );
-        if let Some(property) = key.property() {
+        if let Some(property) = key.property_name() {
             let after = config_of(BASE, &format!("-D{property}={value}"), None).unwrap();
             assert_ne!(
                 before,
@@ -138,7 +138,7 @@ fn noted_keys_are_accepted_with_their_note() {
             "{name}: {:?}",
             config.notes
         );
-        if let Some(property) = key.property() {
+        if let Some(property) = key.property_name() {
             let property = property.replace('*', "some");
             let flag = format!("-D{property}={}", other_value(key));
             let config = config_of(BASE, &flag, None).unwrap();
@@ -177,7 +177,7 @@ fn refused_keys_name_key_file_and_line() {
         for harmless in unless {
             with(&format!("{name}={harmless}\n")).unwrap();
         }
-        if let Some(property) = key.property() {
+        if let Some(property) = key.property_name() {
             let property = property.replace('*', "some");
             let flag = format!("-D{property}={}", other_value(key));
             let error = config_of(BASE, &flag, None).unwrap_err();
@@ -248,7 +248,7 @@ fn keys_held_by_stories_reach_what_the_stories_are_about() {
         let config = with(lines).unwrap();
         let settings = Settings {
             seed: 0,
-            ..prepare::settings(&config)
+            ..prepare::core_settings(&config)
         };
         let files = prepare::store_config(&config);
         format!(
@@ -604,7 +604,7 @@ fn a_switch_that_is_neither_on_nor_off_is_warned_about() {
     let config = with(lines).unwrap();
     assert!(!config.metrics.export_process);
     assert!(config.admin.enabled && config.files.force_sync);
-    assert!(!prepare::settings(&config).enforce_quota);
+    assert!(!prepare::core_settings(&config).enforce_quota);
     let expected = [
         "zoo.cfg, line 3: admin.enableServer=flase is neither true nor false; as in Java, true counts.",
         "zoo.cfg, line 4: forceSync=noo is neither yes nor no; as in Java, yes counts.",
@@ -624,7 +624,7 @@ fn a_switch_that_is_neither_on_nor_off_is_warned_about() {
 fn an_address_that_is_not_checked_has_the_whole_cnx_timeout() {
     let timeout = |line: &str| {
         let config = with(&format!("cnxTimeout=9000\n{line}\n")).unwrap();
-        member::election_net(&config, 1, None)
+        member::election_net_settings(&config, 1, None)
             .tcp_user_timeout(true)
             .as_millis()
     };

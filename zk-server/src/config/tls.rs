@@ -8,7 +8,7 @@ use service_common::tls::{ClientAuth, Password, Settings as TlsSettings, StoreSe
 
 use super::error::ConfigError;
 use super::resolve::Settings;
-use super::settings::{ClientPort, port_number};
+use super::settings::{ClientPort, read_port};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClientTls {
@@ -31,7 +31,7 @@ impl ClientTls {
     }
 
     /// The line that asks for TLS, for messages.
-    pub fn place(&self) -> String {
+    pub fn config_line(&self) -> String {
         match &self.port {
             Some(port) => format!("{}: secureClientPort={}", port.place, port.port),
             None => "client.portUnification=true".to_owned(),
@@ -63,26 +63,26 @@ fn tls_settings(set: &mut Settings, prefix: &str) -> Result<TlsSettings, ConfigE
         _ => {
             return Err(ConfigError::invalid(format!(
                 "{}: write need, want or none.",
-                set.at(&key("clientAuth"))
+                set.describe_key(&key("clientAuth"))
             )));
         }
     };
-    settings_with(set, prefix, client_auth)
+    read_tls_settings(set, prefix, client_auth)
 }
 
 /// The stores, protocols and cipher suites of the keys that begin with `prefix`.
-pub(super) fn settings_with(
+pub(super) fn read_tls_settings(
     set: &mut Settings,
     prefix: &str,
     client_auth: ClientAuth,
 ) -> Result<TlsSettings, ConfigError> {
     let key = |name: &str| format!("{prefix}{name}");
-    let (tls12, tls13) = protocols(set, &key("enabledProtocols"))?;
+    let (tls12, tls13) = read_protocols(set, &key("enabledProtocols"))?;
     let ciphers = set.text(&key("ciphersuites"));
     let ciphers = ciphers.split(',').map(|name| trim(name).to_owned());
     Ok(TlsSettings {
-        key_store: store(set, &key("keyStore")),
-        trust_store: store(set, &key("trustStore")),
+        key_store: read_store(set, &key("keyStore")),
+        trust_store: read_store(set, &key("trustStore")),
         client_auth,
         checks_names: false,
         tls12,
@@ -97,7 +97,10 @@ fn silence_ms(set: &mut Settings, key: &str) -> u64 {
 }
 
 /// `is_member`: the server is one of several.
-pub(super) fn quorum_tls(set: &mut Settings, is_member: bool) -> Result<QuorumTls, ConfigError> {
+pub(super) fn read_quorum_tls(
+    set: &mut Settings,
+    is_member: bool,
+) -> Result<QuorumTls, ConfigError> {
     let is_dialled = set.bool("sslQuorum");
     let asking = match is_dialled {
         true => "sslQuorum",
@@ -114,7 +117,7 @@ pub(super) fn quorum_tls(set: &mut Settings, is_member: bool) -> Result<QuorumTl
             ..tls_settings(set, "ssl.quorum.")?
         },
         silence_ms: silence_ms(set, "ssl.quorum.handshakeDetectionTimeoutMillis"),
-        place: set.at(asking),
+        place: set.describe_key(asking),
     };
     if !is_member || !(tls.is_dialled || tls.is_unified) {
         return Ok(tls);
@@ -133,11 +136,11 @@ pub(super) fn quorum_tls(set: &mut Settings, is_member: bool) -> Result<QuorumTl
     Ok(tls)
 }
 
-pub(super) fn client_tls(set: &mut Settings) -> Result<ClientTls, ConfigError> {
+pub(super) fn read_client_tls(set: &mut Settings) -> Result<ClientTls, ConfigError> {
     let settings = tls_settings(set, "ssl.")?;
     let super_user = set.text("X509AuthenticationProvider.superUser");
     let tls = ClientTls {
-        port: secure_port(set)?,
+        port: read_secure_port(set)?,
         on_client_port: set.bool("client.portUnification"),
         settings,
         silence_ms: silence_ms(set, "ssl.handshakeDetectionTimeoutMillis"),
@@ -147,17 +150,17 @@ pub(super) fn client_tls(set: &mut Settings) -> Result<ClientTls, ConfigError> {
         super_user: Some(super_user).filter(|name| !name.is_empty()),
     };
     if tls.is_served() {
-        complete(set, &tls)?;
+        check_complete(set, &tls)?;
     }
     Ok(tls)
 }
 
 /// Errors that would stop a start, and those that would keep all clients out.
-fn complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError> {
+fn check_complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError> {
     if tls.settings.key_store.is_none() {
         return Err(ConfigError::invalid(format!(
             "{}: TLS needs this server's private key and certificate: set ssl.keyStore.location.",
-            tls.place()
+            tls.config_line()
         )));
     }
     let shown = match tls.settings.client_auth {
@@ -169,20 +172,20 @@ fn complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError> {
         set.warn(format!(
             "{}: ssl.trustStore.location is not set, so clients with TLS {shown}are refused: set it, or \
              ssl.clientAuth=none",
-            tls.place()
+            tls.config_line()
         ));
     }
     Ok(())
 }
 
-fn secure_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
+fn read_secure_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
     let host = set.value("secureClientPortAddress");
     let Some(port) = set.value("secureClientPort") else {
         return match host {
             Some(_) => Err(ConfigError::invalid(format!(
                 "{}: secureClientPortAddress is set but secureClientPort is not set: add a line \
                  secureClientPort=2281.",
-                set.at("secureClientPortAddress")
+                set.describe_key("secureClientPortAddress")
             ))),
             None => Ok(None),
         };
@@ -195,14 +198,14 @@ fn secure_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigError> {
             true => "localhost".to_owned(),
             false => value.text,
         }),
-        port: port_number(set, "secureClientPort")?,
+        port: read_port(set, "secureClientPort")?,
         backlog: backlog.filter(|&backlog| backlog > 0),
         place: port.place,
         server: None,
     }))
 }
 
-fn store(set: &Settings, prefix: &str) -> Option<StoreSettings> {
+fn read_store(set: &Settings, prefix: &str) -> Option<StoreSettings> {
     let text = |key: &str| Some(set.text(&format!("{prefix}.{key}"))).filter(|t| !t.is_empty());
     let password = match (text("passwordPath"), text("password")) {
         (Some(path), _) => Password::File(PathBuf::from(path)),
@@ -213,14 +216,14 @@ fn store(set: &Settings, prefix: &str) -> Option<StoreSettings> {
 }
 
 /// Whether TLS 1.2 and 1.3 are served. Java's default has changed twice; with both every client finds one.
-fn protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigError> {
+fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigError> {
     let text = set.text(key);
     if text.is_empty() {
         return Ok((true, true));
     }
     let names: Vec<&str> = text.split(',').map(trim).collect();
     let served = (names.contains(&"TLSv1.2"), names.contains(&"TLSv1.3"));
-    let place = set.at(key);
+    let place = set.describe_key(key);
     if served == (false, false) {
         return Err(ConfigError::invalid(format!(
             "{place}: TLSv1.2 and TLSv1.3 are served: write one or both, with a comma."

@@ -8,7 +8,7 @@ use proto::zk::OpCode;
 use proto::zk::acl::Acl;
 use proto::zk::request::CreateMode;
 
-use crate::auth::acl::permissions;
+use crate::auth::acl::format_permissions;
 use crate::tree::Applied;
 
 use super::conn::Conn;
@@ -43,7 +43,7 @@ struct Fields<'a> {
 }
 
 impl Fields<'_> {
-    fn event(&self) -> Event {
+    fn to_event(&self) -> Event {
         let mut text = format!("session=0x{:x}", self.session);
         for (name, value) in [
             ("user", self.user),
@@ -69,7 +69,7 @@ impl Fields<'_> {
     }
 }
 
-fn mode(flags: i32) -> &'static str {
+fn create_mode_name(flags: i32) -> &'static str {
     match CreateMode::from_flag(flags) {
         Some(CreateMode::Persistent) => "persistent",
         Some(CreateMode::Ephemeral) => "ephemeral",
@@ -85,13 +85,13 @@ fn mode(flags: i32) -> &'static str {
 fn acl_text(acl: &[Acl<'_>]) -> String {
     let entry = |acl: &Acl<'_>| {
         let (scheme, id) = (acl.id.scheme, acl.id.id);
-        format!("{scheme}:{id}:{}", permissions(acl.perms))
+        format!("{scheme}:{id}:{}", format_permissions(acl.perms))
     };
     acl.iter().map(entry).collect()
 }
 
 /// Name of a transaction's operation in the audit log; `None` for those that are not logged.
-fn operation(op: i32) -> Option<&'static str> {
+fn operation_name(op: i32) -> Option<&'static str> {
     Some(match OpCode::from_code(op)? {
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => "create",
         OpCode::Delete | OpCode::DeleteContainer => "delete",
@@ -106,15 +106,15 @@ fn operation(op: i32) -> Option<&'static str> {
 impl Server {
     /// Returns the entry for a client's write, to be logged when it is done; `None` without an audit
     /// log.
-    pub(crate) fn asked(&self, slot: u32, write: &Write<'_>) -> Option<Box<Asked>> {
+    pub(crate) fn audit_entry(&self, slot: u32, write: &Write<'_>) -> Option<Box<Asked>> {
         self.settings.audit.as_ref()?;
-        let operation = operation(write.op().code())?;
+        let operation = operation_name(write.op().code())?;
         let conn = self.conns.get(slot)?;
         let (mut path, mut acl, mut modes) = (None, None, Vec::new());
         match write {
             Write::Create(create) => {
                 path = Some(create.path);
-                modes.push((create.path.to_owned(), mode(create.flags)));
+                modes.push((create.path.to_owned(), create_mode_name(create.flags)));
             }
             Write::Delete(delete) => path = Some(delete.path),
             Write::DeleteContainer(delete) => path = Some(delete.path),
@@ -126,7 +126,7 @@ impl Server {
             // Java's list has none with a TTL.
             Write::Multi(writes) => modes.extend(writes.iter().filter_map(|write| match write {
                 Write::Create(create) if create.op != OpCode::CreateTtl => {
-                    Some((create.path.to_owned(), mode(create.flags)))
+                    Some((create.path.to_owned(), create_mode_name(create.flags)))
                 }
                 _ => None,
             })),
@@ -134,8 +134,8 @@ impl Server {
         }
         Some(Box::new(Asked {
             session: conn.session,
-            user: self.users(conn),
-            address: crate::auth::ip::host_address(conn.peer.ip()),
+            user: self.user_names(conn),
+            address: crate::auth::ip::format_host_address(conn.peer.ip()),
             operation,
             path: path.map(str::to_owned),
             acl,
@@ -144,7 +144,7 @@ impl Server {
     }
 
     /// Names of the identities of a client (Java: `AuthUtil.getUsers`).
-    fn users(&self, conn: &Conn) -> String {
+    fn user_names(&self, conn: &Conn) -> String {
         let providers = &self.settings.providers;
         let names = conn.ids.iter().map(|id| providers.user_name(id.as_id()));
         let names: Vec<&str> = names.filter(|name| !name.trim().is_empty()).collect();
@@ -152,7 +152,7 @@ impl Server {
     }
 
     /// Notes a client's write that is done. `refused`: its transaction is an error.
-    pub(crate) fn note_done(&mut self, asked: &Asked, applied: &Applied<'_>, refused: bool) {
+    pub(crate) fn audit_result(&mut self, asked: &Asked, applied: &Applied<'_>, refused: bool) {
         let all = Fields {
             session: asked.session,
             user: &asked.user,
@@ -167,12 +167,12 @@ impl Server {
             let mut failed = false;
             for sub in &applied.multi {
                 failed |= sub.op == OpCode::Error.code();
-                if let Some(operation) = operation(sub.op) {
+                if let Some(operation) = operation_name(sub.op) {
                     let mode = match operation {
                         "create" => mode_of(sub.path),
                         _ => "",
                     };
-                    self.note(&Fields {
+                    self.write_audit(&Fields {
                         operation,
                         path: sub.path,
                         mode,
@@ -181,7 +181,7 @@ impl Server {
                 }
             }
             if failed {
-                self.note(&Fields {
+                self.write_audit(&Fields {
                     operation: asked.operation,
                     failed,
                     ..all
@@ -193,7 +193,7 @@ impl Server {
             true => asked.path.as_deref().unwrap_or_default(),
             false => applied.path,
         };
-        self.note(&Fields {
+        self.write_audit(&Fields {
             operation: asked.operation,
             path,
             mode: asked.path.as_deref().map_or("", mode_of),
@@ -204,17 +204,17 @@ impl Server {
     }
 
     /// The ephemerals that go with a session's end; none where there is no audit log.
-    pub(crate) fn ephemerals_to_note(&self, op: OpCode, session: i64) -> Vec<String> {
+    pub(crate) fn ephemerals_to_audit(&self, op: OpCode, session: i64) -> Vec<String> {
         match &self.settings.audit {
             Some(_) if op == OpCode::CloseSession => self.db.tree().ephemerals_of(session),
             _ => Vec::new(),
         }
     }
 
-    pub(crate) fn note_ephemerals(&mut self, session: i64, paths: &[String]) {
+    pub(crate) fn audit_ephemerals(&mut self, session: i64, paths: &[String]) {
         let own_user = self.settings.audit.clone().unwrap_or_default();
         for path in paths {
-            self.note(&Fields {
+            self.write_audit(&Fields {
                 session,
                 user: &own_user,
                 operation: "ephemeralZNodeDeletionOnSessionCloseOrExpire",
@@ -224,7 +224,7 @@ impl Server {
         }
     }
 
-    fn note(&mut self, fields: &Fields<'_>) {
-        self.audit_event(fields.event());
+    fn write_audit(&mut self, fields: &Fields<'_>) {
+        self.push_audit_event(fields.to_event());
     }
 }

@@ -22,7 +22,7 @@ impl ByteArena {
     }
 
     /// The longest string that may share a chunk: its end must not be lost to the next one.
-    pub(crate) fn longest(&self) -> usize {
+    pub(crate) fn max_shared_len(&self) -> usize {
         self.size / 8
     }
 

@@ -39,7 +39,7 @@ impl Server {
         self.mode != Mode::Standalone
     }
 
-    pub(crate) fn turn_begins(&self) -> TurnStart {
+    pub(crate) fn begin_turn(&self) -> TurnStart {
         TurnStart {
             reads: self.stats.read_latency.summary().count(),
             released: self.stats.turns.reads_released.sum,
@@ -47,7 +47,7 @@ impl Server {
         }
     }
 
-    pub(super) fn turn_ends(&mut self, began: TurnStart) {
+    pub(super) fn end_turn(&mut self, began: TurnStart) {
         if !self.counts_turns() {
             return;
         }

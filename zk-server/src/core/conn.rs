@@ -52,7 +52,14 @@ impl ConnStats {
         };
     }
 
-    pub fn answered(&mut self, xid: i32, zxid: i64, op: &'static str, from_us: u64, now_us: u64) {
+    pub fn record_reply(
+        &mut self,
+        xid: i32,
+        zxid: i64,
+        op: &'static str,
+        from_us: u64,
+        now_us: u64,
+    ) {
         // Special xids are not the client's own operations.
         if xid >= 0 {
             self.last_cxid = xid.into();
@@ -113,7 +120,7 @@ pub struct Conn {
 impl Conn {
     /// `like`: another connection's identities, which are shared where they are the same.
     pub fn new(id: ConnId, peer: SocketAddr, now: Now, like: Option<&Arc<Vec<Identity>>>) -> Self {
-        let address = [Identity::new("ip", &ip::host_address(peer.ip()))];
+        let address = [Identity::new("ip", &ip::format_host_address(peer.ip()))];
         let ids = match like {
             Some(like) if **like == address => like.clone(),
             _ => Arc::new(Vec::from(address)),
@@ -213,7 +220,7 @@ impl Conns {
     }
 
     /// The connection to write to; it will be flushed.
-    pub fn writer(&mut self, slot: u32) -> Option<&mut Conn> {
+    pub fn get_for_write(&mut self, slot: u32) -> Option<&mut Conn> {
         let conn = self.slots.get_mut(slot as usize)?;
         conn.stats.sent += 1;
         if !conn.dirty {
@@ -227,12 +234,12 @@ impl Conns {
     }
 
     /// Takes the bytes to send on a connection, if there are any.
-    pub fn take_out(&mut self, slot: u32) -> Option<(ConnId, Bytes)> {
+    pub fn take_output(&mut self, slot: u32) -> Option<(ConnId, Bytes)> {
         let conn = self.slots.get_mut(slot as usize)?;
         conn.dirty = false;
         conn.looked_at = 0;
         let mut out = std::mem::take(&mut conn.out);
-        if out.len() > self.replies.longest() {
+        if out.len() > self.replies.max_shared_len() {
             return Some((conn.id, out.into()));
         }
         let bytes = self.replies.copy(&out);
@@ -257,14 +264,14 @@ mod tests {
         let peer = SocketAddr::from(([127, 0, 0, 1], 1));
         let mut conns = Conns::default();
         let slots = [1, 2].map(|id| conns.add(ConnId(id), peer, now));
-        assert!(conns.take_out(slots[0]).is_none());
+        assert!(conns.take_output(slots[0]).is_none());
         let mut sent = Vec::new();
         for n in 0..3000usize {
             let (slot, id) = (slots[n % 2], ConnId(n as u64 % 2 + 1));
             let length = if n % 500 == 0 { 9000 } else { n % 200 + 1 };
-            let conn = conns.writer(slot).unwrap();
+            let conn = conns.get_for_write(slot).unwrap();
             conn.out.resize(length, n as u8);
-            let (to, bytes) = conns.take_out(slot).unwrap();
+            let (to, bytes) = conns.take_output(slot).unwrap();
             assert_eq!(to, id);
             sent.push((n as u8, length, bytes));
             let conn = conns.get(slot).unwrap();

@@ -65,6 +65,6 @@ impl Server {
             ephemerals,
             ephemeral_count: tree.ephemeral_ids(session).count(),
         };
-        self.event(Event::Expiry(Box::new(expiry)));
+        self.push_event(Event::Expiry(Box::new(expiry)));
     }
 }

@@ -54,7 +54,7 @@ impl Forwards {
     }
 
     /// The request that this transaction answers, if it came through this server.
-    pub(crate) fn answered(&mut self, header: &TxnHeader) -> Option<Forwarded> {
+    pub(crate) fn pop_answered(&mut self, header: &TxnHeader) -> Option<Forwarded> {
         let queue = self.by_session.get_mut(&header.client_id)?;
         let oldest = queue.front()?;
         let failed = header.op == OpCode::Error.code();
@@ -70,7 +70,7 @@ impl Forwards {
         answered
     }
 
-    pub(crate) fn token(&mut self) -> i64 {
+    pub(crate) fn next_token(&mut self) -> i64 {
         self.last_token += 1;
         self.last_token
     }

@@ -10,7 +10,7 @@ const SPARE_BYTES: i64 = 1 << 20;
 pub(crate) struct Growth(Option<i64>);
 
 impl Growth {
-    pub(crate) fn refuse(&mut self, is_refused: bool) {
+    pub(crate) fn set_refused(&mut self, is_refused: bool) {
         if is_refused != self.is_refused() {
             self.0 = is_refused.then_some(SPARE_BYTES);
         }

@@ -26,7 +26,7 @@ impl IdleConnections {
 
     /// Begins a look, if it is time for one. Gives from when on this server would have heard a client: one that has stood
     /// still has not read yet what came meanwhile.
-    pub(crate) fn look(&mut self, now_us: u64) -> Option<u64> {
+    pub(crate) fn begin_check(&mut self, now_us: u64) -> Option<u64> {
         if now_us < self.next_us() {
             return None;
         }

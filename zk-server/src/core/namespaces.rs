@@ -25,7 +25,7 @@ pub struct Namespace {
 pub struct Namespaces(HashMap<Box<str>, Namespace>);
 
 /// The first part of a path; the root has none.
-pub fn top(path: &str) -> Option<&str> {
+pub fn first_segment(path: &str) -> Option<&str> {
     let slash = |path: &str| path.bytes().position(|byte| byte == b'/');
     let below = &path[slash(path)? + 1..];
     let name = slash(below).map_or(below, |end| &below[..end]);
@@ -33,8 +33,8 @@ pub fn top(path: &str) -> Option<&str> {
 }
 
 impl Namespaces {
-    fn of(&mut self, path: &str) -> Option<&mut Namespace> {
-        let name = top(path)?;
+    fn entry_for(&mut self, path: &str) -> Option<&mut Namespace> {
+        let name = first_segment(path)?;
         let full = self.0.len() >= MAX_NAMESPACES;
         match self.0.entry_ref(name) {
             EntryRef::Occupied(known) => Some(known.into_mut()),
@@ -45,23 +45,23 @@ impl Namespaces {
         }
     }
 
-    pub(crate) fn read(&mut self, path: &str, bytes: usize) {
-        if let Some(namespace) = self.of(path) {
+    pub(crate) fn record_read(&mut self, path: &str, bytes: usize) {
+        if let Some(namespace) = self.entry_for(path) {
             let bytes = path.len() + bytes + STAT_BYTES;
             let reads = namespace.reads.get_or_insert_default();
             reads.record(bytes as u64);
         }
     }
 
-    pub(crate) fn written(&mut self, path: &str, bytes: usize) {
-        if let Some(namespace) = self.of(path) {
+    pub(crate) fn record_write(&mut self, path: &str, bytes: usize) {
+        if let Some(namespace) = self.entry_for(path) {
             let writes = namespace.writes.get_or_insert_default();
             writes.record((path.len() + bytes) as u64);
         }
     }
 
-    pub(crate) fn quota_exceeded(&mut self, path: &str) {
-        if let Some(namespace) = self.of(path) {
+    pub(crate) fn record_quota_exceeded(&mut self, path: &str) {
+        if let Some(namespace) = self.entry_for(path) {
             *namespace.quota_exceeded.get_or_insert_default() += 1;
         }
     }
@@ -92,14 +92,18 @@ mod tests {
     #[test]
     fn paths_belong_to_their_first_part() {
         assert_eq!(
-            (top("/a"), top("/a/b/c"), top("/")),
+            (
+                first_segment("/a"),
+                first_segment("/a/b/c"),
+                first_segment("/")
+            ),
             (Some("a"), Some("a"), None)
         );
         let mut namespaces = Namespaces::default();
-        namespaces.read("/", 5);
-        namespaces.read("/a/b", 5);
-        namespaces.read("/a", 0);
-        namespaces.written("/a", 3);
+        namespaces.record_read("/", 5);
+        namespaces.record_read("/a/b", 5);
+        namespaces.record_read("/a", 0);
+        namespaces.record_write("/a", 3);
         let all = namespaces.sorted();
         assert_eq!(all.len(), 1);
         let reads = all[0].1.reads.as_ref().unwrap();
@@ -111,7 +115,7 @@ mod tests {
     fn their_number_has_a_limit() {
         let mut namespaces = Namespaces::default();
         for i in 0..2 * MAX_NAMESPACES {
-            namespaces.written(&format!("/n{i}"), 0);
+            namespaces.record_write(&format!("/n{i}"), 0);
         }
         assert_eq!(namespaces.sorted().len(), MAX_NAMESPACES);
     }

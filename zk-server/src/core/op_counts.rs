@@ -57,7 +57,7 @@ impl OpCounts {
     }
 
     /// By what follows `op_count_` in the name of the metric.
-    pub fn of(&self, kind: &str) -> u64 {
+    pub fn count_of(&self, kind: &str) -> u64 {
         if kind == "total" {
             return self.0.iter().sum();
         }
@@ -82,9 +82,15 @@ mod tests {
         for op in counted {
             counts.add(*op);
         }
-        assert_eq!((counts.of("create"), counts.of("delete")), (4, 2));
-        assert_eq!((counts.of("ping"), counts.of("unknown")), (1, 0));
-        let sum: u64 = KINDS.iter().map(|(name, _)| counts.of(name)).sum();
-        assert_eq!(counts.of("total"), sum);
+        assert_eq!(
+            (counts.count_of("create"), counts.count_of("delete")),
+            (4, 2)
+        );
+        assert_eq!(
+            (counts.count_of("ping"), counts.count_of("unknown")),
+            (1, 0)
+        );
+        let sum: u64 = KINDS.iter().map(|(name, _)| counts.count_of(name)).sum();
+        assert_eq!(counts.count_of("total"), sum);
     }
 }

@@ -74,14 +74,14 @@ impl Change {
 }
 
 /// The root goes by one name here.
-fn key(path: &str) -> &str {
+fn normalize_root(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
 impl Overlay {
     /// The node as the next write finds it.
     pub(crate) fn record(&self, tree: &DataTree, path: &str) -> Option<Record> {
-        if let Some(change) = self.change(path) {
+        if let Some(change) = self.pending_change(path) {
             return change.record.clone();
         }
         let node = tree.node(tree.find(path)?);
@@ -89,24 +89,24 @@ impl Overlay {
             stat: node.stat(),
             children: node.children(),
             acl: tree.acls().get(node.acl),
-            crc: tree.crc_of(key(path), node),
+            crc: tree.crc_of(normalize_root(path), node),
             data_len: node.data_len(),
         })
     }
 
     /// Will there be such a node?
-    pub(crate) fn has(&self, tree: &DataTree, path: &str) -> bool {
-        match self.change(path) {
+    pub(crate) fn will_exist(&self, tree: &DataTree, path: &str) -> bool {
+        match self.pending_change(path) {
             Some(change) => change.record.is_some(),
             None => tree.find(path).is_some(),
         }
     }
 
-    fn change(&self, path: &str) -> Option<&Change> {
-        if self.changes.is_empty() || mutants::is(Mutant::ForgetOutstanding) {
+    fn pending_change(&self, path: &str) -> Option<&Change> {
+        if self.changes.is_empty() || mutants::is_active(Mutant::ForgetOutstanding) {
             return None;
         }
-        let path = key(path);
+        let path = normalize_root(path);
         let hash = self.hasher.hash_one(path);
         let found = self.changes.find(hash, |e| *e.path == *path);
         found.map(|entry| &entry.change)
@@ -115,18 +115,18 @@ impl Overlay {
     /// Notes a change that the transaction `zxid` makes. The record's `crc` is that of the node as
     /// it was found (the prefix that of its new data), zero for a new one.
     pub(crate) fn put(&mut self, tree: &DataTree, path: &str, zxid: i64, mut record: Record) {
-        let path = key(path);
+        let path = normalize_root(path);
         let old = record.crc.whole;
         record.crc = tree.crc(path, record.crc.prefix, &record.stat);
-        self.note(tree, path, zxid, old, Some(record));
+        self.record_change(tree, path, zxid, old, Some(record));
     }
 
     /// Notes that the transaction `zxid` deletes a node.
     pub(crate) fn remove(&mut self, tree: &DataTree, path: &str, zxid: i64, node: &Record) {
-        self.note(tree, key(path), zxid, node.crc.whole, None);
+        self.record_change(tree, normalize_root(path), zxid, node.crc.whole, None);
     }
 
-    fn note(
+    fn record_change(
         &mut self,
         tree: &DataTree,
         path: &str,
@@ -155,7 +155,7 @@ impl Overlay {
         }
         if let Some(entry) = self.changes.find_mut(hash, |e| *e.path == *path) {
             let before = std::mem::replace(&mut entry.change, change);
-            self.disown(before.owner());
+            self.decrement_owner(before.owner());
             return Some(before);
         }
         let mut own = self.spare.pop().unwrap_or_default();
@@ -166,10 +166,10 @@ impl Overlay {
         None
     }
 
-    fn take(&mut self, hash: u64, which: impl Fn(&Entry) -> bool) {
+    fn remove_change(&mut self, hash: u64, which: impl Fn(&Entry) -> bool) {
         if let Ok(entry) = self.changes.find_entry(hash, which) {
             let (mut gone, _) = entry.remove();
-            self.disown(gone.change.owner());
+            self.decrement_owner(gone.change.owner());
             if self.spare.len() < SPARE && gone.path.capacity() <= SPARE_LENGTH {
                 gone.path.clear();
                 self.spare.push(gone.path);
@@ -177,7 +177,7 @@ impl Overlay {
         }
     }
 
-    fn disown(&mut self, owner: i64) {
+    fn decrement_owner(&mut self, owner: i64) {
         if owner == 0 {
             return;
         }
@@ -218,7 +218,7 @@ impl Overlay {
             let hash = self.hasher.hash_one(&*path);
             match before {
                 Some(change) => drop(self.set(hash, &path, change)),
-                None => self.take(hash, |e| *e.path == *path),
+                None => self.remove_change(hash, |e| *e.path == *path),
             }
         }
         self.order.truncate(undo.order);
@@ -226,22 +226,22 @@ impl Overlay {
     }
 
     /// The transaction was applied: the tree has its changes now.
-    pub(crate) fn applied(&mut self, zxid: i64) {
+    pub(crate) fn on_applied(&mut self, zxid: i64) {
         while let Some(&(z, hash)) = self.order.front() {
             if z > zxid {
                 return;
             }
             self.order.pop_front();
             // Another path may have the same hash, but has an entry in `order` of its own.
-            self.take(hash, |e| e.hash == hash && e.change.zxid <= zxid);
+            self.remove_change(hash, |e| e.hash == hash && e.change.zxid <= zxid);
         }
     }
 
     /// Makes of the ephemerals that a session has in the tree those that it will have. One that another
     /// session's takes the place of is not its own.
-    pub(crate) fn settle(&self, session: i64, paths: &mut BTreeSet<String>) {
+    pub(crate) fn adjust_ephemerals(&self, session: i64, paths: &mut BTreeSet<String>) {
         paths.retain(|path| {
-            self.change(path)
+            self.pending_change(path)
                 .is_none_or(|change| change.owner() == session)
         });
         if self.owned.contains_key(&session) {
@@ -270,7 +270,7 @@ mod tests {
         };
         let owned = |overlay: &Overlay, session, tree: &[&str]| {
             let mut paths: BTreeSet<String> = tree.iter().map(|&path| path.to_owned()).collect();
-            overlay.settle(session, &mut paths);
+            overlay.adjust_ephemerals(session, &mut paths);
             Vec::from_iter(paths)
         };
         overlay.put(&tree, "/lock", 1, lock(7));
@@ -296,7 +296,7 @@ mod tests {
         overlay.remove(&tree, "/a", 3, &node);
         overlay.roll_back();
         assert_eq!(overlay.owned.get(&7), Some(&1));
-        overlay.applied(2);
+        overlay.on_applied(2);
         assert!(overlay.owned.is_empty() && overlay.changes.is_empty());
     }
 }

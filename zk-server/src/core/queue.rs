@@ -63,7 +63,7 @@ impl Queue {
     }
 
     /// The request that was taken from the front is a write, and on its way now.
-    pub fn put_back(&mut self, token: i64) {
+    pub fn push_write_front(&mut self, token: i64) {
         self.waiting.push_front(Waiting::Write(token));
         self.sorted += 1;
     }
@@ -74,7 +74,7 @@ impl Queue {
     }
 
     /// The first request that is not sorted, if there is room for another one.
-    pub fn unsorted(&self) -> Option<(&Bytes, u64)> {
+    pub fn first_unsorted(&self) -> Option<(&Bytes, u64)> {
         match self.waiting.get(self.sorted) {
             Some(Waiting::Request { frame, at_us }) if self.reads <= MAX_READS_AHEAD => {
                 Some((frame, *at_us))
@@ -83,13 +83,13 @@ impl Queue {
         }
     }
 
-    /// [`Self::unsorted`] is a read.
+    /// [`Self::first_unsorted`] is a read.
     pub fn mark_read(&mut self) {
         self.sorted += 1;
         self.reads += 1;
     }
 
-    /// [`Self::unsorted`] is a write, and on its way now.
+    /// [`Self::first_unsorted`] is a write, and on its way now.
     pub fn mark_write(&mut self, token: i64) {
         if let Some(place) = self.waiting.get_mut(self.sorted) {
             *place = Waiting::Write(token);
@@ -107,7 +107,7 @@ impl Queue {
     }
 
     /// Frees memory that a client that seldom writes does not need.
-    pub fn trim(&mut self) {
+    pub fn shrink_if_empty(&mut self) {
         if self.waiting.is_empty() {
             self.waiting = VecDeque::new();
         }
@@ -125,7 +125,7 @@ mod tests {
         for n in 0..200 {
             queue.push(Bytes::new(), n);
         }
-        while queue.unsorted().is_some() {
+        while queue.first_unsorted().is_some() {
             queue.mark_read();
         }
         assert_eq!(queue.reads, MAX_READS_AHEAD + 1);
@@ -133,15 +133,15 @@ mod tests {
         assert!(matches!(queue.pop(), Some(Waiting::Write(1))));
         assert!(!queue.has_writes());
         queue.pop();
-        assert_eq!(queue.unsorted().map(|(_, at)| at), Some(65));
+        assert_eq!(queue.first_unsorted().map(|(_, at)| at), Some(65));
         queue.mark_write(2);
-        assert!(queue.has_writes() && queue.unsorted().is_some());
+        assert!(queue.has_writes() && queue.first_unsorted().is_some());
         while queue.pop().is_some() {}
         assert_eq!((queue.sorted, queue.reads, queue.len()), (0, 0, 0));
         // What was never looked at leaves, too.
         queue.push(Bytes::new(), 0);
         assert!(!queue.is_sorted() && queue.pop().is_some() && queue.is_sorted());
-        queue.put_back(3);
+        queue.push_write_front(3);
         assert!(queue.is_sorted() && queue.has_writes());
     }
 }

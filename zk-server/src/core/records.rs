@@ -25,10 +25,10 @@ impl Default for RecordBuffer {
 
 impl RecordBuffer {
     /// The bytes that `fill` writes.
-    pub(crate) fn make(&mut self, fill: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    pub(crate) fn build_record(&mut self, fill: impl FnOnce(&mut Vec<u8>)) -> Bytes {
         self.scratch.clear();
         fill(&mut self.scratch);
-        if self.scratch.len() > self.pieces.longest() {
+        if self.scratch.len() > self.pieces.max_shared_len() {
             return std::mem::take(&mut self.scratch).into();
         }
         self.pieces.copy(&self.scratch)
@@ -42,11 +42,11 @@ mod tests {
     #[test]
     fn records_keep_their_bytes() {
         let mut buffer = RecordBuffer::default();
-        let long = buffer.pieces.longest();
+        let long = buffer.pieces.max_shared_len();
         let mut all = Vec::new();
         for i in 0..2000usize {
             let len = if i % 100 == 7 { long + i } else { i % 300 };
-            all.push((len, buffer.make(|out| out.resize(len, i as u8))));
+            all.push((len, buffer.build_record(|out| out.resize(len, i as u8))));
             if i % 3 == 0 {
                 all.remove(all.len() / 2);
             }

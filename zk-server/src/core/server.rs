@@ -118,7 +118,7 @@ impl Server {
     /// transactions: the snapshot has them, and the next start reads what comes in their place.
     pub fn new(settings: Settings, db: Database, now: Now) -> Self {
         let last = db.last_zxid().0;
-        Self::with(settings, Mode::Standalone, db, last, now)
+        Self::from_parts(settings, Mode::Standalone, db, last, now)
     }
 
     /// A server in its role in an ensemble, on a database that is in step with the leader's. `epoch`
@@ -129,7 +129,7 @@ impl Server {
         } else {
             db.last_zxid().0
         };
-        Self::with(settings, mode, db, last, now)
+        Self::from_parts(settings, mode, db, last, now)
     }
 
     /// Ends the role: every client's connection is closed, and nothing is applied any more.
@@ -146,7 +146,7 @@ impl Server {
         }
         Retired {
             connected,
-            silent: self.tracker.silent(),
+            silent: self.tracker.silent_sessions(),
             stats: self.stats,
             database: self.db,
             unapplied: self.proposals.into_records(),
@@ -166,11 +166,11 @@ impl Server {
 
     /// Sessions whose clients have been silent for long, with the milliseconds that they have left, for the learners.
     pub fn silent_sessions(&self) -> Vec<(i64, i32)> {
-        self.tracker.silent()
+        self.tracker.silent_sessions()
     }
 
     /// The leader has changed: sessions are as old as they were. A learner reports those whose clients it had.
-    pub fn keep_ages(&mut self, ages: &SessionAges) {
+    pub fn restore_session_ages(&mut self, ages: &SessionAges) {
         if self.is_learner() {
             let sessions = self.db.sessions();
             let known = ages
@@ -182,11 +182,17 @@ impl Server {
         }
         for (&session, &timeout_ms) in self.db.sessions() {
             let left_ms = ages.left_ms(session, timeout_ms, self.now.mono_us);
-            self.tracker.shorten(session, left_ms);
+            self.tracker.set_time_left(session, left_ms);
         }
     }
 
-    fn with(settings: Settings, mode: Mode, db: Database, last_assigned: i64, now: Now) -> Self {
+    fn from_parts(
+        settings: Settings,
+        mode: Mode,
+        db: Database,
+        last_assigned: i64,
+        now: Now,
+    ) -> Self {
         let mut tracker = SessionTracker::new(settings.tick_time_ms, now.mono_us);
         if matches!(mode, Mode::Standalone | Mode::Leading) {
             for (&id, &timeout) in db.sessions() {
@@ -195,7 +201,7 @@ impl Server {
         }
         let first_session = id::first_id(settings.server_id, now.wall_ms);
         let orphans = if matches!(mode, Mode::Standalone | Mode::Leading) {
-            db.orphans()
+            db.orphaned_sessions()
         } else {
             Vec::new()
         };
@@ -261,13 +267,13 @@ impl Server {
         let passed = now.mono_us != self.now.mono_us || matches!(input, Input::Tick);
         self.now = now;
         if passed {
-            if let Some(gap) = self.tracker.advance(now.mono_us) {
+            if let Some(gap) = self.tracker.advance_clock(now.mono_us) {
                 self.stats.stalls += 1;
                 self.stats.stalled_us += gap;
-                self.event(Event::Stalled { ms: gap / 1000 });
+                self.push_event(Event::Stalled { ms: gap / 1000 });
             }
         }
-        let turn = self.turn_begins();
+        let turn = self.begin_turn();
         // Before anyone can meet what they left behind.
         self.close_orphans(out);
         match input {
@@ -276,7 +282,7 @@ impl Server {
                 self.by_id.insert(conn, slot);
             }
             Input::Certified { conn, subject } => {
-                let ids = self.settings.providers.of_certificate(&subject);
+                let ids = self.settings.providers.certificate_identities(&subject);
                 let slot = self.by_id.get(&conn).copied();
                 if let Some(conn) = slot.and_then(|slot| self.conns.get_mut(slot)) {
                     // The first ones of a connection have room.
@@ -284,22 +290,22 @@ impl Server {
                 }
             }
             Input::TicketChecked { conn, xid, result } => {
-                self.ticket_checked(conn, xid, *result, out)
+                self.on_ticket_checked(conn, xid, *result, out)
             }
-            Input::Frames { conn, frames } => self.frames(conn, &frames, out),
+            Input::Frames { conn, frames } => self.handle_frames(conn, &frames, out),
             Input::Disconnected { conn } => {
                 if let Some(&slot) = self.by_id.get(&conn) {
-                    self.forget(slot, false);
+                    self.remove_connection(slot, false);
                 }
             }
-            Input::Drained { conn } => self.drained(conn, out),
+            Input::Drained { conn } => self.on_drained(conn, out),
             Input::Logged { zxid } => {
                 if self.mode == Mode::Standalone {
                     self.commit_to(zxid.0, out);
                 }
             }
-            Input::Quorum(message) => self.quorum_input(message, out),
-            Input::SnapshotDone { ok, .. } => self.snapshots.done(ok),
+            Input::Quorum(message) => self.handle_quorum_input(message, out),
+            Input::SnapshotDone { ok, .. } => self.snapshots.on_snapshot_done(ok),
             Input::Tick => {}
         }
         if passed {
@@ -309,13 +315,13 @@ impl Server {
             let report = self
                 .top_paths
                 .as_mut()
-                .and_then(|paths| paths.report(now.mono_us));
+                .and_then(|paths| paths.report_if_due(now.mono_us));
             if let Some(report) = report {
-                self.event(report);
+                self.push_event(report);
             }
         }
         self.wake_throttled(out);
-        self.turn_ends(turn);
+        self.end_turn(turn);
         self.flush(out);
     }
 
@@ -329,7 +335,7 @@ impl Server {
             return Some(self.now.mono_us);
         }
         let sessions = self.tracker.next_deadline();
-        let containers = self.sweeps().then(|| self.containers.next_us());
+        let containers = self.should_sweep().then(|| self.containers.next_us());
         let top_paths = self.top_paths.as_ref().map(|paths| paths.next_us());
         let looks = self.is_learner() && !self.by_id.is_empty();
         let silence = looks.then(|| self.silence.next_us());
@@ -341,7 +347,7 @@ impl Server {
 
     /// Whether writes that make the tree larger are refused: the disks are nearly full.
     pub fn refuse_growth(&mut self, is_refused: bool) {
-        self.growth.refuse(is_refused);
+        self.growth.set_refused(is_refused);
     }
 
     pub fn refuses_growth(&self) -> bool {
@@ -367,18 +373,18 @@ impl Server {
         std::mem::take(&mut self.events)
     }
 
-    pub(crate) fn event(&mut self, event: Event) {
+    pub(crate) fn push_event(&mut self, event: Event) {
         if self.events.len() < MAX_EVENTS {
             self.events.push(event);
         }
     }
 
     /// None of these is left out: there is one for each write at most, and for each ephemeral.
-    pub(crate) fn audit_event(&mut self, event: Event) {
+    pub(crate) fn push_audit_event(&mut self, event: Event) {
         self.events.push(event);
     }
 
-    fn frames(&mut self, conn: ConnId, frames: &Bytes, out: &mut Vec<Output>) {
+    fn handle_frames(&mut self, conn: ConnId, frames: &Bytes, out: &mut Vec<Output>) {
         self.stats.bytes_received += frames.len() as u64;
         let mut at = 0;
         while let Some(head) = frames.get(at..at + 4) {
@@ -390,18 +396,18 @@ impl Server {
             at += 4;
             if len > frames.len() - at {
                 if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
-                    self.event(Event::Malformed { client });
+                    self.push_event(Event::Malformed { client });
                 }
                 self.close(slot, out);
                 return;
             }
-            self.frame(slot, frames, at..at + len, out);
+            self.handle_frame(slot, frames, at..at + len, out);
             at += len;
         }
         self.pause_if_busy(conn, out);
     }
 
-    fn frame(
+    fn handle_frame(
         &mut self,
         slot: u32,
         frames: &Bytes,
@@ -422,9 +428,9 @@ impl Server {
                 let frame = frames.slice(range);
                 conn.queue.push(frame, at_us);
                 self.held += 1;
-                self.large_bytes += self.large(range_len);
+                self.large_bytes += self.large_request_bytes(range_len);
             }
-            Phase::Open => self.request(slot, frames, range, out),
+            Phase::Open => self.handle_request(slot, frames, range, out),
         }
     }
 
@@ -468,20 +474,20 @@ impl Server {
         self.send(slot, out);
         if let Some(conn) = self.conns.get(slot).map(|conn| conn.id) {
             out.push(Output::Close { conn });
-            self.forget(slot, true);
+            self.remove_connection(slot, true);
         }
     }
 
     /// Hands on what was written for a connection.
     fn send(&mut self, slot: u32, out: &mut Vec<Output>) {
-        if let Some((conn, bytes)) = self.conns.take_out(slot) {
+        if let Some((conn, bytes)) = self.conns.take_output(slot) {
             self.stats.bytes_sent += bytes.len() as u64;
             out.push(Output::Send { conn, bytes });
         }
     }
 
     /// Drops a connection; its session lives on, its writes go on without a reply.
-    fn forget(&mut self, slot: u32, is_closed_by_server: bool) {
+    fn remove_connection(&mut self, slot: u32, is_closed_by_server: bool) {
         let Some(conn) = self.conns.slots.try_remove(slot as usize) else {
             return;
         };
@@ -499,7 +505,7 @@ impl Server {
         for waiting in conn.queue.iter() {
             if let Waiting::Request { frame, .. } = waiting {
                 self.held -= 1;
-                self.large_bytes -= self.large(frame.len());
+                self.large_bytes -= self.large_request_bytes(frame.len());
             }
         }
     }
@@ -507,7 +513,7 @@ impl Server {
     fn expire_sessions(&mut self, out: &mut Vec<Output>) {
         for session in self.tracker.expire() {
             self.stats.sessions_expired += 1;
-            self.event(Event::SessionExpired { session });
+            self.push_event(Event::SessionExpired { session });
             if let Some(timeout_ms) = self.tracker.local_timeout_ms(session) {
                 self.note_expiry(session, timeout_ms);
             }
@@ -522,7 +528,7 @@ impl Server {
             return;
         }
         let now = self.now.mono_us;
-        let Some(runs_since) = self.silence.look(now) else {
+        let Some(runs_since) = self.silence.begin_check(now) else {
             return;
         };
         let is_silent = |conn: &Conn| {
@@ -557,10 +563,10 @@ impl Server {
         let exceeded = std::mem::take(&mut self.quota_events);
         for quota in exceeded {
             if quota.hard {
-                self.stats.namespaces.quota_exceeded(&quota.prefix);
+                self.stats.namespaces.record_quota_exceeded(&quota.prefix);
             }
             if self.quota_warnings.is_due(&quota, self.now.mono_us) {
-                self.event(Event::Quota(quota));
+                self.push_event(Event::Quota(quota));
             }
         }
     }

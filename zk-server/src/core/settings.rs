@@ -98,7 +98,7 @@ pub const ZXIDS_PER_EPOCH: u32 = u32::MAX - 1;
 
 impl Settings {
     /// Maximum length of a record before its digest is appended.
-    pub(crate) fn room_in_record(&self) -> usize {
+    pub(crate) fn max_record_body(&self) -> usize {
         const DIGEST: usize = 64;
         self.longest_record - DIGEST
     }

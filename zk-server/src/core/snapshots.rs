@@ -51,7 +51,7 @@ impl Snapshots {
     }
 
     /// A record was appended. True when the next one belongs into a new file.
-    pub(crate) fn appended(&mut self, zxid: i64, bytes: usize) -> bool {
+    pub(crate) fn on_appended(&mut self, zxid: i64, bytes: usize) -> bool {
         self.count += 1;
         self.size += bytes as u64;
         self.logged += bytes as u64;
@@ -69,7 +69,7 @@ impl Snapshots {
     }
 
     /// A transaction was applied. Returns whether to take a snapshot of this state, which would have about `size` bytes.
-    pub(crate) fn applied(&mut self, zxid: i64, size: u64) -> bool {
+    pub(crate) fn on_applied(&mut self, zxid: i64, size: u64) -> bool {
         let now = self.due.is_some_and(|due| due <= zxid);
         if now {
             self.due = None;
@@ -80,7 +80,7 @@ impl Snapshots {
     }
 
     /// One that failed is tried again with the next file.
-    pub(crate) fn done(&mut self, ok: bool) {
+    pub(crate) fn on_snapshot_done(&mut self, ok: bool) {
         self.running = false;
         if !ok {
             self.last_size = 0;
@@ -104,11 +104,11 @@ mod tests {
             let mut s = Snapshots::new(&settings, (0, 0), 0);
             let mut rolled = Vec::new();
             for zxid in 1..=50 {
-                if s.appended(zxid, 1) {
+                if s.on_appended(zxid, 1) {
                     rolled.push(zxid);
-                    assert!(!s.applied(zxid - 1, 0));
-                    assert!(s.applied(zxid, 0) && !s.applied(zxid, 0));
-                    s.done(true);
+                    assert!(!s.on_applied(zxid - 1, 0));
+                    assert!(s.on_applied(zxid, 0) && !s.on_applied(zxid, 0));
+                    s.on_snapshot_done(true);
                 }
             }
             firsts[rolled[0] as usize] += 1;
@@ -132,11 +132,11 @@ mod tests {
             let (record, records) = (size / 200_000, 1_000_000);
             let (mut written, mut behind, mut longest) = (0, 0, 0);
             for zxid in 1..=records {
-                s.appended(zxid, record as usize);
+                s.on_appended(zxid, record as usize);
                 behind += record;
                 longest = longest.max(behind);
-                if s.applied(zxid, size) {
-                    s.done(true);
+                if s.on_applied(zxid, size) {
+                    s.on_snapshot_done(true);
                     (written, behind) = (written + size, 0);
                 }
             }
@@ -158,12 +158,12 @@ mod tests {
         let mut s = Snapshots::new(&settings, (0, 0), 0);
         let next = |s: &mut Snapshots, from: i64| {
             let mut zxids = from..from + 100;
-            zxids.find(|&zxid| s.appended(zxid, 1) && s.applied(zxid, 1 << 30))
+            zxids.find(|&zxid| s.on_appended(zxid, 1) && s.on_applied(zxid, 1 << 30))
         };
         let first = next(&mut s, 1).unwrap();
-        s.done(false);
+        s.on_snapshot_done(false);
         assert_eq!(next(&mut s, first + 1), Some(first + 10));
-        s.done(true);
+        s.on_snapshot_done(true);
         assert_eq!(next(&mut s, first + 11), None);
     }
 }

@@ -28,7 +28,7 @@ pub struct StageTimings {
 
 impl StageTimings {
     /// Records that the throttle released a request after `us` microseconds.
-    pub fn held_back(&mut self, us: u64) {
+    pub fn record_throttled(&mut self, us: u64) {
         self.throttled.record(us);
         self.held += 1;
     }
@@ -47,7 +47,7 @@ struct Steps {
 }
 
 impl Steps {
-    fn of(stats: &Stats) -> Self {
+    fn from_stats(stats: &Stats) -> Self {
         let reads = stats.read_latency.summary().count();
         Self {
             proposed: stats.proposed,
@@ -76,7 +76,7 @@ impl Steps {
 impl Server {
     /// At the end of a batch; `took_us` is asked when something was done in it.
     pub fn note_work(&mut self, took_us: impl FnOnce() -> u64) {
-        let now = Steps::of(&self.stats);
+        let now = Steps::from_stats(&self.stats);
         let work = &mut self.stats.work;
         if now == work.noted {
             return;

@@ -130,7 +130,7 @@ impl Stats {
 
     /// The statistics for the next role of this process. Java's per-process counters continue (`ServerMetrics`), and its
     /// per-server counters are reset (`ServerStats`).
-    pub fn of_next_role(self) -> Self {
+    pub fn for_next_role(self) -> Self {
         let new = Self::new();
         Self {
             packets_received: 0,
@@ -144,7 +144,7 @@ impl Stats {
         }
     }
 
-    pub fn response(&mut self, bytes: usize) {
+    pub fn record_response_size(&mut self, bytes: usize) {
         let bytes = bytes as i64;
         self.last_response = bytes;
         self.max_response = self.max_response.max(bytes);

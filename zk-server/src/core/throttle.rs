@@ -37,7 +37,7 @@ impl ConnectionThrottle {
     }
 
     /// May a session be opened, or resumed, now?
-    pub(crate) fn admits(&mut self, resumed: bool, now_ms: u64) -> bool {
+    pub(crate) fn try_admit(&mut self, resumed: bool, now_ms: u64) -> bool {
         if self.max == 0 {
             return true;
         }
@@ -60,8 +60,8 @@ impl ConnectionThrottle {
             self.filled_ms = now_ms;
         }
         if let Some(freeze) = settings.freeze_time_ms {
-            self.adjust(freeze, now_ms);
-            if self.random.chance() < self.drop {
+            self.adjust_drop_chance(freeze, now_ms);
+            if self.random.next_fraction() < self.drop {
                 return false;
             }
         }
@@ -73,7 +73,7 @@ impl ConnectionThrottle {
     }
 
     /// Moves the chance of being dropped, at most once in `freeze` milliseconds.
-    fn adjust(&mut self, freeze: u64, now_ms: u64) {
+    fn adjust_drop_chance(&mut self, freeze: u64, now_ms: u64) {
         if now_ms.saturating_sub(self.frozen_ms) <= freeze {
             return;
         }
@@ -107,7 +107,7 @@ mod tests {
     }
 
     fn admitted(t: &mut ConnectionThrottle, resumed: bool, now_ms: u64) -> usize {
-        (0..1000).filter(|_| t.admits(resumed, now_ms)).count()
+        (0..1000).filter(|_| t.try_admit(resumed, now_ms)).count()
     }
 
     #[test]
@@ -154,16 +154,16 @@ mod tests {
             drop_decrease: 0.5,
             ..ThrottleSettings::default()
         });
-        assert!(t.admits(false, 0));
+        assert!(t.try_admit(false, 0));
         let mut now = 0;
         for expected in [0.25, 0.5, 0.75, 1.0, 1.0] {
             now += 11;
-            assert!(!t.admits(false, now));
+            assert!(!t.try_admit(false, now));
             assert!((t.drop_chance() - expected).abs() < 1e-9);
         }
         // The bucket is full again, and the chance goes down with it.
         now += 2_000;
-        t.admits(false, now);
+        t.try_admit(false, now);
         assert!((t.drop_chance() - 0.5).abs() < 1e-9);
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct TopPaths {
 }
 
 /// Reads and writes as Java distinguishes them: a `sync` is a write. Java has forgotten `createTTL`.
-fn kind(op: OpCode) -> Option<usize> {
+fn read_write_index(op: OpCode) -> Option<usize> {
     Some(match op {
         OpCode::Exists
         | OpCode::GetData
@@ -84,17 +84,18 @@ impl TopPaths {
 
     /// A request for this path has succeeded.
     pub(crate) fn count(&mut self, op: OpCode, path: &str, now_us: u64) {
-        let Some(kind) = kind(op) else {
+        let Some(kind) = read_write_index(op) else {
             return;
         };
         // A `sync` may ask for any text, with line breaks for the log.
-        if self.random.chance() >= self.settings.sample_rate || path::validate(path).is_err() {
+        if self.random.next_fraction() >= self.settings.sample_rate || path::validate(path).is_err()
+        {
             return;
         }
         let depth = self.settings.max_depth.min(MAX_PATH_DEPTH);
         let end = path.match_indices('/').nth(depth).map(|(at, _)| at);
         let path = &path[..end.unwrap_or(path.len())];
-        let slot = self.slot(now_us);
+        let slot = self.current_slot(now_us);
         let full = slot.bytes + path.len() + ENTRY_BYTES > MOST_BYTES;
         match slot.counts[kind].entry_ref(path) {
             EntryRef::Occupied(mut count) => *count.get_mut() += 1,
@@ -107,8 +108,8 @@ impl TopPaths {
     }
 
     /// The one of this moment, once those are gone whose time is over.
-    fn slot(&mut self, now_us: u64) -> &mut Slot {
-        let number = self.forget(now_us);
+    fn current_slot(&mut self, now_us: u64) -> &mut Slot {
+        let number = self.drop_old_slots(now_us);
         if self.slots.back().is_none_or(|slot| slot.number < number) {
             self.slots.push_back(Slot {
                 number,
@@ -121,7 +122,7 @@ impl TopPaths {
     }
 
     /// Drops the slots that are too old to keep. Returns the current one's number.
-    fn forget(&mut self, now_us: u64) -> u64 {
+    fn drop_old_slots(&mut self, now_us: u64) -> u64 {
         let number = now_us.saturating_sub(self.began_us) / self.settings.slot_us;
         let oldest = number.saturating_sub(self.settings.slots);
         while self.slots.front().is_some_and(|slot| slot.number < oldest) {
@@ -131,19 +132,19 @@ impl TopPaths {
     }
 
     /// The report for the operator, if it is due.
-    pub(crate) fn report(&mut self, now_us: u64) -> Option<Event> {
+    pub(crate) fn report_if_due(&mut self, now_us: u64) -> Option<Event> {
         if now_us < self.next_report_us {
             return None;
         }
         self.next_report_us = now_us.saturating_add(self.settings.delay_us);
-        self.forget(now_us);
+        self.drop_old_slots(now_us);
         Some(Event::TopPaths {
-            reads: self.top(READ),
-            writes: self.top(WRITE),
+            reads: self.top_paths(READ),
+            writes: self.top_paths(WRITE),
         })
     }
 
-    fn top(&self, kind: usize) -> Vec<(String, u64)> {
+    fn top_paths(&self, kind: usize) -> Vec<(String, u64)> {
         let mut all: HashMap<&str, u64> = HashMap::new();
         for (path, count) in self.slots.iter().flat_map(|slot| &slot.counts[kind]) {
             *all.entry(path).or_default() += count;
@@ -175,7 +176,7 @@ mod tests {
             paths.count(OpCode::GetData, &format!("/n{i:04}"), 0);
         }
         paths.count(OpCode::GetData, "/first", 0);
-        let top = paths.top(READ);
+        let top = paths.top_paths(READ);
         assert_eq!(top[0], ("/first".to_owned(), 2), "known paths go on");
         assert_eq!(top.len(), MOST_BYTES / (ENTRY_BYTES + 6));
         paths.count(OpCode::GetData, "/later", settings.slot_us);

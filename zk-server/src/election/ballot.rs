@@ -36,7 +36,7 @@ pub struct Vote {
 
 impl Vote {
     /// Every other vote is better than this one, whomever it names.
-    pub(super) fn for_nobody(leader: i64, round: i64) -> Self {
+    pub(super) fn abstention(leader: i64, round: i64) -> Self {
         Self {
             leader,
             zxid: i64::MIN,
@@ -45,12 +45,12 @@ impl Vote {
         }
     }
 
-    pub(super) fn is_for_nobody(&self) -> bool {
+    pub(super) fn is_abstention(&self) -> bool {
         self.zxid == i64::MIN
     }
 
     /// Whether that leader's history is at least this long.
-    pub(super) fn has(&self, basis: &Basis) -> bool {
+    pub(super) fn covers_history(&self, basis: &Basis) -> bool {
         (self.peer_epoch, self.zxid) >= (basis.epoch, basis.zxid)
     }
 
@@ -62,7 +62,7 @@ impl Vote {
         weight: impl Fn(i64) -> i64,
         passed_over: impl Fn(i64) -> bool,
     ) -> bool {
-        if mutants::is(Mutant::VoteById) {
+        if mutants::is_active(Mutant::VoteById) {
             return self.leader > other.leader;
         }
         // A server of weight 0 votes for itself at first, but no other server does. Among equals it yields, because a
@@ -91,7 +91,7 @@ pub(super) struct Ballot {
 }
 
 impl Ballot {
-    pub(super) fn of(notification: &Notification) -> Self {
+    pub(super) fn from_notification(notification: &Notification) -> Self {
         Self {
             vote: Vote {
                 leader: notification.leader,
@@ -120,7 +120,7 @@ impl Ballot {
 
     /// Zxid and round of servers that have a leader may differ (ZOOKEEPER-1805), and those before 3.4.6 send
     /// another epoch (ZOOKEEPER-1732).
-    fn counts_with(&self, other: &Self) -> bool {
+    fn agrees_with(&self, other: &Self) -> bool {
         if self.state == PeerState::Looking || other.state == PeerState::Looking {
             return self.vote == other.vote;
         }
@@ -137,6 +137,6 @@ pub(super) type Ballots = BTreeMap<i64, Ballot>;
 pub(super) fn supporters(ballots: &Ballots, like: &Ballot) -> BTreeSet<i64> {
     let same = ballots
         .iter()
-        .filter(|(_, ballot)| like.counts_with(ballot));
+        .filter(|(_, ballot)| like.agrees_with(ballot));
     same.map(|(id, _)| *id).collect()
 }

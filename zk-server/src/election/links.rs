@@ -43,7 +43,7 @@ const ANY_OBSERVER: i64 = i64::MAX;
 /// Order to the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
-    /// Answered by `dialled` or `dial_failed`. The first of these that answers, in this order.
+    /// Answered by `on_dialled` or `on_dial_failed`. The first of these that answers, in this order.
     Dial {
         server: i64,
         addresses: Vec<Address>,
@@ -153,7 +153,7 @@ impl Links {
             let peer = self.peers.get(id);
             let failing = peer.filter(|peer| peer.wire.is_none());
             let failing = failing.and_then(|peer| match peer.offering_since {
-                Some(since) => Some((since, self.not_dialled_back(addresses))),
+                Some(since) => Some((since, self.no_dial_back_message(addresses))),
                 None => (peer.failures > 0).then(|| (peer.failing_since, peer.why.clone())),
             });
             Contact {
@@ -168,17 +168,17 @@ impl Links {
     }
 
     /// Servers with which there is a connection.
-    pub fn connected(&self) -> Vec<i64> {
+    pub fn connected_servers(&self) -> Vec<i64> {
         let connected = self.peers.iter().filter(|(_, peer)| peer.wire.is_some());
         connected.map(|(id, _)| *id).collect()
     }
 
-    fn not_dialled_back(&self, addresses: &[Address]) -> String {
+    fn no_dial_back_message(&self, addresses: &[Address]) -> String {
         format!(
             "{}: it accepts connections and has not connected back to the election port of this server, {}: a \
              firewall on this machine, or a proxy accepts for a server that is down",
-            text(addresses),
-            text(&self.own)
+            format_addresses(addresses),
+            format_addresses(&self.own)
         )
     }
 
@@ -191,12 +191,13 @@ impl Links {
         }
         self.known = servers;
         let known = &self.known;
-        self.peers
-            .retain(|id, peer| known.contains_key(id) || peer.wire.or(peer.offered()).is_some());
+        self.peers.retain(|id, peer| {
+            known.contains_key(id) || peer.wire.or(peer.offered_wire()).is_some()
+        });
     }
 
     /// The first message on a connection that this server dials.
-    pub fn initial(&self) -> InitialMessage {
+    pub fn initial_message(&self) -> InitialMessage {
         InitialMessage {
             server: self.me,
             addresses: self.own.clone(),
@@ -218,7 +219,7 @@ impl Links {
     }
 
     /// A connection to a server stands and `initial` was written.
-    pub fn dialled(
+    pub fn on_dialled(
         &mut self,
         server: i64,
         wire: Wire,
@@ -230,23 +231,23 @@ impl Links {
             return out.push(Order::Close { wire });
         };
         peer.dialling = false;
-        peer.reached(server, now, out);
+        peer.mark_reached(server, now, out);
         if server > self.me {
             if peer.wire.is_some() {
                 // It has dialled back already.
                 return out.push(Order::Close { wire });
             }
-            peer.offer(server, wire, remote, out);
+            peer.hold_offered(server, wire, remote, out);
             peer.offering_since.get_or_insert(now.mono_us);
             // Should it not dial back, there is another try.
             peer.retry_at = Some(now.mono_us + DIAL_BACK_US);
             return;
         }
-        self.keep(server, wire, remote, now, out);
+        self.adopt_connection(server, wire, remote, now, out);
     }
 
     /// `refused`: a host answered that nothing listens there, at every address.
-    pub fn dial_failed(
+    pub fn on_dial_failed(
         &mut self,
         server: i64,
         refused: bool,
@@ -267,7 +268,7 @@ impl Links {
                     "Cannot open channel to {server} at election address {reason}. The connection that server {server} has made is used. Let the other servers reach its ports: it cannot lead otherwise"
                 )));
             }
-            return self.keep(server, wire, remote, now, out);
+            return self.adopt_connection(server, wire, remote, now, out);
         }
         peer.offering_since = None;
         if peer.failures == 0 {
@@ -295,7 +296,7 @@ impl Links {
     }
 
     /// A server has dialled this one.
-    pub fn accepted(
+    pub fn on_accepted(
         &mut self,
         wire: Wire,
         remote: IpAddr,
@@ -305,7 +306,7 @@ impl Links {
     ) {
         let mut server = initial.server;
         if server == self.me {
-            return self.own_id(wire, remote, &initial, now, out);
+            return self.reject_own_id(wire, remote, &initial, now, out);
         }
         if server == ANY_OBSERVER {
             server = self.next_observer;
@@ -320,17 +321,17 @@ impl Links {
             }
             return;
         }
-        self.clash(server, remote, &initial, now, out);
+        self.warn_of_id_clash(server, remote, &initial, now, out);
         let peer = self.peers.entry(server).or_default();
         peer.announced = initial.addresses;
         peer.announced.truncate(MAX_OWN_ADDRESSES);
         if server > self.me || server < 0 {
-            peer.reached(server, now, out);
-            return self.keep(server, wire, remote, now, out);
+            peer.mark_reached(server, now, out);
+            return self.adopt_connection(server, wire, remote, now, out);
         }
         // It runs; whether it can be reached shows when it is dialled back.
-        peer.back(server, out);
-        peer.offer(server, wire, remote, out);
+        peer.report_reachable(server, out);
+        peer.hold_offered(server, wire, remote, out);
         // The connection that stands may be dead: that server would not dial otherwise.
         if let Some(old) = peer.wire.take() {
             out.push(Order::Close { wire: old });
@@ -341,19 +342,19 @@ impl Links {
         let peer = self.peers.get(&server);
         if peer.is_some_and(|peer| !peer.dialling) {
             // No address is known at which it could be reached.
-            self.keep(server, wire, remote, now, out);
+            self.adopt_connection(server, wire, remote, now, out);
         }
     }
 
     /// A connection is gone, for the other machine has acknowledged nothing for a while. The next question needs a new one as
     /// soon as there can be one.
-    pub fn unanswered(&mut self, wire: Wire, now: Now, out: &mut Vec<Order>) {
+    pub fn on_unanswered(&mut self, wire: Wire, now: Now, out: &mut Vec<Order>) {
         let mut peers = self.peers.iter();
         let Some((&server, _)) = peers.find(|(_, peer)| peer.wire == Some(wire)) else {
             return;
         };
         out.push(Order::Reach { server, gone: true });
-        self.closed(wire, now, out);
+        self.on_closed(wire, now, out);
         if let Some(peer) = self.peers.get_mut(&server) {
             (peer.gone, peer.wanted) = (true, true);
             self.connect(server, now, out);
@@ -361,8 +362,8 @@ impl Links {
     }
 
     /// A connection is gone.
-    pub fn closed(&mut self, wire: Wire, now: Now, out: &mut Vec<Order>) {
-        let offered = |peer: &&mut Peer| peer.offered() == Some(wire);
+    pub fn on_closed(&mut self, wire: Wire, now: Now, out: &mut Vec<Order>) {
+        let offered = |peer: &&mut Peer| peer.offered_wire() == Some(wire);
         if let Some(peer) = self.peers.values_mut().find(offered) {
             peer.offered = None;
             let retry_at = now.mono_us + LONGEST_PAUSE_US;
@@ -374,7 +375,7 @@ impl Links {
             return;
         };
         peer.wire = None;
-        peer.ended(server, self.me, now, out);
+        peer.on_connection_ended(server, self.me, now, out);
         if !self.known.contains_key(&server) {
             self.peers.remove(&server);
         } else if peer.looking {
@@ -388,16 +389,16 @@ impl Links {
     }
 
     /// A message has come in: its sender runs.
-    pub fn received(&mut self, server: i64, wire: Wire, now: Now, out: &mut Vec<Order>) {
+    pub fn on_received(&mut self, server: i64, wire: Wire, now: Now, out: &mut Vec<Order>) {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
         peer.last_message_at = Some(now.mono_us);
-        peer.reached(server, now, out);
+        peer.mark_reached(server, now, out);
         let offered = peer.offered.filter(|(offered, _)| *offered == wire);
         if let Some((_, remote)) = offered.filter(|_| server > self.me) {
             // It can't dial back, and uses this one.
-            self.keep(server, wire, remote, now, out);
+            self.adopt_connection(server, wire, remote, now, out);
         }
         if let Some(peer) = self.peers.get_mut(&server) {
             peer.is_heard |= peer.wire == Some(wire);
@@ -445,7 +446,14 @@ impl Links {
         out.push(Order::Dial { server, addresses });
     }
 
-    fn keep(&mut self, server: i64, wire: Wire, remote: IpAddr, now: Now, out: &mut Vec<Order>) {
+    fn adopt_connection(
+        &mut self,
+        server: i64,
+        wire: Wire,
+        remote: IpAddr,
+        now: Now,
+        out: &mut Vec<Order>,
+    ) {
         let peer = self.peers.entry(server).or_default();
         if let Some(old) = peer.wire.replace(wire) {
             out.push(Order::Close { wire: old });
@@ -474,7 +482,7 @@ impl Links {
             || self.peers.keys().filter(non_member).count() < MAX_NON_MEMBERS
     }
 
-    fn own_id(
+    fn reject_own_id(
         &mut self,
         wire: Wire,
         remote: IpAddr,
@@ -486,15 +494,15 @@ impl Links {
         if is_due(&mut self.own_id_warned_at, now) {
             out.push(Order::Warn(format!(
                 "We got a connection request from a server with our own ID: {remote} (it says {}) is server {} too, as is this one at {}. Refused: give each server its own number, in its file myid and in its line server.N",
-                text(&initial.addresses),
+                format_addresses(&initial.addresses),
                 self.me,
-                text(&self.own),
+                format_addresses(&self.own),
             )));
         }
     }
 
     /// Warns when one id comes from two hosts at a time.
-    fn clash(
+    fn warn_of_id_clash(
         &mut self,
         server: i64,
         remote: IpAddr,
@@ -513,27 +521,27 @@ impl Links {
         if self.clashes.len() < MAX_NON_MEMBERS && self.clashes.insert((server, remote)) {
             out.push(Order::Warn(format!(
                 "Two hosts say that they are server {server}: {other} ({}) and {remote} ({}). Give each server its own number, in its file myid and in its line server.N",
-                text(&peer.announced),
-                text(&initial.addresses),
+                format_addresses(&peer.announced),
+                format_addresses(&initial.addresses),
             )));
         }
     }
 }
 
 impl Peer {
-    fn offered(&self) -> Option<Wire> {
+    fn offered_wire(&self) -> Option<Wire> {
         self.offered.map(|(wire, _)| wire)
     }
 
     /// Holds a connection that the lower id has made.
-    fn offer(&mut self, server: i64, wire: Wire, remote: IpAddr, out: &mut Vec<Order>) {
+    fn hold_offered(&mut self, server: i64, wire: Wire, remote: IpAddr, out: &mut Vec<Order>) {
         if let Some((old, _)) = self.offered.replace((wire, remote)) {
             out.push(Order::Close { wire: old });
         }
         out.push(Order::Keep { wire, server });
     }
 
-    fn reached(&mut self, server: i64, now: Now, out: &mut Vec<Order>) {
+    fn mark_reached(&mut self, server: i64, now: Now, out: &mut Vec<Order>) {
         if self.failures > 0 {
             let ms = (now.mono_us - self.failing_since) / 1000;
             out.push(Order::Info(format!(
@@ -541,12 +549,12 @@ impl Peer {
             )));
         }
         self.failures = 0;
-        self.back(server, out);
+        self.report_reachable(server, out);
     }
 
     /// Two servers with one id take each other's connections. The servers at the other ends log why; the two
     /// themselves see nothing but connections that end.
-    fn ended(&mut self, server: i64, me: i64, now: Now, out: &mut Vec<Order>) {
+    fn on_connection_ended(&mut self, server: i64, me: i64, now: Now, out: &mut Vec<Order>) {
         let short = now.mono_us < self.since + CLASH_US;
         self.short = if short { self.short + 1 } else { 0 };
         if self.short >= SHORT_LINKS_IN_A_ROW && is_due(&mut self.short_warned_at, now) {
@@ -563,7 +571,7 @@ impl Peer {
         }
     }
 
-    fn back(&mut self, server: i64, out: &mut Vec<Order>) {
+    fn report_reachable(&mut self, server: i64, out: &mut Vec<Order>) {
         if std::mem::take(&mut self.gone) {
             out.push(Order::Reach {
                 server,
@@ -582,7 +590,7 @@ fn is_due(last_warning: &mut Option<u64>, now: Now) -> bool {
     due
 }
 
-fn text(addresses: &[Address]) -> String {
+fn format_addresses(addresses: &[Address]) -> String {
     let all: Vec<_> = addresses.iter().map(Address::to_string).collect();
     match all.is_empty() {
         true => "no address".to_owned(),

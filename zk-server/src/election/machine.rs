@@ -16,7 +16,7 @@ use proto::quorum::{Notification, PeerState};
 use super::ballot::{Ballot, Ballots, Basis, Vote, supporters};
 use super::effect::Effect;
 use super::settings::Settings;
-use super::standing::{PassedOver, endorsed, insisted_on};
+use super::standing::{PassedOver, endorsed_votes, insistent_votes};
 use crate::ids::Now;
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
@@ -76,7 +76,7 @@ struct Looking {
 }
 
 impl Election {
-    /// `basis` makes the vote that others are sent until `look` begins.
+    /// `basis` makes the vote that others are sent until `start_round` begins.
     pub fn new(me: i64, settings: Settings, view: View, basis: Basis) -> Self {
         Self {
             me,
@@ -119,9 +119,9 @@ impl Election {
     }
 
     /// Whether this server may lead without the other one of two.
-    pub fn oracle(&mut self, grants: bool, now: Now, out: &mut Vec<Effect>) {
+    pub fn set_oracle_grant(&mut self, grants: bool, now: Now, out: &mut Vec<Effect>) {
         self.oracle = Some(grants);
-        self.count(now, out);
+        self.count_votes(now, out);
     }
 
     /// Whether this server could lead. A server that cannot lead helps to elect one with at least its own history (Java's is
@@ -130,17 +130,17 @@ impl Election {
         let changed = std::mem::replace(&mut self.can_lead, can_lead) != can_lead;
         if let Some(looking) = self.looking.as_ref().filter(|_| changed) {
             let basis = looking.basis;
-            self.look(basis, now, out);
+            self.start_round(basis, now, out);
         }
     }
 
     /// Begins a new round.
-    pub fn look(&mut self, basis: Basis, now: Now, out: &mut Vec<Effect>) {
+    pub fn start_round(&mut self, basis: Basis, now: Now, out: &mut Vec<Effect>) {
         // Peers can send any round, even the largest number: the round then wraps around, as in Java.
         self.round = self.round.wrapping_add(1);
         self.state = PeerState::Looking;
         self.backers = None;
-        self.passed_over.new_round(now.mono_us);
+        self.passed_over.begin_new_round(now.mono_us);
         let own = self.own_vote(basis);
         self.vote = own;
         let interval_us = self.settings.min_interval_ms * 1000;
@@ -156,22 +156,22 @@ impl Election {
             yields: 0,
         });
         self.send_all(out);
-        self.count(now, out);
+        self.count_votes(now, out);
     }
 
-    /// Stops looking until [`Self::look`]. Meanwhile its vote counts for no server, because its history may change before
+    /// Stops looking until [`Self::start_round`]. Meanwhile its vote counts for no server, because its history may change before
     /// then.
-    pub fn pause(&mut self) {
+    pub fn stop_looking(&mut self) {
         let mut others = self.view.voters().iter().filter(|id| **id != self.me);
         let anybody = others.next().copied().unwrap_or(self.me);
-        self.vote = Vote::for_nobody(anybody, self.round);
+        self.vote = Vote::abstention(anybody, self.round);
         self.looking = None;
     }
 
     /// Reports that this server could not reach the quorum port of the elected one.
-    pub fn leader_unreached(&mut self, leader: i64, now: Now) {
-        if !mutants::is(Mutant::ElectUnreachable) {
-            self.passed_over.unreached(leader, now.mono_us);
+    pub fn on_leader_unreached(&mut self, leader: i64, now: Now) {
+        if !mutants::is_active(Mutant::ElectUnreachable) {
+            self.passed_over.mark_unreached(leader, now.mono_us);
         }
     }
 
@@ -181,8 +181,8 @@ impl Election {
     }
 
     /// Reports that this server is in step with that leader.
-    pub fn leader_reached(&mut self, leader: i64) {
-        self.passed_over.is_back(leader);
+    pub fn on_leader_reached(&mut self, leader: i64) {
+        self.passed_over.mark_reachable(leader);
     }
 
     /// Whether the votes that have made this server the leader still stand. Those that gave them may have started again, and
@@ -194,7 +194,7 @@ impl Election {
 
     /// Leads no longer, and does not look for another leader yet: its files may take their time.
     pub fn resign(&mut self) {
-        self.pause();
+        self.stop_looking();
         self.state = PeerState::Looking;
     }
 
@@ -206,7 +206,7 @@ impl Election {
 
     /// A change of the configuration named the next leader: no election (Java: `updateVote`,
     /// `updateServerState`). Returns what this server is then.
-    pub fn designate(&mut self, leader: i64, zxid: i64) -> PeerState {
+    pub fn designate_leader(&mut self, leader: i64, zxid: i64) -> PeerState {
         self.looking = None;
         self.backers = None;
         self.vote = Vote {
@@ -215,19 +215,19 @@ impl Election {
             round: -1,
             peer_epoch: -1,
         };
-        self.state = self.state_under(leader);
+        self.state = self.role_under(leader);
         self.state
     }
 
     /// The network knows that a server does not run (its host refuses connections), or has a new
     /// connection with it. One that goes down is not waited for.
-    pub fn out_of_reach(&mut self, server: i64, gone: bool, now: Now, out: &mut Vec<Effect>) {
+    pub fn set_unreachable(&mut self, server: i64, gone: bool, now: Now, out: &mut Vec<Effect>) {
         if gone {
             self.out_of_reach.insert(server);
-            return self.count(now, out);
+            return self.count_votes(now, out);
         }
         self.out_of_reach.remove(&server);
-        self.passed_over.is_back(server);
+        self.passed_over.mark_reachable(server);
         if self.round > 0 && server != self.me && self.is_voter(server) {
             self.send(server, out);
         }
@@ -244,7 +244,7 @@ impl Election {
             return;
         };
         if looking.decide_at.is_some_and(|at| at <= now.mono_us) {
-            return self.decide(self.vote, out);
+            return self.conclude(self.vote, out);
         }
         if looking.yield_at <= now.mono_us {
             looking.yields += 1;
@@ -276,19 +276,19 @@ impl Election {
         let could_lead = |vote: &Vote| {
             self.weight(vote.leader) != 0 && !self.passed_over.is_unreached(vote.leader)
         };
-        let others = insisted_on(&looking.received, &self.vote).filter(could_lead);
+        let others = insistent_votes(&looking.received, &self.vote).filter(could_lead);
         let others = others.max_by_key(|vote| vote.leader);
         // It has no weight here, or this server would vote for it.
         let is_reached = |vote: &Vote| !self.passed_over.is_unreached(vote.leader);
-        let endorsed = endorsed(&looking.received, &self.vote).filter(is_reached);
+        let endorsed = endorsed_votes(&looking.received, &self.vote).filter(is_reached);
         let endorsed = endorsed.max_by_key(|vote| (vote.peer_epoch, vote.zxid, vote.leader));
-        if let Some(best) = others.or(endorsed).filter(|_| !self.vote.is_for_nobody()) {
+        if let Some(best) = others.or(endorsed).filter(|_| !self.vote.is_abstention()) {
             if others.is_some() {
-                self.passed_over.refused(self.vote.leader);
+                self.passed_over.mark_refused(self.vote.leader);
             }
             self.vote = best;
             self.send_all(out);
-            self.count(now, out);
+            self.count_votes(now, out);
         }
     }
 
@@ -299,11 +299,11 @@ impl Election {
             return;
         };
         let basis = looking.basis;
-        let may_have = |vote: &Vote| self.is_candidate() || vote.has(&basis);
+        let may_have = |vote: &Vote| self.is_candidate() || vote.covers_history(&basis);
         let looks = |ballot: &&Ballot| ballot.state == PeerState::Looking;
         let votes = looking.received.values().filter(looks).map(|b| b.vote);
         let mut best = looking.own;
-        let endorsed: BTreeSet<i64> = endorsed(&looking.received, &best)
+        let endorsed: BTreeSet<i64> = endorsed_votes(&looking.received, &best)
             .map(|vote| vote.leader)
             .collect();
         let weight = |id| self.weight(id).max(i64::from(endorsed.contains(&id)));
@@ -315,11 +315,11 @@ impl Election {
         if best != self.vote {
             self.vote = best;
             self.send_all(out);
-            self.count(now, out);
+            self.count_votes(now, out);
         }
     }
 
-    pub fn notification(
+    pub fn on_notification(
         &mut self,
         from: i64,
         notification: &Notification,
@@ -357,16 +357,16 @@ impl Election {
         }
         if self.is_voter(notification.leader) {
             match notification.state {
-                PeerState::Looking => self.other_looks(from, notification, now, out),
+                PeerState::Looking => self.on_looking_vote(from, notification, now, out),
                 PeerState::Following | PeerState::Leading => {
-                    self.other_has_leader(from, notification, now, out);
+                    self.on_established_vote(from, notification, now, out);
                 }
                 PeerState::Observing => {}
             }
         }
         // One that votes for less has not seen this vote, or had a leader when it came (Java leaves
         // that one to the next interval).
-        let theirs = Ballot::of(notification).vote;
+        let theirs = Ballot::from_notification(notification).vote;
         let behind = theirs.round < self.round
             || (theirs.round == self.round
                 && self
@@ -377,7 +377,7 @@ impl Election {
         }
     }
 
-    fn other_looks(
+    fn on_looking_vote(
         &mut self,
         from: i64,
         notification: &Notification,
@@ -390,7 +390,7 @@ impl Election {
         if !looking.basis.has_vote() || notification.zxid == -1 || notification.round < self.round {
             return;
         }
-        let ballot = Ballot::of(notification);
+        let ballot = Ballot::from_notification(notification);
         let ahead = ballot.vote.round > self.round;
         if ahead {
             self.round = ballot.vote.round;
@@ -398,13 +398,15 @@ impl Election {
             looking.own.round = self.round;
             (looking.yield_at, looking.yields) = (now.mono_us + INSIST_US, 0);
             self.vote = looking.own;
-            self.passed_over.new_round(now.mono_us);
+            self.passed_over.begin_new_round(now.mono_us);
         }
         let basis = looking.basis;
         // A server that is no voter yet has nothing committed that the voters lack. Without this rule one
         // that has logged its own joining would wait for its leader to have it, and the leader for its vote
         // (in Java both wait for ever).
-        let enough = self.is_candidate() || !self.view.is_voter(self.me) || ballot.vote.has(&basis);
+        let enough = self.is_candidate()
+            || !self.view.is_voter(self.me)
+            || ballot.vote.covers_history(&basis);
         let passed_over = |id| self.passed_over.contains(id);
         let better = enough
             && ballot
@@ -424,7 +426,7 @@ impl Election {
         if ahead || better {
             self.send_all(out);
         }
-        self.count(now, out);
+        self.count_votes(now, out);
     }
 
     /// Notes whether a voter still wants this server to lead, which it was elected for.
@@ -442,7 +444,7 @@ impl Election {
     }
 
     /// Joins a leader that a quorum follows. Votes of this round are also counted by themselves.
-    fn other_has_leader(
+    fn on_established_vote(
         &mut self,
         from: i64,
         notification: &Notification,
@@ -452,7 +454,7 @@ impl Election {
         let Some(looking) = &mut self.looking else {
             return;
         };
-        let ballot = Ballot::of(notification);
+        let ballot = Ballot::from_notification(notification);
         let same_round = ballot.vote.round == self.round;
         let before = looking.settled.insert(from, ballot);
         let is_new = before.is_none_or(|before| before.vote != ballot.vote);
@@ -472,7 +474,7 @@ impl Election {
             || self.is_led(&looking.settled, &ballot);
         let may_follow = self.passed_over.may_follow(ballot.vote.leader, now.mono_us);
         if joins && may_follow {
-            self.decide(ballot.vote, out);
+            self.conclude(ballot.vote, out);
         } else if is_new && ballot.state == PeerState::Leading && self.view.is_observer(self.me) {
             // The leader's followers answer an observer only when it asks.
             self.send_all(out);
@@ -497,7 +499,7 @@ impl Election {
     }
 
     /// Counts the votes for what this server votes for.
-    fn count(&mut self, now: Now, out: &mut Vec<Effect>) {
+    fn count_votes(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(looking) = &mut self.looking else {
             return;
         };
@@ -511,11 +513,11 @@ impl Election {
         };
         let agree = supporters(&looking.received, &own);
         // A vote for a server without weight may change soon, or others know a configuration that gives it some.
-        let counts = |vote: &Vote| !vote.is_for_nobody() && self.weight(vote.leader) != 0;
+        let counts = |vote: &Vote| !vote.is_abstention() && self.weight(vote.leader) != 0;
         let votes = looking.received.iter();
         let votes = votes.filter(|(_, ballot)| counts(&ballot.vote));
         let voted: BTreeSet<i64> = votes.map(|(&id, _)| id).collect();
-        if self.vote.is_for_nobody() || !looking.basis.has_vote() {
+        if self.vote.is_abstention() || !looking.basis.has_vote() {
             return;
         }
         let alone = self.has_oracle() && self.oracle == Some(true) && agree.contains(&self.me);
@@ -527,7 +529,7 @@ impl Election {
         let down = |id: &i64| self.out_of_reach.contains(id) && self.senders.contains(id);
         let settled = |id: &i64| agree.contains(id) || voted.contains(id) || down(id);
         if self.voters().iter().all(settled) {
-            return self.decide(self.vote, out);
+            return self.conclude(self.vote, out);
         }
         let at = waits_since.unwrap_or(now.mono_us + self.settings.finalize_ms * 1000);
         if let Some(looking) = &mut self.looking {
@@ -535,7 +537,7 @@ impl Election {
         }
     }
 
-    fn decide(&mut self, vote: Vote, out: &mut Vec<Effect>) {
+    fn conclude(&mut self, vote: Vote, out: &mut Vec<Effect>) {
         let looking = self.looking.take();
         if let Some(looking) = looking.filter(|_| vote.leader == self.me) {
             let all = looking.received.iter();
@@ -546,7 +548,7 @@ impl Election {
         }
         self.round = vote.round;
         self.vote = vote;
-        self.state = self.state_under(vote.leader);
+        self.state = self.role_under(vote.leader);
         out.push(Effect::Decided {
             vote,
             state: self.state,
@@ -567,7 +569,7 @@ impl Election {
         }
     }
 
-    fn state_under(&self, leader: i64) -> PeerState {
+    fn role_under(&self, leader: i64) -> PeerState {
         match leader == self.me {
             true => PeerState::Leading,
             false if self.view.is_observer(self.me) => PeerState::Observing,
@@ -581,7 +583,7 @@ impl Election {
         // in a configuration that was proposed to them alone.
         let other = self.view.voters().iter().find(|&&id| id != self.me);
         match other {
-            Some(&other) if !self.is_candidate() => Vote::for_nobody(other, round),
+            Some(&other) if !self.is_candidate() => Vote::abstention(other, round),
             _ => Vote {
                 leader: self.me,
                 zxid: basis.zxid,
@@ -611,14 +613,14 @@ impl Election {
     }
 
     /// A newer configuration that is proposed.
-    fn proposed(&self) -> Option<&View> {
+    fn proposed_view(&self) -> Option<&View> {
         let next = self.next.as_ref();
         next.filter(|next| next.version() > self.view.version())
     }
 
     /// A quorum of the active configuration, and of a newer one that is proposed.
     fn is_quorum(&self, ids: &BTreeSet<i64>) -> bool {
-        let next = self.proposed();
+        let next = self.proposed_view();
         self.view.is_quorum(ids) && next.is_none_or(|next| next.is_quorum(ids))
     }
 
@@ -626,7 +628,7 @@ impl Election {
     /// history may be the longest. (In Java a server that is to get its first weight waits for others to vote for it,
     /// and they for it, for ever.)
     fn weight(&self, id: i64) -> i64 {
-        let proposed = self.proposed().map_or(0, |next| next.weight(id));
+        let proposed = self.proposed_view().map_or(0, |next| next.weight(id));
         self.view.weight(id).max(proposed)
     }
 

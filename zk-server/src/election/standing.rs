@@ -27,16 +27,16 @@ pub(super) struct PassedOver {
 }
 
 impl PassedOver {
-    pub(super) fn unreached(&mut self, server: i64, now_us: u64) {
+    pub(super) fn mark_unreached(&mut self, server: i64, now_us: u64) {
         self.unreached.insert(server, now_us);
     }
 
     /// There is a new connection with it: it may have started again, with another port.
-    pub(super) fn is_back(&mut self, server: i64) {
+    pub(super) fn mark_reachable(&mut self, server: i64) {
         self.unreached.remove(&server);
     }
 
-    pub(super) fn new_round(&mut self, now_us: u64) {
+    pub(super) fn begin_new_round(&mut self, now_us: u64) {
         self.unreached.retain(|_, at| now_us < *at + PASSED_OVER_US);
         self.refused.clear();
         self.is_off = false;
@@ -47,7 +47,7 @@ impl PassedOver {
         self.is_off = true;
     }
 
-    pub(super) fn refused(&mut self, server: i64) {
+    pub(super) fn mark_refused(&mut self, server: i64) {
         self.refused.insert(server);
     }
 
@@ -69,7 +69,7 @@ impl PassedOver {
 
 /// Votes of this round for a server with the same history as that of `vote`, and a lower id. The sender of such a vote has
 /// seen `vote`, and could not follow that server.
-pub(super) fn insisted_on(received: &Ballots, vote: &Vote) -> impl Iterator<Item = Vote> {
+pub(super) fn insistent_votes(received: &Ballots, vote: &Vote) -> impl Iterator<Item = Vote> {
     let vote = *vote;
     received.values().filter_map(move |ballot| {
         let other = ballot.vote;
@@ -81,7 +81,7 @@ pub(super) fn insisted_on(received: &Ballots, vote: &Vote) -> impl Iterator<Item
 
 /// Votes of this round for a server with a later history than that of `vote`, given by another server than that one. A server
 /// that has no weight here may get one in a proposed configuration that only the others have in their logs.
-pub(super) fn endorsed(received: &Ballots, vote: &Vote) -> impl Iterator<Item = Vote> {
+pub(super) fn endorsed_votes(received: &Ballots, vote: &Vote) -> impl Iterator<Item = Vote> {
     let vote = *vote;
     received.iter().filter_map(move |(from, ballot)| {
         let other = ballot.vote;

@@ -50,7 +50,7 @@ fn two_of_three_wait_for_a_third_that_has_sent_nothing() {
     table.start(1, 1, 1);
     table.start(2, 1, 1);
     for id in [1, 2] {
-        table.with(id, |e, now, out| e.out_of_reach(3, true, now, out));
+        table.with(id, |e, now, out| e.set_unreachable(3, true, now, out));
     }
     assert!(table.decide(1000) >= 200, "it may be starting");
     assert_eq!(table.leader(), 2);
@@ -60,8 +60,8 @@ fn two_of_three_wait_for_a_third_that_has_sent_nothing() {
 fn one_of_three_decides_nothing() {
     let mut table = Table::new(voters(1..=3));
     table.start(3, 1, 1);
-    table.with(3, |e, now, out| e.out_of_reach(1, true, now, out));
-    table.with(3, |e, now, out| e.out_of_reach(2, true, now, out));
+    table.with(3, |e, now, out| e.set_unreachable(1, true, now, out));
+    table.with(3, |e, now, out| e.set_unreachable(2, true, now, out));
     table.run_for(600_000);
     assert_eq!(table.states(), [(3, PeerState::Looking, 3)]);
     // to two others, 200, 400 ... 3000 ms apart
@@ -268,7 +268,7 @@ fn late_loss_detection_costs_no_extra_interval() {
     for (id, late) in [(2, 0), (1, 12)] {
         table.run_for(late);
         table.look(id);
-        table.with(id, |e, now, out| e.out_of_reach(3, true, now, out));
+        table.with(id, |e, now, out| e.set_unreachable(3, true, now, out));
     }
     let took = table.decide(1000);
     assert!(took < 5, "{took}");
@@ -378,7 +378,7 @@ fn a_newer_configuration_in_a_notification_is_reported() {
     };
     let mut election = Election::new(1, settings, voters(1..=3), basis);
     let mut out = Vec::new();
-    election.look(basis, now, &mut out);
+    election.start_round(basis, now, &mut out);
     let newer = voters(1..=4).with_version(9);
     let mut notification = Notification {
         state: PeerState::Looking,
@@ -390,18 +390,18 @@ fn a_newer_configuration_in_a_notification_is_reported() {
         config: newer.text().clone(),
     };
     out.clear();
-    election.notification(3, &notification, now, &mut out);
+    election.on_notification(3, &notification, now, &mut out);
     assert_eq!(
         out,
         [Effect::Newer(newer.clone())],
         "and no vote is counted"
     );
     election.set_views(newer, None);
-    election.look(basis, now, &mut out);
+    election.start_round(basis, now, &mut out);
     out.clear();
     notification.config = Bytes::from_static(b"nonsense");
     notification.round = 2;
-    election.notification(3, &notification, now, &mut out);
+    election.on_notification(3, &notification, now, &mut out);
     assert_eq!(
         election.vote().leader,
         3,
@@ -409,10 +409,10 @@ fn a_newer_configuration_in_a_notification_is_reported() {
     );
     let off = Settings::default();
     let mut election = Election::new(1, off, voters(1..=3), basis);
-    election.look(basis, now, &mut out);
+    election.start_round(basis, now, &mut out);
     out.clear();
     notification.config = voters([1]).with_version(9).text().clone();
-    election.notification(3, &notification, now, &mut out);
+    election.on_notification(3, &notification, now, &mut out);
     assert!(!out.iter().any(|effect| matches!(effect, Effect::Newer(_))));
 }
 
@@ -431,7 +431,9 @@ fn non_voters_are_answered_and_not_for_ever() {
         version: 2,
         config: Bytes::new(),
     };
-    table.with(1, |e, now, out| e.notification(8, &notification, now, out));
+    table.with(1, |e, now, out| {
+        e.on_notification(8, &notification, now, out)
+    });
     let before = table.sent;
     table.run_for(1000);
     assert!(table.sent - before < 100, "{}", table.sent - before);
@@ -452,7 +454,7 @@ fn a_designated_leader_needs_no_election() {
     table.run_for(10);
     let states = [1, 2, 3].map(|id| {
         let mut state = PeerState::Looking;
-        table.with(id, |e, _, _| state = e.designate(2, 5));
+        table.with(id, |e, _, _| state = e.designate_leader(2, 5));
         state
     });
     assert_eq!(
@@ -490,7 +492,7 @@ fn rounds_wrap_around_after_the_last_number() {
         version: 2,
         config: Bytes::new(),
     };
-    table.with(2, |e, now, out| e.notification(1, &last, now, out));
+    table.with(2, |e, now, out| e.on_notification(1, &last, now, out));
     for _ in 0..3 {
         table.run_for(1000);
         for id in 1..=3 {
@@ -524,16 +526,16 @@ fn an_observer_need_not_ask_again_when_there_is_a_leader() {
 fn an_oracle_decides_between_two() {
     let mut table = Table::new(voters(1..=2));
     table.start(1, 1, 1);
-    table.with(1, |e, now, out| e.oracle(false, now, out));
+    table.with(1, |e, now, out| e.set_oracle_grant(false, now, out));
     table.run_for(1000);
     assert!(!table.decided(), "it needs the other one");
-    table.with(1, |e, now, out| e.oracle(true, now, out));
+    table.with(1, |e, now, out| e.set_oracle_grant(true, now, out));
     let took = table.decide(1000);
     assert!((200..250).contains(&took), "a better one may come: {took}");
     assert_eq!(table.leader(), 1);
     // The other one comes back, and follows.
     table.start(2, 1, 9);
-    table.with(2, |e, now, out| e.oracle(false, now, out));
+    table.with(2, |e, now, out| e.set_oracle_grant(false, now, out));
     table.decide(1000);
     assert_eq!(table.leader(), 1);
 
@@ -541,7 +543,7 @@ fn an_oracle_decides_between_two() {
     let mut table = Table::new(voters(1..=2));
     for (id, zxid) in [(1, 1), (2, 9)] {
         table.start(id, 1, zxid);
-        table.with(id, |e, now, out| e.oracle(id == 1, now, out));
+        table.with(id, |e, now, out| e.set_oracle_grant(id == 1, now, out));
     }
     table.decide(1000);
     assert_eq!(table.leader(), 2);
@@ -549,7 +551,7 @@ fn an_oracle_decides_between_two() {
     // Of three servers it never does.
     let mut table = Table::new(voters(1..=3));
     table.start(1, 1, 1);
-    table.with(1, |e, now, out| e.oracle(true, now, out));
+    table.with(1, |e, now, out| e.set_oracle_grant(true, now, out));
     table.run_for(1000);
     assert!(!table.decided());
 }
@@ -564,8 +566,8 @@ fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
     };
     let mut election = Election::new(1, Settings::default(), voters(1..=4), basis);
     let mut out = Vec::new();
-    election.leader_unreached(3, now);
-    election.look(basis, now, &mut out);
+    election.on_leader_unreached(3, now);
+    election.start_round(basis, now, &mut out);
     let notification = Notification {
         state: PeerState::Looking,
         leader: 3,
@@ -576,7 +578,7 @@ fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
         config: Bytes::new(),
     };
     for from in [2, 3] {
-        election.notification(from, &notification, now, &mut out);
+        election.on_notification(from, &notification, now, &mut out);
     }
     assert_eq!(election.vote().leader, 1);
     while election.state() == PeerState::Looking {
@@ -596,7 +598,7 @@ fn a_leader_that_could_not_be_reached_gives_way() {
     }
     table.decide(1000);
     assert_eq!(table.leader(), 3);
-    table.with(1, |e, now, _| e.leader_unreached(3, now));
+    table.with(1, |e, now, _| e.on_leader_unreached(3, now));
     table.look(1);
     table.run_for(5);
     assert!(!table.servers[&3].is_backed());
@@ -617,8 +619,8 @@ fn leader_that_was_reached_again_is_elected_at_once() {
     let mut table = Table::new(voters(1..=3));
     table.start(1, 1, 1);
     table.start(3, 1, 2);
-    table.with(1, |e, now, _| e.leader_unreached(3, now));
-    table.with(1, |e, _, _| e.leader_reached(3));
+    table.with(1, |e, now, _| e.on_leader_unreached(3, now));
+    table.with(1, |e, _, _| e.on_leader_reached(3));
     table.look(1);
     table.look(3);
     table.decide(300);
@@ -636,7 +638,7 @@ fn an_unreachable_leader_with_a_longer_history_gives_way_to_a_quorum() {
     assert_eq!(table.leader(), 3);
     table.bases.insert(3, Basis { zxid: 2, epoch: 1 });
     for id in [1, 2] {
-        table.with(id, |e, now, _| e.leader_unreached(3, now));
+        table.with(id, |e, now, _| e.on_leader_unreached(3, now));
     }
     for id in 1..=3 {
         table.look(id);

@@ -70,7 +70,9 @@ impl Table {
 
     pub(super) fn look(&mut self, id: i64) {
         let basis = self.bases[&id];
-        self.with(id, |election, now, out| election.look(basis, now, out));
+        self.with(id, |election, now, out| {
+            election.start_round(basis, now, out)
+        });
     }
 
     pub(super) fn stop(&mut self, id: i64) {
@@ -137,7 +139,7 @@ impl Table {
         if let Some(key) = mail.filter(|(mail_at, _)| *mail_at <= at) {
             if let Some((to, from, notification)) = self.mail.remove(&key) {
                 self.with(to, |election, now, out| {
-                    election.notification(from, &notification, now, out);
+                    election.on_notification(from, &notification, now, out);
                 });
             }
         } else if let Some((_, id)) = deadline {

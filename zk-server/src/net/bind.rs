@@ -3,7 +3,7 @@
 use std::io;
 
 /// Explains why a port could not be bound, and names the line to change.
-pub(super) fn explained(
+pub(super) fn explain_bind_error(
     kind: &str,
     host: &str,
     port: u16,
@@ -11,7 +11,7 @@ pub(super) fn explained(
     error: &io::Error,
 ) -> String {
     let what = match error.kind() {
-        io::ErrorKind::AddrInUse => taken(port, line),
+        io::ErrorKind::AddrInUse => describe_port_holder(port, line),
         io::ErrorKind::AddrNotAvailable => format!(
             "this machine has no such address: if it is another server of the ensemble, correct its \
              myid; otherwise name one of its own addresses in the line {line}, or set \
@@ -29,7 +29,7 @@ pub(super) fn explained(
 
 /// Names the process on the port of this server's own line. Several servers of an ensemble on one machine
 /// differ by their myid, which is easily copied.
-pub(super) fn taken(port: u16, line: &str) -> String {
+pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
     let holder = service_common::port_holder::describe(port);
     let may_be_a_server = ["(zk-server)", "(java)"].map(|name| holder.contains(name));
     let otherwise = match may_be_a_server.contains(&true) {

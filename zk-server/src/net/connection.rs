@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::Net;
 use super::frames::{FrameBuffer, LenError};
 use super::outbox::Conn;
-use super::sniff::{First, first};
+use super::sniff::{First, detect_protocol};
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
@@ -47,7 +47,7 @@ pub(super) async fn serve(
     let (write, subject) = match tls {
         None => (Wire::Plain(write), None),
         Some(tls) => {
-            buffer.keep(&tls.first_bytes);
+            buffer.buffer_bytes(&tls.first_bytes);
             (Wire::tls(write, tls.records), tls.subject.map(Box::new))
         }
     };
@@ -58,8 +58,8 @@ pub(super) async fn serve(
     let begin = Box::pin(timeout(limit, async move {
         let frames = read_first_frame(own, half, rest, net).await?;
         match subject {
-            None => net.core.frames(own.id, frames),
-            Some(subject) => net.core.certified_frames(own.id, *subject, frames),
+            None => net.core.handle_frames(own.id, frames),
+            Some(subject) => net.core.handle_certified_frames(own.id, *subject, frames),
         }
         Some(())
     }));
@@ -79,7 +79,7 @@ pub(super) async fn reply_to_refused(mut stream: TcpStream, peer: SocketAddr, ne
     let exchange = async {
         let mut head = [0; 4];
         tokio::io::AsyncReadExt::read_exact(&mut stream, &mut head).await?;
-        if let Some(First::Word(word)) = first(&head) {
+        if let Some(First::Word(word)) = detect_protocol(&head) {
             let answer = super::four_letter::answer(word, &[], peer, net).await;
             stream.write_all(answer.as_bytes()).await?;
             stream.shutdown().await?;
@@ -98,9 +98,9 @@ async fn read_first_frame(
 ) -> Option<Bytes> {
     let mut known = false;
     // What came with the handshake.
-    let mut pending = buffer.has_rest();
+    let mut pending = buffer.has_partial_frame();
     loop {
-        let mut first_bytes = |bytes: &[u8]| buffer.keep(bytes);
+        let mut first_bytes = |bytes: &[u8]| buffer.buffer_bytes(bytes);
         if !std::mem::take(&mut pending)
             && !read_some(conn, read, &mut first_bytes)
                 .await
@@ -110,21 +110,21 @@ async fn read_first_frame(
             return None;
         }
         if !known {
-            match first(buffer.rest()) {
+            match detect_protocol(buffer.partial_frame()) {
                 None => continue,
-                Some(First::Frames) => known = buffer.rest().len() >= SNIFFED_BYTES,
+                Some(First::Frames) => known = buffer.partial_frame().len() >= SNIFFED_BYTES,
                 Some(visitor) => {
                     answer_non_client(visitor, conn, read, buffer, net).await;
                     return None;
                 }
             }
         }
-        let (frames, error) = buffer.cut(net.limits.jute_max_buffer);
+        let (frames, error) = buffer.split_frames(net.limits.jute_max_buffer);
         if let Some(error) = error {
-            len_error(conn, error, net);
+            report_len_error(conn, error, net);
             return None;
         }
-        let has_room = conn.receives(buffer.rest().len());
+        let has_room = conn.track_partial_frame(buffer.partial_frame().len());
         if frames.is_some() || !has_room {
             return frames;
         }
@@ -142,18 +142,18 @@ async fn answer_non_client(
     let answer: Bytes = match visitor {
         First::Word(word) => {
             // stmk takes eight bytes more.
-            while word == "stmk" && buffer.rest().len() < 12 {
-                let mut more = |bytes: &[u8]| buffer.keep(bytes);
+            while word == "stmk" && buffer.partial_frame().len() < 12 {
+                let mut more = |bytes: &[u8]| buffer.buffer_bytes(bytes);
                 if !read_some(conn, read, &mut more).await.unwrap_or(false) {
                     return;
                 }
             }
-            let arguments = buffer.rest().get(4..).unwrap_or_default();
+            let arguments = buffer.partial_frame().get(4..).unwrap_or_default();
             let text = super::four_letter::answer(word, arguments, conn.peer, net).await;
             text.into()
         }
         First::Http => {
-            net.wrong_port.http(conn.peer, net.admin_port);
+            net.wrong_port.warn_of_http(conn.peer, net.admin_port);
             let text = "This is the port of ZooKeeper's clients; it does not speak HTTP.\n";
             let length = text.len();
             format!(
@@ -163,17 +163,17 @@ async fn answer_non_client(
             .into()
         }
         First::Tls => {
-            net.wrong_port.tls(conn.peer);
+            net.wrong_port.warn_of_tls(conn.peer);
             // A fatal alert, handshake_failure.
             Bytes::from_static(&[0x15, 0x03, 0x01, 0, 2, 2, 40])
         }
         First::Kafka => {
-            net.wrong_port.kafka(conn.peer);
+            net.wrong_port.warn_of_kafka(conn.peer);
             Bytes::new()
         }
         First::TelnetClose | First::Frames => Bytes::new(),
     };
-    conn.queue(answer);
+    conn.queue_bytes(answer);
     conn.close_when_sent();
     conn.flush();
     write_rest(conn).await;
@@ -184,13 +184,13 @@ async fn answer_non_client(
 
 /// Writes what was queued before the connection was closed, as long as the other side takes some of it.
 async fn write_rest(conn: &Conn) {
-    while !conn.todo().close {
+    while !conn.pending_io().close {
         let writable = timeout(FLUSH_TIMEOUT, conn.write.writable());
         tokio::select! {
             () = conn.wake.notified() => {}
-            in_time = writable, if conn.todo().write => match in_time {
+            in_time = writable, if conn.pending_io().write => match in_time {
                 Ok(_) => conn.flush_more(),
-                Err(_) => return conn.give_up(),
+                Err(_) => return conn.abort(),
             },
         }
     }
@@ -218,9 +218,9 @@ async fn serve_frames(
     net: &Arc<Net>,
 ) {
     // What came with the first frame.
-    let mut pending = buffer.has_rest();
+    let mut pending = buffer.has_partial_frame();
     loop {
-        let todo = conn.todo();
+        let todo = conn.pending_io();
         if todo.end {
             Box::pin(write_rest(conn)).await;
             return Box::pin(finish(conn, read)).await;
@@ -228,28 +228,31 @@ async fn serve_frames(
         if conn.take_drained() {
             // The next replies may be as long: other tasks get their turn first.
             tokio::task::yield_now().await;
-            net.core.drained(conn.id);
+            net.core.on_drained(conn.id);
             continue;
         }
         if pending && todo.read {
             pending = false;
-            let (frames, error) = buffer.cut(net.limits.jute_max_buffer);
-            if hand_over(conn, frames, error, net) || !conn.receives(buffer.rest().len()) {
+            let (frames, error) = buffer.split_frames(net.limits.jute_max_buffer);
+            if deliver_frames(conn, frames, error, net)
+                || !conn.track_partial_frame(buffer.partial_frame().len())
+            {
                 return;
             }
             continue;
         }
-        let unfinished = buffer.has_rest();
+        let unfinished = buffer.has_partial_frame();
         let mut cut = (None, None);
-        let mut take = |bytes: &[u8]| cut = buffer.take(bytes, net.limits.jute_max_buffer);
+        let mut take =
+            |bytes: &[u8]| cut = buffer.push_and_split(bytes, net.limits.jute_max_buffer);
         tokio::select! {
             biased;
             received = read_some(conn, read, &mut take), if todo.read => match received {
                 Ok(true) => {
                     let (frames, error) = cut;
-                    let counts = unfinished || buffer.has_rest();
-                    if hand_over(conn, frames, error, net)
-                        || counts && !conn.receives(buffer.rest().len())
+                    let counts = unfinished || buffer.has_partial_frame();
+                    if deliver_frames(conn, frames, error, net)
+                        || counts && !conn.track_partial_frame(buffer.partial_frame().len())
                     {
                         return;
                     }
@@ -259,38 +262,38 @@ async fn serve_frames(
                     return;
                 }
             },
-            () = write_on(conn), if todo.write => {}
+            () = resume_writing(conn), if todo.write => {}
             () = conn.wake.notified() => {}
         }
     }
 }
 
 /// Writes what waits once the socket takes bytes again. On the heap, since few connections ever wait for that.
-async fn write_on(conn: &Conn) {
+async fn resume_writing(conn: &Conn) {
     match Box::pin(timeout(FLUSH_TIMEOUT, conn.write.writable())).await {
         Ok(_) => conn.flush_more(),
-        Err(_) => conn.stalled(),
+        Err(_) => conn.on_stalled(),
     }
 }
 
 /// Gives frames to the core; true when the connection must end.
-fn hand_over(
+fn deliver_frames(
     conn: &Arc<Conn>,
     frames: Option<Bytes>,
     error: Option<LenError>,
     net: &Arc<Net>,
 ) -> bool {
     if let Some(frames) = frames {
-        net.core.frames(conn.id, frames);
+        net.core.handle_frames(conn.id, frames);
     }
     if let Some(error) = error {
-        len_error(conn, error, net);
+        report_len_error(conn, error, net);
         return true;
     }
     false
 }
 
-fn len_error(conn: &Conn, error: LenError, net: &Net) {
+fn report_len_error(conn: &Conn, error: LenError, net: &Net) {
     tracing::warn!(
         "Len error. A message from /{} with advertised length of {} is either a malformed message \
          or too large to process (length is greater than jute.maxbuffer={})",

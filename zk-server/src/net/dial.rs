@@ -33,7 +33,7 @@ pub(super) async fn connect(
     for resolved in resolved {
         let why = match timeout(connect_timeout, TcpStream::connect(resolved)).await {
             Ok(Ok(stream)) => {
-                match peer_tls::dialled(tls, &address.host, stream, connect_timeout).await {
+                match peer_tls::secure_outgoing(tls, &address.host, stream, connect_timeout).await {
                     Ok(duplex) => return Ok((duplex, resolved.ip())),
                     Err(why) => {
                         all_refused = false;

@@ -126,14 +126,14 @@ impl Memory {
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
         let (machine, process) = (read("/proc/meminfo"), read("/proc/self/status"));
         Self {
-            total: line_kb(&machine, "MemTotal:"),
-            available: line_kb(&machine, "MemAvailable:"),
-            resident: line_kb(&process, "VmRSS:"),
+            total: parse_kb_field(&machine, "MemTotal:"),
+            available: parse_kb_field(&machine, "MemAvailable:"),
+            resident: parse_kb_field(&process, "VmRSS:"),
         }
     }
 }
 
-fn line_kb(text: &str, name: &str) -> u64 {
+fn parse_kb_field(text: &str, name: &str) -> u64 {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     let number = line.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
     number.unwrap_or(0)

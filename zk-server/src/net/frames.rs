@@ -16,35 +16,39 @@ pub(super) struct FrameBuffer {
 }
 
 impl FrameBuffer {
-    pub(super) fn has_rest(&self) -> bool {
+    pub(super) fn has_partial_frame(&self) -> bool {
         !self.partial.is_empty()
     }
 
     /// Bytes received before the first frame was complete.
-    pub(super) fn rest(&self) -> &[u8] {
+    pub(super) fn partial_frame(&self) -> &[u8] {
         &self.partial
     }
 
-    pub(super) fn keep(&mut self, read: &[u8]) {
+    pub(super) fn buffer_bytes(&mut self, read: &[u8]) {
         self.partial.extend_from_slice(read);
     }
 
     /// Takes bytes in and gives out the whole frames, lengths included. After an error nothing more
     /// can be read; the frames before it still count.
-    pub(super) fn take(&mut self, read: &[u8], max: usize) -> (Option<Bytes>, Option<LenError>) {
+    pub(super) fn push_and_split(
+        &mut self,
+        read: &[u8],
+        max: usize,
+    ) -> (Option<Bytes>, Option<LenError>) {
         if self.partial.is_empty() {
-            let (whole, error) = whole_frames(read, max);
+            let (whole, error) = whole_frames_len(read, max);
             self.partial.extend_from_slice(&read[whole..]);
             let frames = (whole > 0).then(|| Bytes::copy_from_slice(&read[..whole]));
             return (frames, error);
         }
         self.partial.extend_from_slice(read);
-        self.cut(max)
+        self.split_frames(max)
     }
 
     /// The whole frames of what is kept.
-    pub(super) fn cut(&mut self, max: usize) -> (Option<Bytes>, Option<LenError>) {
-        let (whole, error) = whole_frames(&self.partial, max);
+    pub(super) fn split_frames(&mut self, max: usize) -> (Option<Bytes>, Option<LenError>) {
+        let (whole, error) = whole_frames_len(&self.partial, max);
         if whole == 0 {
             return (None, error);
         }
@@ -58,7 +62,7 @@ impl FrameBuffer {
 }
 
 /// Length of the complete frames, and the first length that is out of bounds.
-fn whole_frames(bytes: &[u8], max: usize) -> (usize, Option<LenError>) {
+fn whole_frames_len(bytes: &[u8], max: usize) -> (usize, Option<LenError>) {
     let mut at = 0;
     while let Some(head) = bytes.get(at..at + 4) {
         let len = i32::from_be_bytes([head[0], head[1], head[2], head[3]]);
@@ -92,11 +96,11 @@ mod tests {
         let mut bytes = frame(b"ok");
         bytes.extend([0, 0, 0, 9]);
         let mut buffer = FrameBuffer::default();
-        let (frames, error) = buffer.take(&bytes, 8);
+        let (frames, error) = buffer.push_and_split(&bytes, 8);
         assert_eq!(frames.unwrap(), frame(b"ok"));
         assert_eq!(error, Some(LenError { len: 9 }));
         let mut buffer = FrameBuffer::default();
-        let (frames, error) = buffer.take(&[0xff; 4], 8);
+        let (frames, error) = buffer.push_and_split(&[0xff; 4], 8);
         assert_eq!((frames, error), (None, Some(LenError { len: -1 })));
     }
 
@@ -116,15 +120,15 @@ mod tests {
                 }
                 let (now, later) = rest.split_at((*cut).min(rest.len()));
                 rest = later;
-                let (frames, error) = buffer.take(now, 40);
+                let (frames, error) = buffer.push_and_split(now, 40);
                 prop_assert!(error.is_none());
                 if let Some(frames) = frames {
-                    prop_assert_eq!(whole_frames(&frames, 40), (frames.len(), None));
+                    prop_assert_eq!(whole_frames_len(&frames, 40), (frames.len(), None));
                     out.extend_from_slice(&frames);
                 }
             }
             prop_assert_eq!(out, stream);
-            prop_assert!(!buffer.has_rest());
+            prop_assert!(!buffer.has_partial_frame());
         }
     }
 }

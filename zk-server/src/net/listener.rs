@@ -30,7 +30,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
     let failed = |address: &str, error: &io::Error| {
         let line = port.server.map(|id| format!("server.{id}"));
         let what = match (error.kind(), &line) {
-            (io::ErrorKind::AddrInUse, Some(line)) => bind::taken(port.port, line),
+            (io::ErrorKind::AddrInUse, Some(line)) => bind::describe_port_holder(port.port, line),
             (io::ErrorKind::AddrInUse, None) => {
                 let who = service_common::port_holder::describe(port.port);
                 format!(
@@ -74,7 +74,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
     for address in addresses {
         match listen::listen(address, &options) {
             Ok(listener) => {
-                let shown = shown(host, address.ip());
+                let shown = format_address(host, address.ip());
                 tracing::info!(target: service_common::logging::STARTUP, "binding to port {shown}:{}", port.port);
                 return Ok(listener);
             }
@@ -86,7 +86,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
 }
 
 /// Name and address as Java prints them: tests wait for such a line.
-fn shown(host: &str, address: IpAddr) -> String {
+fn format_address(host: &str, address: IpAddr) -> String {
     if listen::is_every_interface(host) {
         return "0.0.0.0/0.0.0.0".to_owned();
     }
@@ -111,7 +111,7 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
         };
         // A client of an IPv4 address on a socket of both families.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        if let Err(error) = prepare(&stream, net.limits.keep_alive) {
+        if let Err(error) = set_socket_options(&stream, net.limits.keep_alive) {
             tracing::debug!("connection of {peer}: {error}");
         }
         if !net.descriptors.has_room_for_client(&stream) {
@@ -136,7 +136,7 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
                 });
             }
             Err(refusal) => {
-                refuse(refusal, peer, &warned);
+                log_refusal(refusal, peer, &warned);
                 if speaks != Speaks::Tls {
                     reply_to_refused(stream, peer, &net, &places);
                 }
@@ -158,7 +158,7 @@ fn reply_to_refused(stream: TcpStream, peer: SocketAddr, net: &Arc<Net>, places:
 }
 
 /// One line for each address; a client in a loop must not fill the log.
-fn refuse(refusal: Refusal, peer: SocketAddr, warned: &Mutex<HashSet<IpAddr>>) {
+fn log_refusal(refusal: Refusal, peer: SocketAddr, warned: &Mutex<HashSet<IpAddr>>) {
     /// Limit of the remembered addresses. The set is cleared when it is full.
     const MAX_REMEMBERED_ADDRESSES: usize = 1000;
     let mut warned = warned.lock().unwrap_or_else(PoisonError::into_inner);
@@ -181,7 +181,7 @@ fn refuse(refusal: Refusal, peer: SocketAddr, warned: &Mutex<HashSet<IpAddr>>) {
     }
 }
 
-fn prepare(stream: &TcpStream, keep_alive: bool) -> io::Result<()> {
+fn set_socket_options(stream: &TcpStream, keep_alive: bool) -> io::Result<()> {
     stream.set_nodelay(true)?;
     if keep_alive {
         SockRef::from(stream).set_keepalive(true)?;

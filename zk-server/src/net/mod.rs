@@ -137,7 +137,7 @@ pub struct WrongPort {
 }
 
 impl WrongPort {
-    fn http(&self, peer: SocketAddr, admin_port: Option<u16>) {
+    fn warn_of_http(&self, peer: SocketAddr, admin_port: Option<u16>) {
         if !self.http.swap(true, Ordering::Relaxed) {
             let advice = admin_port.map_or_else(String::new, |port| {
                 format!("; the AdminServer answers on port {port}")
@@ -146,7 +146,7 @@ impl WrongPort {
         }
     }
 
-    fn tls(&self, peer: SocketAddr) {
+    fn warn_of_tls(&self, peer: SocketAddr) {
         if !self.tls.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 "{peer} sent a TLS hello to the client port, which serves plain text: take TLS off in \
@@ -155,7 +155,7 @@ impl WrongPort {
         }
     }
 
-    fn kafka(&self, peer: SocketAddr) {
+    fn warn_of_kafka(&self, peer: SocketAddr) {
         if !self.kafka.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 "{peer} sent a Kafka request to ZooKeeper's client port: its bootstrap.servers or \

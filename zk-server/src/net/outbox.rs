@@ -95,7 +95,7 @@ impl Conn {
     }
 
     /// Puts bytes behind those that wait. [`Self::flush`] writes them.
-    pub fn queue(&self, bytes: Bytes) {
+    pub fn queue_bytes(&self, bytes: Bytes) {
         let mut out = self.out();
         if out.broken || out.closing || bytes.is_empty() {
             return;
@@ -114,24 +114,24 @@ impl Conn {
             out.more.push_back(bytes);
         }
         if out.blocked {
-            self.keep_within(BACKLOG, &mut out);
+            self.enforce_backlog_limit(BACKLOG, &mut out);
         }
     }
 
     /// Notes that `unfinished` bytes of an incomplete frame have arrived. Returns false if the client is dropped.
-    pub fn receives(&self, unfinished: usize) -> bool {
+    pub fn track_partial_frame(&self, unfinished: usize) -> bool {
         let mut out = self.out();
         let bytes = out.bytes;
         out.set(bytes, unfinished);
-        self.keep_within(BACKLOG, &mut out);
+        self.enforce_backlog_limit(BACKLOG, &mut out);
         !out.broken
     }
 
     /// Gives this client up where it does not read, or end its request, and more than `limit` waits for all
     /// like it.
-    fn keep_within(&self, limit: usize, out: &mut Outbox) {
+    fn enforce_backlog_limit(&self, limit: usize, out: &mut Outbox) {
         let all = out.backlog.0.load(Ordering::Relaxed);
-        if out.beyond() > 0 && all > limit {
+        if out.counted_backlog() > 0 && all > limit {
             tracing::warn!(
                 "Closing the connection of {}: {} bytes wait until it reads, {} until its request is whole, \
                  and {all} for all like it",
@@ -139,20 +139,20 @@ impl Conn {
                 out.bytes,
                 out.unfinished
             );
-            out.give_up();
+            out.abort();
             self.wake.notify_one();
         }
     }
 
     /// Reports that the socket has accepted nothing for a while. Other connections may need the memory long before it runs
     /// out.
-    pub fn stalled(&self) {
-        self.keep_within(BACKLOG / 2, &mut self.out());
+    pub fn on_stalled(&self) {
+        self.enforce_backlog_limit(BACKLOG / 2, &mut self.out());
     }
 
     /// Drops what waits: the client does not take it.
-    pub fn give_up(&self) {
-        self.out().give_up();
+    pub fn abort(&self) {
+        self.out().abort();
     }
 
     /// Closes the connection after what was queued before.
@@ -190,7 +190,7 @@ impl Conn {
         let mut out = self.out();
         let high = out.bytes >= HIGH_WATER;
         if !out.blocked {
-            self.write_out(&mut out);
+            self.write_queued(&mut out);
         }
         // The task may have looked between the request to close and this write, or at bytes that kept it from
         // reading: nothing else would wake it.
@@ -204,10 +204,10 @@ impl Conn {
     pub fn flush_more(&self) {
         let mut out = self.out();
         out.blocked = false;
-        self.write_out(&mut out);
+        self.write_queued(&mut out);
     }
 
-    fn write_out(&self, out: &mut Outbox) {
+    fn write_queued(&self, out: &mut Outbox) {
         while !out.first.is_empty() {
             let written = if out.more.is_empty() {
                 self.write.try_write(&out.first[out.written..])
@@ -221,15 +221,15 @@ impl Conn {
                 self.write.try_write_vectored(&slices[..count])
             };
             match written {
-                Ok(n) => out.advance(n),
+                Ok(n) => out.consume_written(n),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     out.blocked = true;
                     self.wake.notify_one();
-                    return self.keep_within(BACKLOG, out);
+                    return self.enforce_backlog_limit(BACKLOG, out);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(_) => {
-                    out.give_up();
+                    out.abort();
                     self.wake.notify_one();
                     return;
                 }
@@ -237,7 +237,7 @@ impl Conn {
         }
     }
 
-    pub fn todo(&self) -> Todo {
+    pub fn pending_io(&self) -> Todo {
         let out = self.out();
         Todo {
             read: !self.is_paused()
@@ -253,21 +253,21 @@ impl Conn {
 
 impl Outbox {
     /// Part of the shared backlog that this connection uses.
-    fn beyond(&self) -> usize {
+    fn counted_backlog(&self) -> usize {
         self.bytes.saturating_sub(UNCOUNTED_BYTES) + self.unfinished.saturating_sub(UNCOUNTED_BYTES)
     }
 
     fn set(&mut self, bytes: usize, unfinished: usize) {
-        let before = self.beyond();
+        let before = self.counted_backlog();
         (self.bytes, self.unfinished) = (bytes, unfinished);
         // Wraps around zero where this part of the backlog shrinks.
-        let change = self.beyond().wrapping_sub(before);
+        let change = self.counted_backlog().wrapping_sub(before);
         if change != 0 {
             self.backlog.0.fetch_add(change, Ordering::Relaxed);
         }
     }
 
-    fn advance(&mut self, written: usize) {
+    fn consume_written(&mut self, written: usize) {
         self.written += written;
         let mut done = 0;
         while self.written >= self.first.len() && !self.first.is_empty() {
@@ -278,7 +278,7 @@ impl Outbox {
         self.set(self.bytes - done, self.unfinished);
     }
 
-    fn give_up(&mut self) {
+    fn abort(&mut self) {
         self.broken = true;
         (self.first, self.written) = (Bytes::new(), 0);
         self.more.clear();
@@ -288,7 +288,7 @@ impl Outbox {
 
 impl Drop for Conn {
     fn drop(&mut self) {
-        self.give_up();
+        self.abort();
     }
 }
 
@@ -321,19 +321,19 @@ mod tests {
         buffer.set_recv_buffer_size(8 << 20).unwrap();
         let reader = std::thread::spawn(move || copy(&mut client, &mut sink()).unwrap());
         for _ in 0..50 {
-            conn.queue(vec![0; HIGH_WATER + 1].into());
+            conn.queue_bytes(vec![0; HIGH_WATER + 1].into());
             // what the task sees before another thread writes
-            let seen = conn.todo();
+            let seen = conn.pending_io();
             assert!(!seen.read && !seen.write);
             conn.flush();
             let limit = Duration::from_secs(60);
             let woken = tokio::time::timeout(limit, conn.wake.notified()).await;
-            assert!(woken.is_ok(), "{:?}", conn.todo());
-            while conn.todo().write {
+            assert!(woken.is_ok(), "{:?}", conn.pending_io());
+            while conn.pending_io().write {
                 conn.write.writable().await.unwrap();
                 conn.flush_more();
             }
-            assert!(conn.todo().read);
+            assert!(conn.pending_io().read);
         }
         drop(conn);
         assert_eq!(reader.join().unwrap(), 50 * (HIGH_WATER as u64 + 1));
@@ -348,27 +348,27 @@ mod tests {
         // Each has a quarter of the limit.
         for (conn, _) in &silent {
             for _ in 0..BACKLOG / HIGH_WATER / 4 + 1 {
-                conn.queue(piece.clone());
+                conn.queue_bytes(piece.clone());
             }
             conn.flush();
         }
         let parts = all();
         assert!(parts > BACKLOG / 2 && parts < BACKLOG, "{parts}");
         let mut last = 0;
-        while !silent[0].0.todo().close {
+        while !silent[0].0.pending_io().close {
             last = all();
-            silent[0].0.queue(piece.clone());
+            silent[0].0.queue_bytes(piece.clone());
         }
         assert!(last > BACKLOG - HIGH_WATER && all() < parts, "{last}");
-        assert!(!silent[1].0.todo().close && !silent[2].0.todo().close);
+        assert!(!silent[1].0.pending_io().close && !silent[2].0.pending_io().close);
         // One whose socket takes its bytes is no part of it.
         let full = BACKLOG - all();
-        silent[1].0.queue(vec![0; full].into());
+        silent[1].0.queue_bytes(vec![0; full].into());
         let (reads, _client) = connected(&backlog);
         reads.write.writable().await.unwrap();
-        reads.queue(vec![0; 2 * UNCOUNTED_BYTES].into());
+        reads.queue_bytes(vec![0; 2 * UNCOUNTED_BYTES].into());
         reads.flush();
-        assert!(!reads.todo().close && all() == BACKLOG);
+        assert!(!reads.pending_io().close && all() == BACKLOG);
         // One that has less than it is read from with is, once its socket is full.
         let (slow, client) = connected(&backlog);
         let buffer = socket2::SockRef::from(slow.write.socket().as_ref());
@@ -376,18 +376,21 @@ mod tests {
         let buffer = socket2::SockRef::from(&client);
         buffer.set_recv_buffer_size(1).unwrap();
         slow.write.writable().await.unwrap();
-        slow.queue(vec![0; HIGH_WATER - 1].into());
-        assert!(!slow.todo().close);
+        slow.queue_bytes(vec![0; HIGH_WATER - 1].into());
+        assert!(!slow.pending_io().close);
         slow.flush();
-        assert!(slow.todo().close && all() == BACKLOG);
+        assert!(slow.pending_io().close && all() == BACKLOG);
         // A stalled client gives way before there is no room left.
-        silent[1].0.stalled();
-        assert!(silent[1].0.todo().close && all() < BACKLOG / 2);
-        silent[2].0.stalled();
-        assert!(!silent[2].0.todo().close);
+        silent[1].0.on_stalled();
+        assert!(silent[1].0.pending_io().close && all() < BACKLOG / 2);
+        silent[2].0.on_stalled();
+        assert!(!silent[2].0.pending_io().close);
         // So does a request that does not end.
         let (sends, _client) = connected(&backlog);
-        assert!(sends.receives(BACKLOG - all() + UNCOUNTED_BYTES) && !sends.receives(BACKLOG));
+        assert!(
+            sends.track_partial_frame(BACKLOG - all() + UNCOUNTED_BYTES)
+                && !sends.track_partial_frame(BACKLOG)
+        );
         silent.clear();
         assert_eq!(all(), 0);
     }

@@ -142,7 +142,7 @@ async fn send_ticket(
 /// Lets a server log in that has connected. `buffer` has what it has sent, and keeps what comes behind the login. The
 /// error is the end of a sentence that begins with its address. The caller limits the time. A Kerberos principal must
 /// have one of `hosts`.
-pub(super) async fn admit(
+pub(super) async fn accept_login(
     auth: Option<&QuorumAuth>,
     hosts: Vec<String>,
     stream: &mut Duplex,

@@ -43,7 +43,7 @@ impl PeerTls {
     }
 
     /// Has changed files read again, for as long as this server runs.
-    pub fn watch(&self) {
+    pub fn watch_certificates(&self) {
         self.acceptor.live().spawn_reloader();
         self.connector.live().spawn_reloader();
     }
@@ -60,7 +60,7 @@ impl PeerTls {
 }
 
 /// Makes a connection to a server of what was dialled. The error is the end of a sentence.
-pub(super) async fn dialled(
+pub(super) async fn secure_outgoing(
     tls: Option<&PeerTls>,
     host: &str,
     stream: TcpStream,
@@ -77,7 +77,7 @@ pub(super) async fn dialled(
 
 /// Makes a connection of what was accepted. None when it ends without a byte. The error is the end of a sentence that
 /// begins with its address. The caller limits the time.
-pub(super) async fn accepted(
+pub(super) async fn secure_incoming(
     tls: Option<&PeerTls>,
     stream: TcpStream,
 ) -> Result<Option<Duplex>, String> {

@@ -53,7 +53,7 @@ impl PendingHandshakes {
     }
 
     /// Waits until evicted connections are closed, so that they do not use up the last descriptors.
-    pub(super) async fn without_evicted(&self) {
+    pub(super) async fn wait_for_evictions(&self) {
         let any = || {
             let places = self.lock();
             places.open > places.waiting.len()
@@ -67,8 +67,8 @@ impl PendingHandshakes {
 
     /// There is always a place: of a host that has its share the oldest goes, of all the oldest of the
     /// host that has most.
-    pub(super) fn enter(self: &Arc<Self>, from: IpAddr, crowded: bool) -> Place {
-        let host = host(from);
+    pub(super) fn acquire(self: &Arc<Self>, from: IpAddr, crowded: bool) -> Place {
+        let host = host_key(from);
         let mut places = self.lock();
         if places.count(host) >= PER_HOST {
             places.evict(host);
@@ -116,7 +116,7 @@ impl Places {
 
 impl Place {
     /// Another one needs it.
-    pub(super) async fn evicted(&self) {
+    pub(super) async fn wait_for_eviction(&self) {
         self.evicted.notified().await;
     }
 }
@@ -134,7 +134,7 @@ impl Drop for Place {
 }
 
 /// Of IPv6 a whole network: one machine has all its addresses.
-fn host(address: IpAddr) -> IpAddr {
+fn host_key(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX))),
         v4 => v4,
@@ -164,7 +164,7 @@ struct LoggedHost {
 impl HostWarnings {
     /// Logs `line` once a minute for a host and a reason.
     pub(crate) fn warn(&self, remote: IpAddr, now_us: u64, line: &str, why: &str) {
-        match self.note(host(remote), now_us, why) {
+        match self.count_suppressed(host_key(remote), now_us, why) {
             None => {}
             Some(0) => tracing::warn!("{line}: {why}"),
             Some(more) => {
@@ -176,7 +176,7 @@ impl HostWarnings {
     }
 
     /// When a line is due: how many were left out in the minute before.
-    fn note(&self, host: IpAddr, now_us: u64, why: &str) -> Option<u64> {
+    fn count_suppressed(&self, host: IpAddr, now_us: u64, why: &str) -> Option<u64> {
         let mut hosts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let in_force = |logged: &LoggedHost| now_us < logged.since + WINDOW_US;
         if let Some(known) = hosts.get_mut(&host).filter(|known| in_force(known)) {
@@ -217,33 +217,40 @@ mod tests {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().build().unwrap();
         let soon = std::time::Duration::from_millis(1);
-        runtime.block_on(async { tokio::time::timeout(soon, place.evicted()).await.is_ok() })
+        runtime.block_on(async {
+            tokio::time::timeout(soon, place.wait_for_eviction())
+                .await
+                .is_ok()
+        })
     }
 
     #[test]
     fn the_newest_of_a_host_takes_the_place_of_its_oldest() {
         let pending = Arc::new(PendingHandshakes::default());
-        let mut of_one: VecDeque<Place> =
-            (0..PER_HOST).map(|_| pending.enter(ip(1), false)).collect();
-        let other = pending.enter(ip(2), false);
-        let newest = pending.enter(ip(1), false);
+        let mut of_one: VecDeque<Place> = (0..PER_HOST)
+            .map(|_| pending.acquire(ip(1), false))
+            .collect();
+        let other = pending.acquire(ip(2), false);
+        let newest = pending.acquire(ip(1), false);
         assert!(is_evicted(&of_one[0]));
         for place in of_one.iter().skip(1).chain([&other, &newest]) {
             assert!(!is_evicted(place));
         }
         // One that has identified itself has no place any more, and is left alone.
         of_one.drain(..2);
-        let _more = pending.enter(ip(1), false);
+        let _more = pending.acquire(ip(1), false);
         assert!(!is_evicted(&of_one[0]));
     }
 
     #[test]
     fn many_hosts_share_and_the_largest_gives_way() {
         let pending = Arc::new(PendingHandshakes::default());
-        let flood: Vec<Place> = (0..PER_HOST).map(|_| pending.enter(ip(0), false)).collect();
+        let flood: Vec<Place> = (0..PER_HOST)
+            .map(|_| pending.acquire(ip(0), false))
+            .collect();
         let rest = (ALL - PER_HOST) as u8;
-        let others: Vec<Place> = (1..=rest).map(|n| pending.enter(ip(n), false)).collect();
-        let _newcomer = pending.enter(ip(255), false);
+        let others: Vec<Place> = (1..=rest).map(|n| pending.acquire(ip(n), false)).collect();
+        let _newcomer = pending.acquire(ip(255), false);
         assert!(is_evicted(&flood[0]));
         assert!(others.iter().all(|place| !is_evicted(place)));
         assert_eq!(pending.lock().waiting.len(), ALL);
@@ -252,8 +259,8 @@ mod tests {
     #[test]
     fn a_few_places_are_left_when_descriptors_are_short() {
         let pending = Arc::new(PendingHandshakes::default());
-        let flood: Vec<Place> = (0..20).map(|n| pending.enter(ip(n % 2), false)).collect();
-        let newcomer = pending.enter(ip(9), true);
+        let flood: Vec<Place> = (0..20).map(|n| pending.acquire(ip(n % 2), false)).collect();
+        let newcomer = pending.acquire(ip(9), true);
         assert_eq!(pending.lock().waiting.len(), CROWDED);
         let evicted = flood.iter().filter(|place| is_evicted(place)).count();
         assert_eq!(evicted, flood.len() - CROWDED + 1);
@@ -263,15 +270,22 @@ mod tests {
     #[test]
     fn a_host_has_a_few_lines_a_minute_and_the_rest_is_counted() {
         let warnings = HostWarnings::default();
-        assert_eq!(warnings.note(ip(1), 5, "HTTP"), Some(0));
-        assert_eq!(warnings.note(ip(1), 6, "HTTP"), None);
-        assert_eq!(warnings.note(ip(1), 7, "TLS"), Some(0));
-        assert_eq!(warnings.note(ip(2), 7, "HTTP"), Some(0));
-        let different = |n: u64| warnings.note(ip(1), 8, &n.to_string()).is_some();
+        assert_eq!(warnings.count_suppressed(ip(1), 5, "HTTP"), Some(0));
+        assert_eq!(warnings.count_suppressed(ip(1), 6, "HTTP"), None);
+        assert_eq!(warnings.count_suppressed(ip(1), 7, "TLS"), Some(0));
+        assert_eq!(warnings.count_suppressed(ip(2), 7, "HTTP"), Some(0));
+        let different = |n: u64| {
+            warnings
+                .count_suppressed(ip(1), 8, &n.to_string())
+                .is_some()
+        };
         assert_eq!((0..100).filter(|n| different(*n)).count(), MAX_LINES - 2);
-        assert_eq!(warnings.note(ip(1), 5 + WINDOW_US, "HTTP"), Some(99));
+        assert_eq!(
+            warnings.count_suppressed(ip(1), 5 + WINDOW_US, "HTTP"),
+            Some(99)
+        );
         for n in 0..1000u32 {
-            warnings.note(IpAddr::from(n.to_be_bytes()), 8 + WINDOW_US, "");
+            warnings.count_suppressed(IpAddr::from(n.to_be_bytes()), 8 + WINDOW_US, "");
         }
         assert_eq!(warnings.0.lock().unwrap().len(), HOSTS);
     }
@@ -281,7 +295,7 @@ mod tests {
         let one: IpAddr = "2001:db8:1:2:3::4".parse().unwrap();
         let same: IpAddr = "2001:db8:1:2:ffff::".parse().unwrap();
         let other: IpAddr = "2001:db8:1:3::".parse().unwrap();
-        assert_eq!(host(one), host(same));
-        assert_ne!(host(one), host(other));
+        assert_eq!(host_key(one), host_key(same));
+        assert_ne!(host_key(one), host_key(other));
     }
 }

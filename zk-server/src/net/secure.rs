@@ -48,7 +48,7 @@ impl Secure {
         };
         let silence = Duration::from_millis(tls.silence_ms);
         let acceptor = Acceptor::new(name, tls.settings.clone(), silence, tls.handshakes)
-            .map_err(|why| format!("{}: {why}.", tls.place()))?;
+            .map_err(|why| format!("{}: {why}.", tls.config_line()))?;
         Ok(Some(Self {
             acceptor,
             failed: Counter::default(),
@@ -57,7 +57,7 @@ impl Secure {
     }
 
     /// Has changed files read again, for as long as this server runs.
-    pub fn watch(&self) {
+    pub fn watch_certificates(&self) {
         self.acceptor.live().spawn_reloader();
     }
 
@@ -77,7 +77,7 @@ impl Secure {
     }
 
     /// A line for each name of this server that none of its certificates has: clients that call it so refuse it.
-    pub fn missing_names(&self, config: &Config) -> Vec<String> {
+    pub fn missing_name_warnings(&self, config: &Config) -> Vec<String> {
         let members = &config.members.quorum;
         let own = config.server_id.and_then(|id| members.server(id));
         let own = own.into_iter().flat_map(|server| &server.addresses);
@@ -100,7 +100,7 @@ impl Secure {
             format!(
                 "{}: the certificate {} is not for {name}: clients that call this server so refuse it, unless they set \
                  zookeeper.ssl.hostnameVerification=false; make one with {name} in its subjectAltName",
-                config.tls.place(),
+                config.tls.config_line(),
                 subjects.join(" or ")
             )
         };
@@ -115,7 +115,7 @@ impl Secure {
 
 /// The answer of the server with this configuration to a four-letter word, through its port for TLS. It is asked with
 /// its own certificate, and no other one is trusted.
-pub async fn ask(config: &Config, word: &str) -> Result<String, String> {
+pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String, String> {
     let tls = &config.tls;
     let (Some(port), Some(own)) = (&tls.port, &tls.settings.key_store) else {
         return Err("secureClientPort is not set".to_owned());
@@ -180,13 +180,13 @@ pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, net: &Arc<Net>, s
         Ok(accepted) => connection::serve(stream, Some(Box::new(accepted)), peer, net).await,
         Err(Refusal::Silent) => {}
         Err(refusal) => {
-            refuse(secure, peer, &refusal);
+            record_refusal(secure, peer, &refusal);
             finish(&stream).await;
         }
     }
 }
 
-fn refuse(secure: &Secure, peer: SocketAddr, refusal: &Refusal) {
+fn record_refusal(secure: &Secure, peer: SocketAddr, refusal: &Refusal) {
     let why = match refusal {
         Refusal::Failed(why) => {
             secure.failed.add(1);

@@ -34,7 +34,7 @@ impl SnapshotRateLimit {
         }
     }
 
-    pub fn figures(&self) -> SnapshotCommandFigures {
+    pub fn metrics(&self) -> SnapshotCommandFigures {
         self.lock().clone()
     }
 
@@ -64,7 +64,7 @@ impl RateLimiter {
         }
     }
 
-    pub(super) fn allow(&self) -> bool {
+    pub(super) fn try_acquire(&self) -> bool {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.0.elapsed() > self.interval {
             *state = (Instant::now(), true);

@@ -20,7 +20,7 @@ pub(super) enum First {
 }
 
 /// `None`: too few bytes to tell.
-pub(super) fn first(bytes: &[u8]) -> Option<First> {
+pub(super) fn detect_protocol(bytes: &[u8]) -> Option<First> {
     let head = bytes.get(..4)?;
     if let Some(word) = WORDS.iter().find(|word| word.as_bytes() == head) {
         return Some(First::Word(word));
@@ -80,7 +80,7 @@ mod tests {
             (&[0xff, 0xf4, 0xff, 0xfd], Some(First::TelnetClose)),
             (b"abcd", Some(First::Frames)),
         ] {
-            assert_eq!(first(bytes), expected, "{bytes:?}");
+            assert_eq!(detect_protocol(bytes), expected, "{bytes:?}");
         }
         // Both have API key and version of Kafka; one ends with a password.
         for (password, read_only, expected) in [
@@ -100,7 +100,7 @@ mod tests {
             bytes.extend([0, 18, 0, 3]);
             bytes.extend([0; 20]);
             bytes.extend(u32::to_be_bytes(password));
-            assert_eq!(first(&bytes), Some(expected), "{bytes:?}");
+            assert_eq!(detect_protocol(&bytes), Some(expected), "{bytes:?}");
         }
     }
 }

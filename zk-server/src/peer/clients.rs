@@ -8,15 +8,15 @@ use super::machine::{DatabaseOwner, Peer};
 
 impl Peer {
     /// The server that begins gets the connections that came before it.
-    pub(super) fn take_early(&mut self, out: &mut Vec<PeerOutput>) {
+    pub(super) fn admit_early_clients(&mut self, out: &mut Vec<PeerOutput>) {
         for (conn, peer) in std::mem::take(&mut self.early) {
-            self.client(Input::Connected { conn, peer }, out);
+            self.handle_client_input(Input::Connected { conn, peer }, out);
         }
     }
 
-    pub(super) fn client(&mut self, input: Input, out: &mut Vec<PeerOutput>) {
+    pub(super) fn handle_client_input(&mut self, input: Input, out: &mut Vec<PeerOutput>) {
         if matches!(self.db_owner, DatabaseOwner::Serving(_)) {
-            return self.serve_input(input, out);
+            return self.feed_server(input, out);
         }
         match input {
             Input::Connected { conn, peer } => {

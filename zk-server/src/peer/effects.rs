@@ -26,10 +26,10 @@ pub(super) enum ToZab {
 
 impl Peer {
     /// Until nothing is left to do.
-    pub(super) fn settle(&mut self, out: &mut Vec<PeerOutput>) {
+    pub(super) fn drain_effects(&mut self, out: &mut Vec<PeerOutput>) {
         loop {
             if let Some(effect) = self.effects.pop_front() {
-                self.carry_out(effect, out);
+                self.apply_effect(effect, out);
             } else if let Some(output) = self.to_zab.pop_front() {
                 self.deliver_to_zab(output);
             } else {
@@ -38,7 +38,7 @@ impl Peer {
         }
     }
 
-    fn carry_out(&mut self, effect: Effect, out: &mut Vec<PeerOutput>) {
+    fn apply_effect(&mut self, effect: Effect, out: &mut Vec<PeerOutput>) {
         match effect {
             Effect::Dial { link, server, port } => {
                 self.links.insert(link);
@@ -59,7 +59,7 @@ impl Peer {
                 self.links.remove(&link);
                 out.push(PeerOutput::Close { link });
             }
-            Effect::Disk(order) => self.order(order, out),
+            Effect::Disk(order) => self.send_disk_order(order, out),
             Effect::Apply { zxid, record } => self.apply(Zxid(zxid), record, out),
             Effect::Install(database) => {
                 if !self.has_data() {
@@ -69,10 +69,10 @@ impl Peer {
                 self.note_restore(&database);
                 self.last_appended = database.last_zxid();
                 self.db_owner = DatabaseOwner::Idle(database);
-                self.keep_committed();
+                self.set_commit_log_limit();
             }
-            Effect::InstallRestored { zxid } => self.offer(Zxid(zxid), out),
-            Effect::PersistRestored { epoch } => self.keep(epoch, out),
+            Effect::InstallRestored { zxid } => self.install_restored(Zxid(zxid), out),
+            Effect::PersistRestored { epoch } => self.persist_restored(epoch, out),
             Effect::Serve { epoch } => self.serve(epoch, out),
             Effect::Propose { zxid, record } => self.propose(Zxid(zxid), record, out),
             Effect::Commit { zxid } => {
@@ -101,21 +101,21 @@ impl Peer {
                 };
                 self.notify_server(message, out);
             }
-            Effect::Pinged { zxid } => self.pong(zxid),
-            Effect::RoomChanged => self.judge_room(),
+            Effect::Pinged { zxid } => self.answer_ping(zxid),
+            Effect::RoomChanged => self.update_growth_refusal(),
             Effect::Revalidated { session, valid } => {
                 self.notify_server(FromQuorum::Revalidated { session, valid }, out);
             }
             Effect::Synced => self.notify_server(FromQuorum::Synced, out),
             Effect::Seen(view) => {
-                self.config_proposed(view, out);
+                self.on_config_proposed(view, out);
                 self.notify_views(out);
             }
             Effect::Activate { view, leader } => {
                 let present = self.status().leader;
                 let other = leader.filter(|&leader| Some(leader) != present);
                 self.designated = other.map(|leader| (leader, view.version()));
-                self.activate(view, out);
+                self.activate_config(view, out);
             }
             Effect::Log(zab::Event::TurnedAway { .. }) if !self.retries.should_log() => {}
             Effect::Log(event) => {
@@ -128,7 +128,7 @@ impl Peer {
                     self.notify_synced(out);
                 }
             }
-            Effect::Abandon { reason } => self.abandon(reason, out),
+            Effect::Abandon { reason } => self.abandon_role(reason, out),
         }
     }
 
@@ -143,12 +143,12 @@ impl Peer {
             zxid,
             record: record.clone(),
         };
-        self.order(append, out);
+        self.send_disk_order(append, out);
         let DatabaseOwner::Idle(database) = &mut self.db_owner else {
             return;
         };
         match database.apply_logged(&record) {
-            Ok(_) if mutants::is(Mutant::HoleInCommittedLog) => {}
+            Ok(_) if mutants::is_active(Mutant::HoleInCommittedLog) => {}
             Ok(_) => database.committed_mut().push(zxid.0, record),
             Err(error) => self.effects.push_front(Effect::Abandon {
                 reason: format!("transaction 0x{:x} of the leader: {error}", zxid.0),
@@ -159,25 +159,25 @@ impl Peer {
     fn propose(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<PeerOutput>) {
         if matches!(self.db_owner, DatabaseOwner::Serving(_)) {
             self.notify_server(FromQuorum::Proposal { zxid, record }, out);
-            if mutants::is(Mutant::ApplyUncommitted) {
+            if mutants::is_active(Mutant::ApplyUncommitted) {
                 self.notify_server(FromQuorum::Commit { zxid }, out);
             }
             return;
         }
         self.pending.push((zxid, record.clone()));
-        self.order(DiskOrder::Append { zxid, record }, out);
+        self.send_disk_order(DiskOrder::Append { zxid, record }, out);
     }
 
     fn serve(&mut self, epoch: i64, out: &mut Vec<PeerOutput>) {
         let mode = match &self.role {
             Role::Leading(_) => Mode::Leading,
-            _ if self.observes() => Mode::Observing,
+            _ if self.is_observer() => Mode::Observing,
             _ => Mode::Following,
         };
         self.start_server(mode, epoch);
-        self.retries.served();
+        self.retries.reset();
         if let Some(leader) = self.learner().map(Learner::leader) {
-            self.election.leader_reached(leader);
+            self.election.on_leader_reached(leader);
         }
         for (zxid, record) in std::mem::take(&mut self.pending) {
             self.notify_server(FromQuorum::Pending { zxid, record }, out);
@@ -187,12 +187,12 @@ impl Peer {
         } else if self.learner().is_some_and(Learner::serves_observers) {
             out.push(PeerOutput::Listen(Some(Port::Observers)));
         }
-        self.take_early(out);
+        self.admit_early_clients(out);
         self.election.set_epoch(self.current_epoch);
         self.events.push(PeerEvent::Serving { epoch });
         self.has_restored();
         if self.is_disk_full {
-            self.announce_room();
+            self.report_disk_state();
         }
     }
 
@@ -213,7 +213,7 @@ impl Peer {
                 let mut server = Server::serve(settings, mode, *database, epoch, self.now);
                 server.set_stats(std::mem::take(&mut self.stats));
                 if let (Some(ages), true) = (&self.ages, mode != Mode::ReadOnly) {
-                    server.keep_ages(ages);
+                    server.restore_session_ages(ages);
                 }
                 DatabaseOwner::Serving(Box::new(server))
             }
@@ -223,7 +223,7 @@ impl Peer {
 
     /// A configuration is proposed: it comes to its file before its transaction comes to the log. A server
     /// that starts again with the one and without the other would count the old quorum alone.
-    fn config_proposed(&mut self, view: View, out: &mut Vec<PeerOutput>) {
+    fn on_config_proposed(&mut self, view: View, out: &mut Vec<PeerOutput>) {
         if self.seen.version() == view.version() {
             return;
         }
@@ -238,7 +238,7 @@ impl Peer {
 
     /// Sends the server a message from the ensemble.
     pub(super) fn notify_server(&mut self, message: FromQuorum, out: &mut Vec<PeerOutput>) {
-        self.serve_input(Input::Quorum(message), out);
+        self.feed_server(Input::Quorum(message), out);
     }
 
     fn notify_views(&mut self, out: &mut Vec<PeerOutput>) {
@@ -264,7 +264,7 @@ impl Peer {
 
     /// Gives an input to the server, if one runs. What it orders of clients and files goes out at once;
     /// what concerns the ensemble waits for its turn.
-    pub(super) fn serve_input(&mut self, input: Input, out: &mut Vec<PeerOutput>) {
+    pub(super) fn feed_server(&mut self, input: Input, out: &mut Vec<PeerOutput>) {
         let DatabaseOwner::Serving(server) = &mut self.db_owner else {
             return;
         };
@@ -275,17 +275,17 @@ impl Peer {
             match output {
                 Output::Append { zxid, record } => {
                     if let Some(view) = proposed.take() {
-                        if !mutants::is(Mutant::ConfigAfterLog) {
-                            self.config_proposed(view, out);
+                        if !mutants::is_active(Mutant::ConfigAfterLog) {
+                            self.on_config_proposed(view, out);
                         }
                     }
                     let copy = record.clone();
-                    self.order(DiskOrder::Append { zxid, record }, out);
+                    self.send_disk_order(DiskOrder::Append { zxid, record }, out);
                     self.to_zab
                         .push_back(ToZab::Appended { zxid, record: copy });
                 }
-                Output::RollLog => self.order(DiskOrder::Roll, out),
-                Output::Snapshot { image } => self.order(DiskOrder::Snapshot(image), out),
+                Output::RollLog => self.send_disk_order(DiskOrder::Roll, out),
+                Output::Snapshot { image } => self.send_disk_order(DiskOrder::Snapshot(image), out),
                 Output::Quorum(message) => {
                     if let ToQuorum::Reconfig { view, .. } = &message {
                         proposed = Some(view.clone());
@@ -300,27 +300,27 @@ impl Peer {
 
     fn deliver_to_zab(&mut self, output: ToZab) {
         match output {
-            ToZab::Appended { zxid, record } => self.appended(zxid, record),
-            ToZab::Quorum(message) => self.server_output(message),
+            ToZab::Appended { zxid, record } => self.on_appended(zxid, record),
+            ToZab::Quorum(message) => self.handle_server_output(message),
         }
     }
 
-    pub(super) fn pong(&mut self, zxid: i64) {
+    pub(super) fn answer_ping(&mut self, zxid: i64) {
         let mut touched = match &mut self.db_owner {
             DatabaseOwner::Serving(server) => server.take_touched(),
             DatabaseOwner::Idle(_) | DatabaseOwner::Moving => Vec::new(),
         };
-        if self.is_disk_full && !self.observes() {
+        if self.is_disk_full && !self.is_observer() {
             touched.push((DISK_FULL_SESSION, 0));
         }
         if let Role::Learning(learner) = &mut self.role {
             let mut effects = std::mem::take(&mut self.spare);
-            learner.pong(zxid, touched, &mut effects);
-            self.queue(effects);
+            learner.answer_ping(zxid, touched, &mut effects);
+            self.queue_effects(effects);
         }
     }
 
-    pub(super) fn activate(&mut self, view: View, out: &mut Vec<PeerOutput>) {
+    pub(super) fn activate_config(&mut self, view: View, out: &mut Vec<PeerOutput>) {
         self.active = view.clone();
         if self.seen.version() < view.version() {
             self.seen = view.clone();
@@ -331,7 +331,7 @@ impl Peer {
         out.push(PeerOutput::Configured { view, active: true });
         // That takes the file of a proposed one away. A newer one, proposed while a learner was brought up to
         // date, has yet to be logged.
-        if !mutants::is(Mutant::ForgetProposedConfig) {
+        if !mutants::is_active(Mutant::ForgetProposedConfig) {
             out.extend(next.map(|view| PeerOutput::Configured {
                 view,
                 active: false,
@@ -340,7 +340,7 @@ impl Peer {
     }
 
     /// A leader's server has made a transaction.
-    fn appended(&mut self, zxid: Zxid, record: Bytes) {
+    fn on_appended(&mut self, zxid: Zxid, record: Bytes) {
         let Role::Leading(leader) = &mut self.role else {
             return;
         };
@@ -352,11 +352,11 @@ impl Peer {
             }
         };
         let mut effects = std::mem::take(&mut self.spare);
-        leader.proposed(zxid.0, record, view, self.now, &mut effects);
-        self.queue(effects);
+        leader.on_txn_appended(zxid.0, record, view, self.now, &mut effects);
+        self.queue_effects(effects);
     }
 
-    fn server_output(&mut self, message: ToQuorum) {
+    fn handle_server_output(&mut self, message: ToQuorum) {
         let mut effects = std::mem::take(&mut self.spare);
         match (&mut self.role, message) {
             (
@@ -383,7 +383,7 @@ impl Peer {
                     session,
                     valid,
                 },
-            ) => leader.revalidated(link, session, valid, &mut effects),
+            ) => leader.on_revalidated(link, session, valid, &mut effects),
             (Role::Leading(_), ToQuorum::Reconfig { zxid, view }) => {
                 self.reconfig = Some((zxid, view));
             }
@@ -391,6 +391,6 @@ impl Peer {
             // of a role that is over
             _ => {}
         }
-        self.queue(effects);
+        self.queue_effects(effects);
     }
 }

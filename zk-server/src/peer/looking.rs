@@ -29,13 +29,13 @@ impl Looking {
         if !self.begun {
             return Some(self.begin_us.max(peer.now.mono_us));
         }
-        peer.may_read_alone().then(|| peer.read_only_at())
+        peer.may_serve_read_only().then(|| peer.read_only_at())
     }
 }
 
 impl Peer {
     /// Clients may read while there is no leader; not where there is nothing to read.
-    fn may_read_alone(&self) -> bool {
+    fn may_serve_read_only(&self) -> bool {
         let idle = matches!(self.db_owner, DatabaseOwner::Idle(_));
         self.settings.read_only && idle && self.has_data()
     }
@@ -50,9 +50,9 @@ impl Peer {
         // not see. So it begins with what is on its disk.
         if self.lacks_log && self.keeps_log() {
             (self.lacks_log, self.observed) = (false, false);
-            self.election.pause();
+            self.election.stop_looking();
             let _ = self.stop_server(out);
-            return self.reload(out);
+            return self.reload_database(out);
         }
         self.role = Role::Looking(Looking {
             begun: true,
@@ -61,7 +61,7 @@ impl Peer {
         self.looking_since_us = self.now.mono_us;
         self.events.push(PeerEvent::Looking);
         if let Some((leader, zxid)) = self.designated.take() {
-            self.election.designate(leader, zxid);
+            self.election.designate_leader(leader, zxid);
             return self.begin_role(leader, out);
         }
         let basis = Basis {
@@ -69,11 +69,12 @@ impl Peer {
             epoch: self.current_epoch,
         };
         let mut from_election = Vec::new();
-        self.election.look(basis, self.now, &mut from_election);
-        self.elect(from_election, out);
+        self.election
+            .start_round(basis, self.now, &mut from_election);
+        self.apply_election_effects(from_election, out);
     }
 
-    pub(super) fn notified(
+    pub(super) fn on_notification(
         &mut self,
         from: i64,
         notification: &Notification,
@@ -81,19 +82,19 @@ impl Peer {
     ) {
         let mut from_election = Vec::new();
         self.election
-            .notification(from, notification, self.now, &mut from_election);
-        self.elect(from_election, out);
+            .on_notification(from, notification, self.now, &mut from_election);
+        self.apply_election_effects(from_election, out);
         self.check_backing();
     }
 
     pub(super) fn set_reachable(&mut self, server: i64, gone: bool, out: &mut Vec<PeerOutput>) {
         let mut from_election = Vec::new();
         self.election
-            .out_of_reach(server, gone, self.now, &mut from_election);
-        self.elect(from_election, out);
+            .set_unreachable(server, gone, self.now, &mut from_election);
+        self.apply_election_effects(from_election, out);
         let mut effects = Vec::new();
         if let (Role::Learning(learner), true) = (&mut self.role, gone) {
-            learner.unreachable(server, self.now, &mut effects);
+            learner.on_unreachable(server, self.now, &mut effects);
         }
         self.effects.extend(effects);
     }
@@ -111,7 +112,7 @@ impl Peer {
     pub(super) fn check_backing(&mut self) {
         let mut effects = Vec::new();
         if let (Role::Leading(leader), false) = (&mut self.role, self.election.is_backed()) {
-            leader.not_backed(&mut effects);
+            leader.on_support_lost(&mut effects);
         }
         self.effects.extend(effects);
     }
@@ -121,19 +122,20 @@ impl Peer {
         let mut from_election = Vec::new();
         self.election
             .set_can_lead(can_lead, self.now, &mut from_election);
-        self.elect(from_election, out);
+        self.apply_election_effects(from_election, out);
     }
 
-    pub(super) fn oracle(&mut self, grants: bool, out: &mut Vec<PeerOutput>) {
+    pub(super) fn set_oracle_grant(&mut self, grants: bool, out: &mut Vec<PeerOutput>) {
         self.settings.oracle = Some(grants);
         let mut effects = Vec::new();
         if let (Role::Leading(leader), Some(db)) = (&mut self.role, self.db_owner.database()) {
-            leader.oracle(grants, db, self.now, &mut effects);
+            leader.set_oracle_grant(grants, db, self.now, &mut effects);
         }
         self.effects.extend(effects);
         let mut from_election = Vec::new();
-        self.election.oracle(grants, self.now, &mut from_election);
-        self.elect(from_election, out);
+        self.election
+            .set_oracle_grant(grants, self.now, &mut from_election);
+        self.apply_election_effects(from_election, out);
     }
 
     pub(super) fn tick_election(&mut self, out: &mut Vec<PeerOutput>) {
@@ -144,16 +146,20 @@ impl Peer {
         }
         let mut from_election = Vec::new();
         self.election.tick(self.now, &mut from_election);
-        self.elect(from_election, out);
+        self.apply_election_effects(from_election, out);
         let looking = matches!(self.role, Role::Looking(_));
-        if looking && self.may_read_alone() && self.now.mono_us >= self.read_only_at() {
+        if looking && self.may_serve_read_only() && self.now.mono_us >= self.read_only_at() {
             self.start_server(Mode::ReadOnly, self.current_epoch);
-            self.take_early(out);
+            self.admit_early_clients(out);
         }
     }
 
     /// Carries out what the election has decided.
-    fn elect(&mut self, from_election: Vec<election::Effect>, out: &mut Vec<PeerOutput>) {
+    fn apply_election_effects(
+        &mut self,
+        from_election: Vec<election::Effect>,
+        out: &mut Vec<PeerOutput>,
+    ) {
         for effect in from_election {
             match effect {
                 election::Effect::Notify { to, notification } => {
@@ -165,7 +171,7 @@ impl Peer {
                     }
                 }
                 election::Effect::Newer(view) => {
-                    self.activate(view, out);
+                    self.activate_config(view, out);
                     if matches!(self.role, Role::Looking(_)) {
                         return self.begin_election(out);
                     }
@@ -173,9 +179,11 @@ impl Peer {
                 election::Effect::LooksAgain { server, later } => {
                     let mut effects = Vec::new();
                     match &mut self.role {
-                        Role::Leading(leader) => leader.looking(server, self.now, &mut effects),
+                        Role::Leading(leader) => {
+                            leader.on_server_looking(server, self.now, &mut effects)
+                        }
                         Role::Learning(learner) => {
-                            learner.looking(server, later, self.now, &mut effects);
+                            learner.on_server_looking(server, later, self.now, &mut effects);
                         }
                         _ => {}
                     }
@@ -188,8 +196,8 @@ impl Peer {
     /// The followers that may serve this observer, in the order in which it tries them (Java: `updateObserverMasterList`,
     /// which shuffles them): the one after its last comes first, and each observer begins with another one. The leader is
     /// not among them, because leaders do not listen on that port.
-    fn masters(&self, leader: i64) -> Vec<i64> {
-        if !self.settings.zab.observer_masters || !self.observes() {
+    fn observer_masters(&self, leader: i64) -> Vec<i64> {
+        if !self.settings.zab.observer_masters || !self.is_observer() {
             return Vec::new();
         }
         let voters = self.active.voters().iter().copied();
@@ -202,7 +210,7 @@ impl Peer {
 
     /// After a role. An observer waits a little, so that not all of them come at once when a leader
     /// has gone.
-    pub(super) fn look(&mut self, out: &mut Vec<PeerOutput>) {
+    pub(super) fn start_looking(&mut self, out: &mut Vec<PeerOutput>) {
         let longest = match self.observed {
             true => self.settings.observer_election_delay_ms,
             false => 0,
@@ -229,7 +237,7 @@ impl Peer {
         self.election_us = Some(took_us);
         let connects_us = match leader == self.settings.id {
             true => self.now.mono_us,
-            false => self.retries.begins(self.now),
+            false => self.retries.begin_attempt(self.now),
         };
         let start = Start {
             me: self.settings.id,
@@ -249,19 +257,19 @@ impl Peer {
             out.push(PeerOutput::Listen(Some(Port::Quorum)));
             self.discovered = false;
             let leader = match self.restoring {
-                Some(_) => Leader::restoring(zab, start, self.now),
+                Some(_) => Leader::for_restore(zab, start, self.now),
                 None => Leader::new(zab, start, self.now),
             };
             self.role = Role::Leading(Box::new(leader));
         } else {
-            self.events.push(if self.observes() {
+            self.events.push(if self.is_observer() {
                 PeerEvent::Observing { leader, took_us }
             } else {
                 PeerEvent::Following { leader, took_us }
             });
             let link = self.next_link;
             self.next_link = LinkId(link.0 + LINKS);
-            let masters = self.masters(leader);
+            let masters = self.observer_masters(leader);
             let learner = Learner::new(zab, start, leader, masters, link, self.now, &mut effects);
             self.role = Role::Learning(Box::new(learner));
         }

@@ -114,7 +114,9 @@ impl Peer {
             active,
             seen,
         } = start;
-        database.committed_mut().keep(settings.commit_log_count);
+        database
+            .committed_mut()
+            .set_limit(settings.commit_log_count);
         let last = database.last_zxid();
         let basis = Basis {
             zxid: last.0,
@@ -124,7 +126,7 @@ impl Peer {
         election.set_views(active.clone(), seen.clone());
         if let Some(grants) = settings.oracle {
             // The election is not looking yet, so this has no effects.
-            election.oracle(grants, now, &mut Vec::new());
+            election.set_oracle_grant(grants, now, &mut Vec::new());
         }
         Self {
             election,
@@ -169,12 +171,12 @@ impl Peer {
     pub fn handle(&mut self, now: Now, input: PeerInput, out: &mut Vec<PeerOutput>) {
         self.now = now;
         match input {
-            PeerInput::Client(input) => self.client(input, out),
+            PeerInput::Client(input) => self.handle_client_input(input, out),
             PeerInput::Notification { from, notification } => {
-                self.notified(from, &notification, out);
+                self.on_notification(from, &notification, out);
             }
-            PeerInput::Disk(done) => self.disk_done(done, out),
-            PeerInput::Oracle { grants } => self.oracle(grants, out),
+            PeerInput::Disk(done) => self.on_disk_done(done, out),
+            PeerInput::Oracle { grants } => self.set_oracle_grant(grants, out),
             PeerInput::DiskSpace { is_full } => self.set_disk_full(is_full),
             PeerInput::CouldListen => self.set_can_lead(true, out),
             PeerInput::OutOfReach { server, gone } => self.set_reachable(server, gone, out),
@@ -185,26 +187,26 @@ impl Peer {
                     self.set_can_lead(false, out);
                 }
                 let is_gone = matches!(input, PeerInput::Gone { .. });
-                self.link(input, out);
+                self.handle_link_input(input, out);
                 if is_gone {
                     self.check_backing();
                 }
             }
         }
-        self.settle(out);
+        self.drain_effects(out);
     }
 
     /// Applies an event of a connection to another server.
-    fn link(&mut self, input: PeerInput, out: &mut Vec<PeerOutput>) {
+    fn handle_link_input(&mut self, input: PeerInput, out: &mut Vec<PeerOutput>) {
         if let PeerInput::Accepted { link, peer } = input {
             match &mut self.role {
                 Role::Leading(leader) => {
                     self.links.insert(link);
-                    leader.accepted(link, peer, self.now);
+                    leader.on_accepted(link, peer, self.now);
                 }
                 Role::Learning(learner) if learner.serves_observers() => {
                     self.links.insert(link);
-                    learner.accepted(link, peer, self.now);
+                    learner.on_observer_accepted(link, peer, self.now);
                 }
                 _ => out.push(PeerOutput::Close { link }),
             }
@@ -214,21 +216,21 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leader) => {
                 if let Some(db) = self.db_owner.database() {
-                    leading(leader, &mut self.links, input, db, self.now, &mut effects);
+                    feed_leader(leader, &mut self.links, input, db, self.now, &mut effects);
                 }
             }
             Role::Learning(learner) => {
                 if let Some(db) = self.db_owner.database() {
-                    learning(learner, &mut self.links, input, db, self.now, &mut effects);
+                    feed_learner(learner, &mut self.links, input, db, self.now, &mut effects);
                 }
             }
             // of a role that is over
             Role::Looking(_) | Role::Retiring(_) => {}
         }
-        self.queue(effects);
+        self.queue_effects(effects);
     }
 
-    fn disk_done(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
+    fn on_disk_done(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
         match &done {
             DiskDone::EpochWritten { which, value } => match which {
                 Epoch::Current => {
@@ -242,21 +244,21 @@ impl Peer {
                     zxid: *zxid,
                     ok: *ok,
                 };
-                return self.client(input, out);
+                return self.handle_client_input(input, out);
             }
             DiskDone::Logged { zxid } => {
-                self.unlogged.durable(*zxid);
+                self.unlogged.mark_durable(*zxid);
                 if let DatabaseOwner::Serving(server) = &mut self.db_owner {
-                    server.noted_logged(*zxid);
+                    server.on_logged(*zxid);
                 }
             }
             DiskDone::Flushed => {
                 self.flushes = self.flushes.saturating_sub(1);
-                self.unlogged.all_durable();
+                self.unlogged.mark_all_durable();
             }
             DiskDone::Reloaded { .. } => {
                 self.reloads = self.reloads.saturating_sub(1);
-                self.unlogged.all_durable();
+                self.unlogged.mark_all_durable();
             }
             _ => {}
         }
@@ -264,22 +266,22 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leader) => {
                 if let Some(db) = self.db_owner.database() {
-                    leader.disk(done, db, self.now, &mut effects);
+                    leader.on_disk_done(done, db, self.now, &mut effects);
                 }
             }
             Role::Learning(learner) => {
                 if let Some(db) = self.db_owner.database() {
-                    learner.disk(done, db, self.now, &mut effects);
+                    learner.on_disk_done(done, db, self.now, &mut effects);
                 }
             }
             Role::Looking(_) => {}
-            Role::Retiring(_) => self.retired(done, out),
+            Role::Retiring(_) => self.on_disk_done_retiring(done, out),
         }
-        self.queue(effects);
+        self.queue_effects(effects);
     }
 
     /// Queues the effects of a ZAB machine behind earlier ones. The list began as `spare`.
-    pub(super) fn queue(&mut self, mut effects: Vec<Effect>) {
+    pub(super) fn queue_effects(&mut self, mut effects: Vec<Effect>) {
         self.effects.extend(effects.drain(..));
         self.spare = effects;
     }
@@ -298,14 +300,14 @@ impl Peer {
             Role::Learning(learner) => learner.tick(self.now, &mut effects),
             Role::Looking(_) | Role::Retiring(_) => {}
         }
-        self.queue(effects);
+        self.queue_effects(effects);
         self.tick_restoring();
-        self.judge_room();
+        self.update_growth_refusal();
         self.notify_synced(out);
-        self.settle(out);
+        self.drain_effects(out);
         self.tick_election(out);
         if matches!(self.db_owner, DatabaseOwner::Serving(_)) {
-            self.client(crate::core::io::Input::Tick, out);
+            self.handle_client_input(crate::core::io::Input::Tick, out);
         }
     }
 
@@ -397,7 +399,7 @@ impl Peer {
     }
 
     /// A server that is not in the configuration follows, without a vote.
-    pub(super) fn observes(&self) -> bool {
+    pub(super) fn is_observer(&self) -> bool {
         self.active.is_observer(self.settings.id)
     }
 
@@ -411,7 +413,7 @@ impl Peer {
         let (state, leader) = match &self.role {
             Role::Leading(_) => (PeerState::Leading, Some(self.settings.id)),
             Role::Learning(learner) => {
-                let state = if self.observes() {
+                let state = if self.is_observer() {
                     PeerState::Observing
                 } else {
                     PeerState::Following
@@ -447,7 +449,7 @@ impl Peer {
         }
     }
 
-    pub(super) fn order(&mut self, order: DiskOrder, out: &mut Vec<PeerOutput>) {
+    pub(super) fn send_disk_order(&mut self, order: DiskOrder, out: &mut Vec<PeerOutput>) {
         match &order {
             DiskOrder::Append { zxid, .. } => self.last_appended = *zxid,
             DiskOrder::Flush => self.flushes += 1,
@@ -460,7 +462,7 @@ impl Peer {
             return;
         }
         if let DiskOrder::Append { zxid, record } = &order {
-            let too_much = self.unlogged.given(*zxid, record.len());
+            let too_much = self.unlogged.record_append(*zxid, record.len());
             if too_much && matches!(self.db_owner, DatabaseOwner::Serving(_)) {
                 let reason =
                     "the disk of the log does not keep up with the ensemble (dmesg, iostat)";
@@ -474,7 +476,7 @@ impl Peer {
 
     /// An observer needs no log: after a restart it is sent everything after its last snapshot again.
     pub(super) fn keeps_log(&self) -> bool {
-        self.settings.sync_enabled || !self.observes()
+        self.settings.sync_enabled || !self.is_observer()
     }
 }
 
@@ -488,7 +490,7 @@ impl DatabaseOwner {
     }
 }
 
-fn leading(
+fn feed_leader(
     leader: &mut Leader,
     links: &mut BTreeSet<LinkId>,
     input: PeerInput,
@@ -497,19 +499,19 @@ fn leading(
     out: &mut Vec<Effect>,
 ) {
     match input {
-        PeerInput::Packet { link, packet } => leader.packet(link, packet, db, now, out),
-        PeerInput::Listening => leader.listening(now, out),
+        PeerInput::Packet { link, packet } => leader.on_packet(link, packet, db, now, out),
+        PeerInput::Listening => leader.on_listening(now, out),
         PeerInput::NotListening { reason } => out.push(Effect::Abandon { reason }),
-        PeerInput::SnapshotSent { link } => leader.snapshot_sent(link, now),
+        PeerInput::SnapshotSent { link } => leader.on_snapshot_sent(link, now),
         PeerInput::Gone { link, reason } => {
             links.remove(&link);
-            leader.gone(link, &reason, out);
+            leader.on_link_closed(link, &reason, out);
         }
         _ => {}
     }
 }
 
-fn learning(
+fn feed_learner(
     learner: &mut Learner,
     links: &mut BTreeSet<LinkId>,
     input: PeerInput,
@@ -518,13 +520,13 @@ fn learning(
     out: &mut Vec<Effect>,
 ) {
     match input {
-        PeerInput::Connected { link } => learner.connected(link, now, out),
-        PeerInput::Packet { link, packet } => learner.packet(link, packet, db, now, out),
-        PeerInput::SnapshotSent { link } => learner.snapshot_sent(link, now),
-        PeerInput::Snapshot { link, database } => learner.snapshot(link, database, now, out),
+        PeerInput::Connected { link } => learner.on_connected(link, now, out),
+        PeerInput::Packet { link, packet } => learner.on_packet(link, packet, db, now, out),
+        PeerInput::SnapshotSent { link } => learner.on_snapshot_sent(link, now),
+        PeerInput::Snapshot { link, database } => learner.on_snapshot(link, database, now, out),
         PeerInput::Gone { link, reason } => {
             links.remove(&link);
-            learner.gone(link, &reason, now, out);
+            learner.on_link_closed(link, &reason, now, out);
         }
         _ => {}
     }

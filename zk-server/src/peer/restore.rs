@@ -46,7 +46,7 @@ enum Step {
 
 impl Peer {
     /// Why this server takes no operator's snapshot now.
-    pub fn cannot_restore(&self) -> Option<String> {
+    pub fn restore_obstacle(&self) -> Option<String> {
         if self.restoring.is_some() {
             return Some("another snapshot is being restored".to_owned());
         }
@@ -54,7 +54,7 @@ impl Peer {
             Role::Leading(_) if self.last_in_epoch().is_none() => {
                 Some("the zxids of this epoch are used up: try again".to_owned())
             }
-            Role::Leading(leader) => leader.cannot_restore().map(str::to_owned),
+            Role::Leading(leader) => leader.restore_obstacle().map(str::to_owned),
             Role::Learning(learner) => Some(format!(
                 "this server does not lead: ask server {}, the leader",
                 learner.leader()
@@ -66,7 +66,7 @@ impl Peer {
     }
 
     /// Whether an operator's snapshot is on its way.
-    pub fn restores(&self) -> bool {
+    pub fn is_restoring(&self) -> bool {
         self.restoring.is_some()
     }
 
@@ -78,7 +78,7 @@ impl Peer {
     }
 
     pub(super) fn restore(&mut self, database: Box<Database>, out: &mut Vec<PeerOutput>) {
-        if let Some(reason) = self.cannot_restore() {
+        if let Some(reason) = self.restore_obstacle() {
             self.events.push(PeerEvent::NotRestored { reason });
             return;
         }
@@ -89,11 +89,11 @@ impl Peer {
         // equals. No other log then has the end of this history. So a leader that has the snapshot already, even a Java one,
         // never assumes that this server needs only later transactions.
         if let (Some(zxid), Role::Retiring(retiring)) = (last, &mut self.role) {
-            let record = nothing(zxid, self.now.wall_ms);
-            retiring.logs_alone(zxid, record.clone(), links);
-            self.order(DiskOrder::Append { zxid, record }, out);
+            let record = error_txn(zxid, self.now.wall_ms);
+            retiring.hold_until_logged(zxid, record.clone(), links);
+            self.send_disk_order(DiskOrder::Append { zxid, record }, out);
         }
-        self.order(DiskOrder::Flush, out);
+        self.send_disk_order(DiskOrder::Flush, out);
         self.restoring = Some(Restoring {
             taken: database.last_zxid(),
             step: Step::Waits(database),
@@ -103,7 +103,7 @@ impl Peer {
     }
 
     /// A quorum has accepted this leader's epoch.
-    pub(super) fn offer(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
+    pub(super) fn install_restored(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
         // A leader that is to bring one has one, and no server runs before it is established.
         let (Some(restoring), DatabaseOwner::Idle(idle)) =
             (&mut self.restoring, &mut self.db_owner)
@@ -118,7 +118,7 @@ impl Peer {
         database.set_config(view.text(), view.version(), self.now.wall_ms);
         database
             .committed_mut()
-            .keep(self.settings.commit_log_count);
+            .set_limit(self.settings.commit_log_count);
         std::mem::swap(idle, database);
         let step = std::mem::replace(&mut restoring.step, Step::Kept);
         if let Step::Waits(before) = step {
@@ -126,23 +126,23 @@ impl Peer {
         }
         let taken = restoring.taken;
         self.events.push(PeerEvent::Offers { at: zxid, taken });
-        self.offer_badly(zxid, out);
+        self.inject_restore_bug(zxid, out);
         let mut effects = Vec::new();
         if let (Role::Leading(leader), Some(db)) = (&mut self.role, self.db_owner.database()) {
-            leader.offered(db, self.now, &mut effects);
+            leader.on_restored_installed(db, self.now, &mut effects);
         }
         self.effects.extend(effects);
     }
 
     /// Injects a known bug, for the simulator.
-    fn offer_badly(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
-        if mutants::is(Mutant::RestoreAhead) {
+    fn inject_restore_bug(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
+        if mutants::is_active(Mutant::RestoreAhead) {
             let value = (zxid.0 >> 32) + 16;
             let which = Epoch::Accepted;
-            self.order(DiskOrder::WriteEpoch { which, value }, out);
-            self.keep(value, out);
+            self.send_disk_order(DiskOrder::WriteEpoch { which, value }, out);
+            self.persist_restored(value, out);
         }
-        if mutants::is(Mutant::RestoreUnheard) {
+        if mutants::is_active(Mutant::RestoreUnheard) {
             let (taken, ours) = (Zxid(0), self.last_appended);
             let replaced = Replaced {
                 at: zxid,
@@ -154,7 +154,7 @@ impl Peer {
     }
 
     /// With this server's files a quorum has it.
-    pub(super) fn keep(&mut self, epoch: i64, out: &mut Vec<PeerOutput>) {
+    pub(super) fn persist_restored(&mut self, epoch: i64, out: &mut Vec<PeerOutput>) {
         let (Some(restoring), DatabaseOwner::Idle(database)) =
             (&mut self.restoring, &self.db_owner)
         else {
@@ -163,10 +163,10 @@ impl Peer {
         restoring.step = Step::Kept;
         let image = database.image();
         self.last_appended = database.last_zxid();
-        self.order(DiskOrder::SaveSnapshot(image), out);
+        self.send_disk_order(DiskOrder::SaveSnapshot(image), out);
         let which = Epoch::Current;
         let value = epoch;
-        self.order(DiskOrder::WriteEpoch { which, value }, out);
+        self.send_disk_order(DiskOrder::WriteEpoch { which, value }, out);
     }
 
     /// Ends the restore once a quorum has the state.
@@ -221,9 +221,9 @@ impl Peer {
     /// something that operators must know.
     pub(super) fn note_restore(&mut self, database: &Database) {
         let ours = self.last_appended;
-        let here = self.db_owner.database().and_then(Database::restored);
+        let here = self.db_owner.database().and_then(Database::last_restore);
         let here = here.map_or(Zxid(0), |(at, _)| at);
-        let (at, taken) = database.restored().unwrap_or_default();
+        let (at, taken) = database.last_restore().unwrap_or_default();
         if ours.0 <= 0 || at == here {
             return;
         }
@@ -236,7 +236,7 @@ impl Peer {
 }
 
 /// A request that failed, as leaders log it.
-fn nothing(zxid: Zxid, time: i64) -> Bytes {
+fn error_txn(zxid: Zxid, time: i64) -> Bytes {
     let header = TxnHeader {
         zxid: zxid.0,
         time,

@@ -41,7 +41,7 @@ pub(super) struct Retiring {
 impl Retiring {
     /// Something more that is on its way to the log. Learners look for a leader when their connections
     /// are closed: not before this server does, which they would take for one that leads.
-    pub(super) fn logs_alone(&mut self, zxid: Zxid, record: Bytes, links: BTreeSet<LinkId>) {
+    pub(super) fn hold_until_logged(&mut self, zxid: Zxid, record: Bytes, links: BTreeSet<LinkId>) {
         self.unapplied.push((zxid, record));
         self.links = links;
     }
@@ -49,19 +49,19 @@ impl Retiring {
 
 impl Peer {
     /// Ends the current role.
-    pub(super) fn abandon(&mut self, reason: String, out: &mut Vec<PeerOutput>) {
+    pub(super) fn abandon_role(&mut self, reason: String, out: &mut Vec<PeerOutput>) {
         let reload = match &self.role {
             Role::Learning(learner) => {
-                learner.needs_reload() && !mutants::is(Mutant::KeepAfterBrokenTruncate)
+                learner.needs_reload() && !mutants::is_active(Mutant::KeepAfterBrokenTruncate)
             }
             Role::Leading(_) => false,
             Role::Looking(_) | Role::Retiring(_) => return,
         };
         self.retire(reason, out);
         if reload {
-            self.reload(out);
+            self.reload_database(out);
         } else {
-            self.order(DiskOrder::Flush, out);
+            self.send_disk_order(DiskOrder::Flush, out);
         }
     }
 
@@ -72,24 +72,27 @@ impl Peer {
         if !serves {
             let began_us = self.looking_since_us + self.election_us.unwrap_or(0);
             self.retries
-                .in_vain(self.now.mono_us.saturating_sub(began_us));
+                .record_fruitless_role(self.now.mono_us.saturating_sub(began_us));
         }
         if matches!(self.role, Role::Leading(_)) {
             self.election.resign();
         }
         self.observed = match &self.role {
             Role::Learning(learner) => {
-                self.masters_left += learner.masters_left();
+                self.masters_left += learner.tried_master_count();
                 if !serves {
                     let zab = &self.settings.zab;
-                    self.retries.ended(self.now, zab.ticks_us(zab.init_limit));
+                    self.retries
+                        .schedule_retry(self.now, zab.ticks_us(zab.init_limit));
                 }
                 // A server that has never led refuses connections because of that.
                 let was_leader = self.election.has_led(learner.leader());
-                if learner.has_reached_nobody() && was_leader {
-                    self.election.leader_unreached(learner.leader(), self.now);
+                if learner.never_reached_leader() && was_leader {
+                    self.election
+                        .on_leader_unreached(learner.leader(), self.now);
                 } else if !learner.has_connected() {
-                    self.retries.unconnected(learner.leader(), self.now);
+                    self.retries
+                        .record_connect_failure(learner.leader(), self.now);
                 }
                 learner.role() == config::Role::Observer
             }
@@ -104,7 +107,7 @@ impl Peer {
         self.to_zab.clear();
         let mut unapplied = std::mem::take(&mut self.pending);
         let mut ages = match &mut self.role {
-            Role::Learning(learner) => learner.session_ages(),
+            Role::Learning(learner) => learner.take_session_ages(),
             _ => SessionAges {
                 led_until_us: self.now.mono_us,
                 ..SessionAges::default()
@@ -135,7 +138,7 @@ impl Peer {
                 let mut outputs = Vec::new();
                 let retired = server.retire(&mut outputs);
                 out.extend(outputs.into_iter().map(PeerOutput::Client));
-                self.stats = retired.stats.of_next_role();
+                self.stats = retired.stats.for_next_role();
                 self.db_owner = DatabaseOwner::Idle(Box::new(retired.database));
                 Some(Left {
                     unapplied: retired.unapplied,
@@ -151,7 +154,7 @@ impl Peer {
     }
 
     /// Something that was ordered is done, while this server retires.
-    pub(super) fn retired(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
+    pub(super) fn on_disk_done_retiring(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
         let Role::Retiring(retiring) = &mut self.role else {
             return;
         };
@@ -160,21 +163,21 @@ impl Peer {
             DiskDone::Reloaded { database } if retiring.reload && self.reloads == 0 => {
                 self.last_appended = database.last_zxid();
                 self.db_owner = DatabaseOwner::Idle(database);
-                self.keep_committed();
-                self.look(out);
+                self.set_commit_log_limit();
+                self.start_looking(out);
             }
             DiskDone::Flushed if !retiring.reload && self.flushes == 0 => {
                 for link in std::mem::take(&mut retiring.links) {
                     out.push(PeerOutput::Close { link });
                 }
                 let mut unapplied = std::mem::take(&mut retiring.unapplied);
-                if mutants::is(Mutant::ForgetUnapplied) {
+                if mutants::is_active(Mutant::ForgetUnapplied) {
                     unapplied.clear();
                 }
                 if self.apply_logged(unapplied) {
-                    self.look(out);
+                    self.start_looking(out);
                 } else {
-                    self.reload(out);
+                    self.reload_database(out);
                 }
             }
             _ => {}
@@ -194,9 +197,9 @@ impl Peer {
         true
     }
 
-    pub(super) fn reload(&mut self, out: &mut Vec<PeerOutput>) {
+    pub(super) fn reload_database(&mut self, out: &mut Vec<PeerOutput>) {
         self.events.push(PeerEvent::Reloading);
-        self.order(DiskOrder::Reload, out);
+        self.send_disk_order(DiskOrder::Reload, out);
         self.role = Role::Retiring(Retiring {
             unapplied: Vec::new(),
             reload: true,
@@ -204,11 +207,11 @@ impl Peer {
         });
     }
 
-    pub(super) fn keep_committed(&mut self) {
+    pub(super) fn set_commit_log_limit(&mut self) {
         if let DatabaseOwner::Idle(database) = &mut self.db_owner {
             database
                 .committed_mut()
-                .keep(self.settings.commit_log_count);
+                .set_limit(self.settings.commit_log_count);
         }
     }
 }

@@ -28,20 +28,20 @@ pub(super) struct Retries {
 
 impl Retries {
     /// A learner begins; when it may connect.
-    pub(super) fn begins(&mut self, now: Now) -> u64 {
+    pub(super) fn begin_attempt(&mut self, now: Now) -> u64 {
         self.asked_us = now.mono_us.max(self.from_us);
         self.asked_us
     }
 
     /// A role of any kind has ended before this server served.
-    pub(super) fn in_vain(&mut self, lasted_us: u64) {
+    pub(super) fn record_fruitless_role(&mut self, lasted_us: u64) {
         if lasted_us >= self.whole_patience_us() {
             self.fruitless = self.fruitless.saturating_add(1);
         }
     }
 
     /// A learner's role has ended without a connection. The leader may be elected again at once.
-    pub(super) fn unconnected(&mut self, leader: i64, now: Now) {
+    pub(super) fn record_connect_failure(&mut self, leader: i64, now: Now) {
         let before = self.unconnected.filter(|(id, _)| *id == leader);
         let had_us = before.map_or(0, |(_, us)| us) + now.mono_us.saturating_sub(self.asked_us);
         self.unconnected = Some((leader, had_us));
@@ -60,12 +60,12 @@ impl Retries {
         PATIENCE_US << self.fruitless.min(10)
     }
 
-    pub(super) fn served(&mut self) {
+    pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
 
     /// Notes a refusal. The first may be chance: a leader that has just gone. `limit_us`: the time that a leader waits.
-    pub(super) fn ended(&mut self, now: Now, limit_us: u64) {
+    pub(super) fn schedule_retry(&mut self, now: Now, limit_us: u64) {
         // A server that has not asked yet was not refused.
         if now.mono_us < self.asked_us {
             return;

@@ -7,19 +7,19 @@ use super::machine::{Peer, Role};
 impl Peer {
     pub(super) fn set_disk_full(&mut self, is_full: bool) {
         self.is_disk_full = is_full;
-        self.announce_room();
+        self.report_disk_state();
     }
 
     /// Notifies the leader at once: a quick disk fills before the next ping.
-    pub(super) fn announce_room(&mut self) {
-        self.judge_room();
+    pub(super) fn report_disk_state(&mut self) {
+        self.update_growth_refusal();
         if let Role::Learning(learner) = &self.role {
             let zxid = learner.applied();
-            self.pong(zxid);
+            self.answer_ping(zxid);
         }
     }
 
-    pub(super) fn judge_room(&mut self) {
+    pub(super) fn update_growth_refusal(&mut self) {
         let Role::Leading(leader) = &self.role else {
             return;
         };

@@ -200,7 +200,7 @@ fn an_observer_without_a_log_begins_with_its_disk_when_it_gets_a_vote() {
     alone.out.clear();
     let (zxid, record) = (Zxid(0x1_0000_0001), Bytes::new());
     let append = DiskOrder::Append { zxid, record };
-    alone.peer.order(append, &mut alone.out);
+    alone.peer.send_disk_order(append, &mut alone.out);
     let reloads = |alone: &mut Alone| {
         alone.peer.begin_election(&mut alone.out);
         let orders = std::mem::take(&mut alone.out);
@@ -209,7 +209,7 @@ fn an_observer_without_a_log_begins_with_its_disk_when_it_gets_a_vote() {
     };
     assert!(!reloads(&mut alone), "an observer still");
     let view = View::parse("test", lines("participant").as_bytes(), false).unwrap();
-    alone.peer.activate(view, &mut alone.out);
+    alone.peer.activate_config(view, &mut alone.out);
     assert!(reloads(&mut alone));
 }
 
@@ -253,7 +253,7 @@ fn a_leader_whose_disk_does_not_keep_up_gives_up() {
         let (zxid, record) = (Zxid(1 << 32 | n), Bytes::from_static(&[0; 100]));
         alone
             .peer
-            .order(DiskOrder::Append { zxid, record }, &mut alone.out);
+            .send_disk_order(DiskOrder::Append { zxid, record }, &mut alone.out);
         alone.gets(2, PeerInput::Tick);
     }
     assert!(alone.peer.server().is_none());

@@ -34,7 +34,7 @@ impl Default for Unlogged {
 
 impl Unlogged {
     /// Whether it is too much now.
-    pub(super) fn given(&mut self, zxid: Zxid, bytes: usize) -> bool {
+    pub(super) fn record_append(&mut self, zxid: Zxid, bytes: usize) -> bool {
         self.given += bytes as u64;
         let last = self.marks.back().map_or(self.durable, |(_, given)| *given);
         if self.given >= last + BYTES_BETWEEN_MARKS {
@@ -44,7 +44,7 @@ impl Unlogged {
     }
 
     /// Everything up to this zxid is durable.
-    pub(super) fn durable(&mut self, zxid: Zxid) {
+    pub(super) fn mark_durable(&mut self, zxid: Zxid) {
         while let Some((_, given)) = self.marks.front().filter(|(marked, _)| *marked <= zxid) {
             self.durable = *given;
             self.marks.pop_front();
@@ -52,7 +52,7 @@ impl Unlogged {
     }
 
     /// Everything is: the log was flushed, or read back.
-    pub(super) fn all_durable(&mut self) {
+    pub(super) fn mark_all_durable(&mut self) {
         self.durable = self.given;
         self.marks.clear();
     }
@@ -72,18 +72,18 @@ mod tests {
         let mut behind = |unlogged: &mut Unlogged, records: i64| {
             (0..records).any(|_| {
                 zxid += 1;
-                unlogged.given(Zxid(zxid), 1000)
+                unlogged.record_append(Zxid(zxid), 1000)
             })
         };
         for _ in 0..100 {
             assert!(!behind(&mut unlogged, 900));
-            unlogged.durable(Zxid(i64::MAX));
+            unlogged.mark_durable(Zxid(i64::MAX));
         }
         assert!(unlogged.marks.len() < 2);
         assert!(!behind(&mut unlogged, 900));
-        unlogged.durable(Zxid(90_000 + 450));
+        unlogged.mark_durable(Zxid(90_000 + 450));
         assert!(!behind(&mut unlogged, 400) && behind(&mut unlogged, 300));
-        unlogged.all_durable();
+        unlogged.mark_all_durable();
         assert!(!behind(&mut unlogged, 1000));
     }
 }

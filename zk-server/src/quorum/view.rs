@@ -126,7 +126,7 @@ impl View {
     pub fn is_quorum<'a>(&self, ids: impl IntoIterator<Item = &'a i64>) -> bool {
         let votes = ids.into_iter().filter(|&&id| self.is_voter(id));
         if !self.0.config.hierarchical {
-            let enough = usize::from(!mutants::is(Mutant::HalfIsQuorum));
+            let enough = usize::from(!mutants::is_active(Mutant::HalfIsQuorum));
             return votes.count() >= self.0.voters.len() / 2 + enough;
         }
         let mut weights: BTreeMap<i64, i64> = BTreeMap::new();

@@ -50,7 +50,7 @@ impl JavaRandom {
     }
 
     /// From 0 up to 1.
-    pub fn chance(&mut self) -> f64 {
+    pub fn next_fraction(&mut self) -> f64 {
         f64::from(self.next_i32() as u32) / 4_294_967_296.0
     }
 }

@@ -70,7 +70,7 @@ impl SessionTracker {
     }
 
     /// Notes the time. Returns for how long the server stalled, in microseconds, if it did.
-    pub fn advance(&mut self, mono_us: u64) -> Option<u64> {
+    pub fn advance_clock(&mut self, mono_us: u64) -> Option<u64> {
         let slack = self.tick_ms * 1000 / 2;
         let gap = mono_us.saturating_sub(self.last_seen_us);
         let late = self
@@ -83,8 +83,8 @@ impl SessionTracker {
         stall
     }
 
-    fn bucket(&self, timeout_ms: i32) -> u64 {
-        let timeout_ms = if mutants::is(Mutant::ForgetExpiry) {
+    fn expiry_bucket(&self, timeout_ms: i32) -> u64 {
+        let timeout_ms = if mutants::is_active(Mutant::ForgetExpiry) {
             i32::MAX
         } else {
             timeout_ms.max(0)
@@ -95,7 +95,7 @@ impl SessionTracker {
 
     /// Starts to track a session, or touches it.
     pub fn track(&mut self, id: i64, timeout_ms: i32) {
-        let bucket = self.bucket(timeout_ms);
+        let bucket = self.expiry_bucket(timeout_ms);
         if self.sessions.contains_key(&id) {
             self.touch(id, timeout_ms);
             return;
@@ -116,7 +116,7 @@ impl SessionTracker {
 
     /// Renews the deadline of a session. False when it is unknown or about to be closed.
     pub fn touch(&mut self, id: i64, timeout_ms: i32) -> bool {
-        let bucket = self.bucket(timeout_ms);
+        let bucket = self.expiry_bucket(timeout_ms);
         let Some(session) = self.sessions.get_mut(&id) else {
             return false;
         };
@@ -134,8 +134,8 @@ impl SessionTracker {
     }
 
     /// A session has so much left, not its whole timeout.
-    pub fn shorten(&mut self, id: i64, left_ms: u64) {
-        let bucket = self.bucket(i32::try_from(left_ms).unwrap_or(i32::MAX));
+    pub fn set_time_left(&mut self, id: i64, left_ms: u64) {
+        let bucket = self.expiry_bucket(i32::try_from(left_ms).unwrap_or(i32::MAX));
         if let Some(session) = self.sessions.get_mut(&id).filter(|s| bucket < s.deadline) {
             (session.deadline, session.listed) = (bucket, bucket);
             self.buckets.entry(bucket).or_default().push(id);
@@ -144,7 +144,7 @@ impl SessionTracker {
 
     /// Sessions whose clients have been silent for more than half of their timeout, with the milliseconds that they have left.
     /// Looks at the first [`MAX_LOOKED_AT`] that may be.
-    pub fn silent(&self) -> Vec<(i64, i32)> {
+    pub fn silent_sessions(&self) -> Vec<(i64, i32)> {
         let is_silent = |id: &i64| {
             let session = self.sessions.get(id)?;
             let left_ms = i32::try_from(session.deadline.saturating_sub(self.now_ms)).ok()?;
@@ -298,10 +298,10 @@ mod tests {
     fn run_to(t: &mut SessionTracker, ms: u64) -> Vec<(u64, i64)> {
         let mut expired = Vec::new();
         while let Some(at) = t.next_deadline().filter(|&at| at <= ms * MS) {
-            assert_eq!(t.advance(at), None);
+            assert_eq!(t.advance_clock(at), None);
             expired.extend(t.expire().into_iter().map(|id| (at / MS, id)));
         }
-        t.advance(ms * MS);
+        t.advance_clock(ms * MS);
         expired
     }
 
@@ -323,14 +323,14 @@ mod tests {
         let mut t = SessionTracker::new(500, 0);
         t.track(1, 6000);
         t.track(2, 6000);
-        t.shorten(1, 2000);
-        t.shorten(2, 9000);
-        assert_eq!(t.silent(), [(1, 2500)]);
+        t.set_time_left(1, 2000);
+        t.set_time_left(2, 9000);
+        assert_eq!(t.silent_sessions(), [(1, 2500)]);
         assert_eq!(run_to(&mut t, 40_000), [(2500, 1), (6500, 2)]);
         // A client that comes back has its whole timeout.
         t.remove(1);
         t.track(1, 6000);
-        t.shorten(1, 2000);
+        t.set_time_left(1, 2000);
         assert!(t.touch(1, 6000));
         assert_eq!(run_to(&mut t, 80_000), [(46_500, 1)]);
     }
@@ -349,7 +349,7 @@ mod tests {
         t.track(1, 4000);
         assert_eq!(run_to(&mut t, 1000), []);
         // The server sleeps for a minute.
-        assert_eq!(t.advance(61_000 * MS), Some(60_000 * MS));
+        assert_eq!(t.advance_clock(61_000 * MS), Some(60_000 * MS));
         assert_eq!(t.expire(), [0i64; 0]);
         // The client has the rest of its time.
         assert_eq!(run_to(&mut t, 65_999), []);
@@ -360,7 +360,7 @@ mod tests {
     fn a_late_tick_within_half_a_tick_is_no_stall() {
         let mut t = SessionTracker::new(2000, 0);
         t.track(1, 1000);
-        assert_eq!(t.advance(2900 * MS), None);
+        assert_eq!(t.advance_clock(2900 * MS), None);
         assert_eq!(t.expire(), [1]);
     }
 }

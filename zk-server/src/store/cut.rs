@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::disk::{Access, Disk, at_most};
+use super::disk::{Access, Disk, clamp_len};
 use super::error::StoreError;
 use super::names::{self, DAMAGED, DROPPED, INSTALLING, LOG, Named, SNAPSHOT};
 use super::reader::{LogReader, Step};
@@ -18,13 +18,13 @@ const CHUNK: usize = 1 << 20;
 
 /// Cuts the file at `offset`; what stood there up to `used` is kept in the file whose name comes
 /// back. A file without a record left goes away whole.
-pub fn set_aside(
+pub fn cut_damaged_tail(
     disk: &dyn Disk,
     path: &Path,
     offset: u64,
     used: u64,
 ) -> Result<Option<PathBuf>, StoreError> {
-    cut_off(disk, path, offset, used, DAMAGED)
+    cut_and_save_tail(disk, path, offset, used, DAMAGED)
 }
 
 /// The folder of a file, which may be named from within.
@@ -33,7 +33,7 @@ pub fn folder_of(path: &Path) -> &Path {
     parent.unwrap_or(Path::new("."))
 }
 
-fn cut_off(
+fn cut_and_save_tail(
     disk: &dyn Disk,
     path: &Path,
     offset: u64,
@@ -54,17 +54,17 @@ fn cut_off(
         disk.remove(path).map_err(StoreError::io("remove", path))?;
         disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
     } else {
-        shorten(disk, path, offset)?;
+        shorten_file(disk, path, offset)?;
     }
     Ok(kept)
 }
 
 /// Moves a whole file out of the way.
 pub fn set_aside_file(disk: &dyn Disk, path: &Path) -> Result<PathBuf, StoreError> {
-    move_away(disk, path, DAMAGED)
+    rename_with_prefix(disk, path, DAMAGED)
 }
 
-fn move_away(disk: &dyn Disk, path: &Path, prefix: &str) -> Result<PathBuf, StoreError> {
+fn rename_with_prefix(disk: &dyn Disk, path: &Path, prefix: &str) -> Result<PathBuf, StoreError> {
     let dir = folder_of(path);
     let name = path.file_name().and_then(|n| n.to_str()).unwrap_or(LOG);
     let kept = free_name(disk, dir, &format!("{prefix}{name}"))?;
@@ -74,7 +74,7 @@ fn move_away(disk: &dyn Disk, path: &Path, prefix: &str) -> Result<PathBuf, Stor
     Ok(kept)
 }
 
-/// Result of [`give_up`].
+/// Result of [`discard_from_damage`].
 #[derive(Debug, Default)]
 pub struct DiscardedTail {
     /// records of the named file that stay
@@ -86,11 +86,11 @@ pub struct DiscardedTail {
 
 /// On an operator's request: gives up what stands in `path` from its first damaged place on, and all later
 /// logs, which cannot be replayed across the gap.
-pub fn give_up(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail, StoreError> {
+pub fn discard_from_damage(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail, StoreError> {
     let mut done = DiscardedTail::default();
     let dir = folder_of(path);
     let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-    let logs = names::sorted(dir, &entries, LOG);
+    let logs = names::sorted_by_zxid(dir, &entries, LOG);
     let at = logs
         .iter()
         .position(|f| f.path.file_name() == path.file_name());
@@ -113,7 +113,7 @@ pub fn give_up(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail, StoreError
                 Step::End(_) => return Ok(done),
                 Step::Damaged(damage) => {
                     let last = done.last_good.unwrap_or(Zxid(-1));
-                    break (damage.offset, reader.tail(damage, last)?.used);
+                    break (damage.offset, reader.inspect_tail(damage, last)?.used);
                 }
             }
         },
@@ -123,7 +123,8 @@ pub fn give_up(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail, StoreError
     for file in later.iter().rev() {
         done.copies.push(set_aside_file(disk, &file.path)?);
     }
-    done.copies.extend(set_aside(disk, path, offset, used)?);
+    done.copies
+        .extend(cut_damaged_tail(disk, path, offset, used)?);
     Ok(done)
 }
 
@@ -190,7 +191,7 @@ pub(super) fn finish_install(
 
 fn list(disk: &dyn Disk, dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
     let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-    Ok(names::sorted(dir, &entries, prefix))
+    Ok(names::sorted_by_zxid(dir, &entries, prefix))
 }
 
 /// Takes away the log records after `zxid`.
@@ -212,8 +213,10 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
     }
     match cut {
         None => {}
-        Some(cut) if cut <= FILE_HEADER_LEN as u64 => drop(move_away(disk, &file.path, DROPPED)?),
-        Some(cut) => drop(cut_off(disk, &file.path, cut, end, DROPPED)?),
+        Some(cut) if cut <= FILE_HEADER_LEN as u64 => {
+            drop(rename_with_prefix(disk, &file.path, DROPPED)?)
+        }
+        Some(cut) => drop(cut_and_save_tail(disk, &file.path, cut, end, DROPPED)?),
     }
     Ok(())
 }
@@ -223,12 +226,12 @@ fn drop_newest_first<'a>(
     files: impl DoubleEndedIterator<Item = &'a Named>,
 ) -> Result<(), StoreError> {
     for file in files.rev() {
-        move_away(disk, &file.path, DROPPED)?;
+        rename_with_prefix(disk, &file.path, DROPPED)?;
     }
     Ok(())
 }
 
-fn shorten(disk: &dyn Disk, path: &Path, len: u64) -> Result<(), StoreError> {
+fn shorten_file(disk: &dyn Disk, path: &Path, len: u64) -> Result<(), StoreError> {
     let mut file = disk
         .open(path, Access::ReadWrite)
         .map_err(StoreError::io("open", path))?;
@@ -277,10 +280,10 @@ fn copy_bytes(
         .open(from, Access::Read)
         .map_err(StoreError::io("open", from))?;
     let mut target = disk.create(to).map_err(StoreError::io("create", to))?;
-    let mut buf = vec![0; at_most(CHUNK, end - start)];
+    let mut buf = vec![0; clamp_len(CHUNK, end - start)];
     let mut at = start;
     while at < end {
-        let want = at_most(buf.len(), end - at);
+        let want = clamp_len(buf.len(), end - at);
         let n = source
             .read_at(&mut buf[..want], at)
             .map_err(StoreError::io("read", from))?;

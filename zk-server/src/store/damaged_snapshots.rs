@@ -9,14 +9,14 @@ use super::scan::{LogScan, ScanStep};
 use crate::ids::Zxid;
 
 /// No snapshot can be read; `newest` is one of them.
-pub(super) fn all(
+pub(super) fn all_damaged_error(
     disk: &dyn Disk,
     log_dir: &Path,
     newest: &Named,
     why: &str,
 ) -> Result<StoreError, StoreError> {
     let dir = newest.path.parent().unwrap_or(Path::new("."));
-    let whole = whole_history(disk, log_dir)?.filter(|last| *last >= newest.zxid);
+    let whole = end_of_full_history(disk, log_dir)?.filter(|last| *last >= newest.zxid);
     let advice = match whole {
         Some(_) => format!(
             "No other snapshot can be read, but the logs hold everything from the first transaction on. To \
@@ -40,7 +40,7 @@ pub(super) fn all(
 
 /// The last transaction, when the logs have all of them. A new epoch may hide that some are missing, so only
 /// the logs of a server that was always alone are proof.
-fn whole_history(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Zxid>, StoreError> {
+fn end_of_full_history(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Zxid>, StoreError> {
     let mut scan = LogScan::new(disk, log_dir, Zxid(0))?;
     let mut last = Zxid(0);
     loop {
@@ -56,7 +56,7 @@ fn whole_history(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Zxid>, StoreE
 
 /// A damaged snapshot may have been the only place of what it held (one that a leader sent): then the
 /// logs do not lead from the whole one, `base`, up to it, and an older state would be served.
-pub(super) fn must_reach(
+pub(super) fn check_logs_cover(
     disk: &dyn Disk,
     log_dir: &Path,
     damaged: &[(Named, String)],
@@ -83,13 +83,13 @@ pub(super) fn must_reach(
     let entries = disk
         .list(log_dir)
         .map_err(StoreError::io("list", log_dir))?;
-    let logs = names::sorted(log_dir, &entries, LOG);
+    let logs = names::sorted_by_zxid(log_dir, &entries, LOG);
     let snapshots = damaged.iter().map(|(file, _)| file);
     let later = logs.iter().rev().chain(snapshots);
     let commands: Vec<_> = later
         .filter(|file| file.zxid > last_good)
         .map(|file| {
-            let (path, aside) = (file.path.display(), aside(&file.path));
+            let (path, aside) = (file.path.display(), damaged_path(&file.path));
             format!("mv --backup=t {path} {}", aside.display())
         })
         .collect();
@@ -105,7 +105,7 @@ pub(super) fn must_reach(
     })
 }
 
-fn aside(path: &Path) -> PathBuf {
+fn damaged_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!("{DAMAGED}{name}"))
 }

@@ -62,7 +62,7 @@ pub trait DiskFile: Send + fmt::Debug {
 }
 
 /// Number of a file's remaining bytes that fit into `room`: files outgrow what a system of 32 bits can count.
-pub fn at_most(room: usize, left: u64) -> usize {
+pub fn clamp_len(room: usize, left: u64) -> usize {
     usize::try_from(left).map_or(room, |left| left.min(room))
 }
 

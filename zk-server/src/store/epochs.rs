@@ -83,7 +83,7 @@ pub fn write_unfinished(disk: &dyn Disk, dir: &Path, value: i64) -> Result<(), S
 const UNFINISHED: &str = "currentEpoch.tmp";
 
 /// Until it is written again a start goes by the last transaction's epoch.
-pub fn withdraw(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
+pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
     let path = dir.join(Epoch::Current.file_name());
     if disk
         .exists(&path)
@@ -139,9 +139,9 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
                 .exists(&unfinished)
                 .map_err(StoreError::io("look for", &unfinished))?
             {
-                notes.push(ended_between(of_last));
+                notes.push(interrupted_sync_message(of_last));
             } else if last.0 > 0 {
-                notes.push(missing(Epoch::Current, of_last));
+                notes.push(missing_file_message(Epoch::Current, of_last));
             }
             of_last
         }
@@ -163,7 +163,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             Err(error) => return Err(error),
         };
         write(disk, dir, Epoch::Current, value)?;
-        notes.push(ended_between(value));
+        notes.push(interrupted_sync_message(value));
         current = value;
     }
     let accepted = match read(disk, dir, Epoch::Accepted)? {
@@ -173,7 +173,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             write(disk, dir, Epoch::Accepted, value)?;
             // nothing is missing in a new folder
             if last.0 > 0 {
-                notes.push(missing(Epoch::Accepted, value));
+                notes.push(missing_file_message(Epoch::Accepted, value));
             }
             value
         }
@@ -206,14 +206,14 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
     }
 }
 
-fn ended_between(value: i64) -> String {
+fn interrupted_sync_message(value: i64) -> String {
     format!(
         "The server ended while it got transactions of a new epoch, before it had noted the epoch. Setting \
          current epoch to {value}."
     )
 }
 
-fn missing(epoch: Epoch, value: i64) -> String {
+fn missing_file_message(epoch: Epoch, value: i64) -> String {
     format!(
         "{} not found! Creating with a reasonable default of {value}. This should only happen when you \
          are upgrading your installation",

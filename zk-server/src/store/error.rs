@@ -44,7 +44,7 @@ pub enum StoreError {
     #[error(
         "{path}: the transaction 0x{:x} at offset {offset} follows 0x{:x}, and those between are missing. \
          Restore the missing log or snapshot from a copy, or {}",
-        next.0, last.0, without_what_follows(path, *last)
+        next.0, last.0, discard_tail_advice(path, *last)
     )]
     Hole {
         path: PathBuf,
@@ -76,7 +76,7 @@ pub enum StoreError {
     #[error(
         "{path}: the transaction 0x{:x} at offset {offset} cannot be replayed: {why}. The last good \
          transaction is 0x{:x}. Restore the file from a copy, or {}",
-        zxid.0, last_good.0, without_what_follows(path, *last_good)
+        zxid.0, last_good.0, discard_tail_advice(path, *last_good)
     )]
     Replay {
         path: PathBuf,
@@ -126,7 +126,7 @@ pub enum StoreError {
 }
 
 /// Advice for a log `path` with unusable data behind `last`.
-fn without_what_follows(path: &Path, last: Zxid) -> String {
+fn discard_tail_advice(path: &Path, last: Zxid) -> String {
     let path = path.display();
     format!(
         "{REFILL}; or give up what follows: save what this log has up to \

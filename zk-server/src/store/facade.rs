@@ -179,8 +179,8 @@ impl Store {
     }
 
     /// Gives back a part of the space that the log has reserved, for a small file that finds no room.
-    pub(super) fn spare_reserve(&mut self) -> bool {
-        self.log.spare_reserve()
+    pub(super) fn release_preallocation(&mut self) -> bool {
+        self.log.release_preallocation()
     }
 
     /// The next record starts a new file.
@@ -228,11 +228,11 @@ impl Store {
         self.log.last_zxid()
     }
 
-    /// After [`Self::recover`] has failed: from here on the files wait for [`Self::install`], if a leader's
+    /// After [`Self::recover`] has failed: from here on the files wait for [`Self::install_snapshot`], if a leader's
     /// snapshot can mend them.
     pub(super) fn wait_for_refill(&mut self, error: &StoreError) -> Result<bool, StoreError> {
         self.damaged = refill::can_mend(&*self.disk, &self.snap_dir, error)?;
-        if self.damaged && mutants::is(Mutant::VoteWhenDamaged) {
+        if self.damaged && mutants::is_active(Mutant::VoteWhenDamaged) {
             refill::set_all_aside(&*self.disk, &self.log_dir, &self.snap_dir)?;
         }
         Ok(self.damaged)
@@ -244,7 +244,7 @@ impl Store {
 
     /// Replaces everything in the folder by this state: what log and snapshots have after it goes
     /// away, and the next append follows it.
-    pub fn install(&mut self, image: &Image) -> Result<(), StoreError> {
+    pub fn install_snapshot(&mut self, image: &Image) -> Result<(), StoreError> {
         let zxid = image.0.zxid();
         self.log.close()?;
         if self.damaged {

@@ -25,7 +25,7 @@ fn golden(writer: &str) -> PathBuf {
 fn files(writer: &str, prefix: &str) -> Vec<PathBuf> {
     let dir = golden(writer).join("data/version-2");
     let entries = RealDisk.list(&dir).unwrap();
-    let files = names::sorted(&dir, &entries, prefix);
+    let files = names::sorted_by_zxid(&dir, &entries, prefix);
     assert!(files.len() >= 3, "{writer} has few files: {files:?}");
     files.into_iter().map(|f| f.path).collect()
 }

@@ -19,25 +19,25 @@ pub struct FolderLock {
 
 impl FolderLock {
     /// Locks the folders of snapshots and logs, which exist.
-    pub fn take(config: &StoreConfig) -> Result<Self, StoreError> {
+    pub fn acquire(config: &StoreConfig) -> Result<Self, StoreError> {
         let snapshots = config.data_dir.join(VERSION_DIR);
         let logs = config.log_dir.join(VERSION_DIR);
         let mut held = Vec::new();
         held.extend(lock(&snapshots)?);
-        if !same(&snapshots, &logs)? {
+        if !is_same_folder(&snapshots, &logs)? {
             held.extend(lock(&logs)?);
         }
         Ok(Self { _held: held })
     }
 
     /// Locks one folder of logs, for a tool that changes them.
-    pub fn of_folder(dir: &Path) -> Result<Self, StoreError> {
+    pub fn acquire_folder(dir: &Path) -> Result<Self, StoreError> {
         let held = lock(dir)?.into_iter().collect();
         Ok(Self { _held: held })
     }
 }
 
-fn same(a: &Path, b: &Path) -> Result<bool, StoreError> {
+fn is_same_folder(a: &Path, b: &Path) -> Result<bool, StoreError> {
     let real = |path: &Path| path.canonicalize().map_err(StoreError::io("find", path));
     Ok(real(a)? == real(b)?)
 }
@@ -63,8 +63,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut config = StoreConfig::new(dir.path());
         std::fs::create_dir(dir.path().join(VERSION_DIR)).unwrap();
-        let first = FolderLock::take(&config).unwrap();
-        let second = FolderLock::take(&config).unwrap_err().to_string();
+        let first = FolderLock::acquire(&config).unwrap();
+        let second = FolderLock::acquire(&config).unwrap_err().to_string();
         assert!(
             second.contains("version-2 is in use by another"),
             "{second}"
@@ -72,8 +72,8 @@ mod tests {
         // Another folder for logs does not make it two.
         config.log_dir = dir.path().join("logs");
         std::fs::create_dir_all(config.log_dir.join(VERSION_DIR)).unwrap();
-        assert!(FolderLock::take(&config).is_err());
+        assert!(FolderLock::acquire(&config).is_err());
         drop(first);
-        assert!(FolderLock::take(&config).is_ok());
+        assert!(FolderLock::acquire(&config).is_ok());
     }
 }

@@ -72,7 +72,7 @@ pub fn search(
         Target::Znode(_) => !matches!(one.effect, Effect::Created(_)),
         Target::Session(_) => matches!(one.effect, Effect::SessionOpened { .. }),
     };
-    for file in names::sorted(&dir, &entries, LOG).iter().rev() {
+    for file in names::sorted_by_zxid(&dir, &entries, LOG).iter().rev() {
         if found.matches.iter().any(is_enough) {
             break;
         }
@@ -92,19 +92,19 @@ pub fn search(
             bytes += entry.bytes.len() as u64;
             first_ms.get_or_insert(header.time);
             if let Ok(record) = Record::read(entry.bytes) {
-                let mut add = |effect| keep(&mut matches, Match { header, effect });
+                let mut add = |effect| push_bounded(&mut matches, Match { header, effect });
                 find_effects(target, &header, (header.op, &record.body), &mut add);
             }
         }
         found.since_ms = first_ms.or(found.since_ms);
         for newer in std::mem::replace(&mut found.matches, matches) {
-            keep(&mut found.matches, newer);
+            push_bounded(&mut found.matches, newer);
         }
     }
     Ok(found)
 }
 
-fn keep(matches: &mut VecDeque<Match>, newest: Match) {
+fn push_bounded(matches: &mut VecDeque<Match>, newest: Match) {
     if matches.len() == MAX_MATCHES {
         matches.pop_front();
     }

@@ -59,7 +59,7 @@ pub struct Named {
 }
 
 /// Files with the prefix and a zxid, oldest first.
-pub fn sorted(dir: &Path, entries: &[DirEntry], prefix: &str) -> Vec<Named> {
+pub fn sorted_by_zxid(dir: &Path, entries: &[DirEntry], prefix: &str) -> Vec<Named> {
     let mut files: Vec<_> = entries
         .iter()
         .filter_map(|e| {

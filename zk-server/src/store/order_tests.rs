@@ -70,7 +70,9 @@ fn describe(done: &DiskDone) -> String {
 
 fn run(worker: &mut Worker, orders: Vec<DiskOrder>) -> Vec<String> {
     let (mut beside, mut done) = (Inline::default(), Vec::new());
-    worker.carry_out(orders, &mut beside, &mut done).unwrap();
+    worker
+        .execute_orders(orders, &mut beside, &mut done)
+        .unwrap();
     done.extend(beside.done);
     done.iter().map(describe).collect()
 }
@@ -117,8 +119,8 @@ fn records_are_durable_before_what_is_ordered_after_them() {
         ]
     );
     let (mut worker, loaded) = open(dir.path());
-    assert_eq!(loaded.database.committed().max(), Some(0x1_0000_0003));
-    assert_eq!(worker.epochs(loaded.found.zxid).unwrap().current, 1);
+    assert_eq!(loaded.database.committed().max_zxid(), Some(0x1_0000_0003));
+    assert_eq!(worker.load_epochs(loaded.found.zxid).unwrap().current, 1);
 }
 
 #[test]
@@ -141,7 +143,7 @@ fn a_death_between_transactions_and_epoch_leaves_a_folder_that_starts() {
     let current = || epochs::read(&RealDisk, &snap_dir, Epoch::Current).unwrap();
     assert_eq!(current(), None);
     let (mut worker, loaded) = open(dir.path());
-    let found = worker.epochs(loaded.found.zxid).unwrap();
+    let found = worker.load_epochs(loaded.found.zxid).unwrap();
     assert_eq!((found.current, found.accepted), (2, 3));
     assert!(found.notes[0].contains("before it had noted the epoch"));
     assert_eq!(current(), Some(2));
@@ -188,7 +190,7 @@ fn a_cut_below_the_oldest_snapshot_is_refused() {
     run(&mut worker, vec![DiskOrder::SaveSnapshot(image_at(7))]);
     std::fs::remove_file(dir.path().join("version-2/snapshot.0")).unwrap();
     let orders = vec![DiskOrder::Truncate { zxid: Zxid(5) }];
-    let result = worker.carry_out(orders, &mut Inline::default(), &mut Vec::new());
+    let result = worker.execute_orders(orders, &mut Inline::default(), &mut Vec::new());
     assert!(matches!(result, Err(StoreError::CannotCut { .. })));
 }
 
@@ -260,7 +262,7 @@ fn a_damaged_member_is_refilled() {
     let dir = tempfile::tempdir().unwrap();
     let files = dir.path().join("version-2");
     let (mut worker, _) = open(dir.path());
-    worker.epochs(Zxid(0)).unwrap();
+    worker.load_epochs(Zxid(0)).unwrap();
     run(&mut worker, vec![append(1), append(2), append(3)]);
     worker.close().unwrap();
     epochs::write(&RealDisk, &files, Epoch::Accepted, 7).unwrap();
@@ -282,7 +284,7 @@ fn a_damaged_member_is_refilled() {
         let (mut worker, loaded) = Worker::open_member(store(), settings).unwrap();
         assert!(loaded.damage.is_some());
         assert_eq!(loaded.database.last_zxid(), Zxid(-1));
-        assert_eq!(worker.epochs(Zxid(-1)).unwrap().accepted, 7);
+        assert_eq!(worker.load_epochs(Zxid(-1)).unwrap().accepted, 7);
         assert!(files.join("log.1").exists());
     }
     let (mut worker, _) = Worker::open_member(store(), settings).unwrap();
@@ -295,7 +297,7 @@ fn a_damaged_member_is_refilled() {
     worker.close().unwrap();
     let (mut worker, loaded) = Worker::open(store(), settings).unwrap();
     assert_eq!(loaded.found.zxid, Zxid(zxid + 1));
-    assert_eq!(worker.epochs(loaded.found.zxid).unwrap().accepted, 7);
+    assert_eq!(worker.load_epochs(loaded.found.zxid).unwrap().accepted, 7);
     for name in ["damaged.log.1", "damaged.snapshot.0"] {
         assert!(files.join(name).exists(), "{name}");
     }

@@ -108,7 +108,7 @@ pub enum Job {
 
 impl Job {
     /// The answer when it cannot even begin.
-    pub fn failed(&self) -> DiskDone {
+    pub fn failure_result(&self) -> DiskDone {
         match self {
             Self::Snapshot { image, .. } => DiskDone::SnapshotDone {
                 zxid: image.0.zxid(),
@@ -180,7 +180,7 @@ impl SyncedLog {
         }
     }
 
-    fn ends_at(&self, zxid: Option<Zxid>) {
+    fn set_last_zxid(&self, zxid: Option<Zxid>) {
         let last = zxid.map_or(-1, |last| last.0);
         self.last.store(last, Ordering::Release);
     }
@@ -222,7 +222,7 @@ pub trait JobRunner {
 }
 
 /// Does this again for as long as it fails because the disk is full.
-fn until_room<T>(
+fn retry_while_disk_full<T>(
     beside: &mut impl JobRunner,
     mut work: impl FnMut() -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
@@ -262,7 +262,7 @@ impl Worker {
         settings: DatabaseSettings,
     ) -> Result<(Self, Loaded), StoreError> {
         let loaded = load(&mut store, settings)?;
-        Self::begin(store, settings, loaded)
+        Self::from_store(store, settings, loaded)
     }
 
     /// Opens the files of a member that others can refill: damaged files are set aside when a leader's
@@ -274,17 +274,17 @@ impl Worker {
         let loaded = match load(&mut store, settings) {
             Ok(loaded) => loaded,
             Err(error) if store.wait_for_refill(&error)? => {
-                if mutants::is(Mutant::VoteWhenDamaged) {
+                if mutants::is_active(Mutant::VoteWhenDamaged) {
                     return Self::open(store, settings);
                 }
-                without_data(settings, error)
+                empty_state(settings, error)
             }
             Err(error) => return Err(error),
         };
-        Self::begin(store, settings, loaded)
+        Self::from_store(store, settings, loaded)
     }
 
-    fn begin(
+    fn from_store(
         store: Store,
         settings: DatabaseSettings,
         loaded: Loaded,
@@ -302,10 +302,10 @@ impl Worker {
     }
 
     /// The epochs of a server of an ensemble, after [`Self::open`] (Java: `QuorumPeer.loadDataBase`).
-    pub fn epochs(&mut self, last: Zxid) -> Result<Epochs, StoreError> {
+    pub fn load_epochs(&mut self, last: Zxid) -> Result<Epochs, StoreError> {
         let (disk, dir) = (&**self.store.disk(), self.store.snap_dir());
         let epochs = match self.store.is_damaged() {
-            true => refill::epochs(disk, dir)?,
+            true => refill::read_epochs(disk, dir)?,
             false => epochs::load(disk, dir, last)?,
         };
         self.claimed = epochs.current;
@@ -313,7 +313,7 @@ impl Worker {
     }
 
     /// Takes snapshots from operators.
-    pub fn intake(&self) -> SnapshotUpload {
+    pub fn snapshot_upload(&self) -> SnapshotUpload {
         let store = &self.store;
         SnapshotUpload::new(store.disk().clone(), store.snap_dir(), self.settings)
     }
@@ -329,19 +329,19 @@ impl Worker {
 
     /// Carries out all orders, with as few syncs as they allow. What is done is reported even when a later
     /// order fails.
-    pub fn carry_out(
+    pub fn execute_orders(
         &mut self,
         orders: impl IntoIterator<Item = DiskOrder>,
         beside: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
         for order in orders {
-            self.one(order, beside, done)?;
+            self.execute_order(order, beside, done)?;
         }
         self.sync(beside, done)
     }
 
-    fn one(
+    fn execute_order(
         &mut self,
         order: DiskOrder,
         beside: &mut impl JobRunner,
@@ -352,10 +352,10 @@ impl Worker {
                 if zxid.0 >> 32 > self.claimed {
                     self.sync(beside, done)?;
                 }
-                until_room(beside, || self.claim(zxid))?;
+                retry_while_disk_full(beside, || self.claim_epoch(zxid))?;
                 self.append(zxid, &record)?;
             }
-            DiskOrder::Roll => until_room(beside, || self.store.roll())?,
+            DiskOrder::Roll => retry_while_disk_full(beside, || self.store.roll())?,
             DiskOrder::Snapshot(image) => {
                 let snapshots = self.store.snapshots().clone();
                 beside.start(Job::Snapshot { snapshots, image });
@@ -365,11 +365,11 @@ impl Worker {
                 self.sync(beside, done)?;
                 // an older state must not come back over this one
                 beside.finish();
-                until_room(beside, || {
-                    self.claim(zxid)?;
-                    self.store.install(&image)
+                retry_while_disk_full(beside, || {
+                    self.claim_epoch(zxid)?;
+                    self.store.install_snapshot(&image)
                 })?;
-                self.synced.ends_at(Some(zxid));
+                self.synced.set_last_zxid(Some(zxid));
                 done.push(DiskDone::SnapshotSaved { zxid });
             }
             DiskOrder::Flush => {
@@ -377,10 +377,10 @@ impl Worker {
                 done.push(DiskDone::Flushed);
             }
             DiskOrder::WriteEpoch { which, value } => {
-                if !mutants::is(Mutant::EpochBeforeHistory) {
+                if !mutants::is_active(Mutant::EpochBeforeHistory) {
                     self.sync(beside, done)?;
                 }
-                until_room(beside, || {
+                retry_while_disk_full(beside, || {
                     self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))
                 })?;
                 if which == Epoch::Current {
@@ -392,13 +392,13 @@ impl Worker {
                 self.sync(beside, done)?;
                 // a snapshot that is being written may hold what goes away now
                 beside.finish();
-                until_room(beside, || self.store.truncate(zxid))?;
+                retry_while_disk_full(beside, || self.store.truncate(zxid))?;
                 self.reload(done)?;
             }
             DiskOrder::Reload => {
                 self.sync(beside, done)?;
                 beside.finish();
-                until_room(beside, || self.store.close())?;
+                retry_while_disk_full(beside, || self.store.close())?;
                 self.reload(done)?;
             }
             DiskOrder::ReadLog { link, after, bytes } => {
@@ -420,7 +420,7 @@ impl Worker {
     /// the epoch of its last transaction in `currentEpoch.tmp`. Java 3.6 does not know that file; where
     /// there is no `currentEpoch` both take the last transaction's, which is right before and after this one.
     /// All before it is synced.
-    fn claim(&mut self, zxid: Zxid) -> Result<(), StoreError> {
+    fn claim_epoch(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         let epoch = zxid.0 >> 32;
         if epoch <= self.claimed {
             return Ok(());
@@ -430,7 +430,7 @@ impl Worker {
         let last = self.store.last_zxid().unwrap_or_default();
         // Of an epoch without transactions only the file knows.
         if last.0 >> 32 == self.claimed {
-            epochs::withdraw(disk, dir)?;
+            epochs::remove_current(disk, dir)?;
         }
         self.claimed = epoch;
         Ok(())
@@ -443,7 +443,7 @@ impl Worker {
     ) -> Result<(), StoreError> {
         loop {
             match write(&**self.store.disk(), self.store.snap_dir()) {
-                Err(error) if error.is_disk_full() && self.store.spare_reserve() => {}
+                Err(error) if error.is_disk_full() && self.store.release_preallocation() => {}
                 done => return done,
             }
         }
@@ -458,8 +458,8 @@ impl Worker {
             return Ok(());
         };
         beside.syncing();
-        let synced = until_room(beside, || self.store.sync())?;
-        self.synced.ends_at(Some(zxid));
+        let synced = retry_while_disk_full(beside, || self.store.sync())?;
+        self.synced.set_last_zxid(Some(zxid));
         beside.synced(&synced, records, self.store.was_slow(&synced));
         done.push(DiskDone::Logged { zxid });
         Ok(())
@@ -467,7 +467,7 @@ impl Worker {
 
     fn reload(&mut self, done: &mut Vec<DiskDone>) -> Result<(), StoreError> {
         let loaded = load(&mut self.store, self.settings)?;
-        self.synced.ends_at(self.store.last_zxid());
+        self.synced.set_last_zxid(self.store.last_zxid());
         done.push(DiskDone::Reloaded {
             database: Box::new(loaded.database),
         });
@@ -491,7 +491,7 @@ fn load(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreEr
     }));
     let mut database = restoring.database;
     if found.zxid.0 < 0 {
-        database.distrust();
+        database.mark_untrusted();
     }
     Ok(Loaded {
         database,
@@ -501,9 +501,9 @@ fn load(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreEr
 }
 
 /// Initial state of a server that needs all data from others.
-fn without_data(settings: DatabaseSettings, damage: StoreError) -> Loaded {
+fn empty_state(settings: DatabaseSettings, damage: StoreError) -> Loaded {
     let mut database = settings.new_database();
-    database.distrust();
+    database.mark_untrusted();
     Loaded {
         database,
         found: Recovered {

@@ -15,7 +15,7 @@ use crate::ids::Zxid;
 pub const LEAST_RETAINED: usize = 3;
 
 /// Files that a purge would remove, oldest first: logs, then snapshots.
-pub fn plan(
+pub fn files_to_purge(
     disk: &dyn Disk,
     log_dir: &Path,
     snap_dir: &Path,
@@ -23,7 +23,7 @@ pub fn plan(
 ) -> Result<Vec<Named>, StoreError> {
     let list = |dir: &Path, prefix| {
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-        Ok::<_, StoreError>(names::sorted(dir, &entries, prefix))
+        Ok::<_, StoreError>(names::sorted_by_zxid(dir, &entries, prefix))
     };
     let snapshots = list(snap_dir, SNAPSHOT)?;
     let Some(least) = oldest_retained(disk, &snapshots, retain.max(LEAST_RETAINED))? else {
@@ -37,7 +37,7 @@ pub fn plan(
     Ok(files)
 }
 
-/// Removes the files that [`plan`] names. `each` is called with a file before it goes.
+/// Removes the files that [`files_to_purge`] names. `each` is called with a file before it goes.
 pub fn purge(
     disk: &dyn Disk,
     log_dir: &Path,
@@ -46,7 +46,7 @@ pub fn purge(
     each: &mut dyn FnMut(&Named),
 ) -> Result<Vec<PathBuf>, StoreError> {
     let mut removed = Vec::new();
-    for file in plan(disk, log_dir, snap_dir, retain)? {
+    for file in files_to_purge(disk, log_dir, snap_dir, retain)? {
         each(&file);
         disk.remove(&file.path)
             .map_err(StoreError::io("remove", &file.path))?;

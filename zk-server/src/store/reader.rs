@@ -11,7 +11,7 @@ use proto::zk::OpCode;
 use proto::zk::txn::TxnHeader;
 use simd_adler32::adler32;
 
-use super::disk::{Access, Disk, DiskFile, at_most};
+use super::disk::{Access, Disk, DiskFile, clamp_len};
 use super::error::StoreError;
 use super::record::HEADER_LEN;
 use super::txnlog::{END_MARK, FILE_HEADER_LEN, MAGIC, PREFIX_LEN};
@@ -112,7 +112,7 @@ impl LogReader {
         if len < FILE_HEADER_LEN as u64 {
             return Ok(Err(damage("the file header is cut off")));
         }
-        let header = reader.at(0, FILE_HEADER_LEN)?;
+        let header = reader.bytes_at(0, FILE_HEADER_LEN)?;
         if header.iter().all(|b| *b == 0) {
             return Ok(Err(damage("the file header was never written")));
         }
@@ -128,7 +128,7 @@ impl LogReader {
 
     /// Version and database id of the file header.
     pub fn file_header(&mut self) -> Result<(i32, i64), StoreError> {
-        let header = self.at(0, FILE_HEADER_LEN)?;
+        let header = self.bytes_at(0, FILE_HEADER_LEN)?;
         let mut version = [0; 4];
         let mut dbid = [0; 8];
         version.copy_from_slice(&header[4..8]);
@@ -142,7 +142,7 @@ impl LogReader {
         let damaged = |why| Ok(Step::Damaged(Damage { offset, why }));
         match self.parse(offset)? {
             Ok(Some(len)) => {
-                let bytes = self.at(offset + PREFIX_LEN as u64, len)?;
+                let bytes = self.bytes_at(offset + PREFIX_LEN as u64, len)?;
                 let Ok(header) = TxnHeader::from_bytes(bytes) else {
                     return damaged("the record is too short for a transaction");
                 };
@@ -150,7 +150,7 @@ impl LogReader {
                 self.offset = offset + (PREFIX_LEN + len + 1) as u64;
                 Ok(Step::Entry)
             }
-            Ok(None) if self.used_after(offset)? == offset => Ok(Step::End(offset)),
+            Ok(None) if self.end_of_nonzero(offset)? == offset => Ok(Step::End(offset)),
             Ok(None) => damaged("there is no record here, but there are bytes further on"),
             Err(why) => damaged(why),
         }
@@ -174,7 +174,7 @@ impl LogReader {
         if left < PREFIX_LEN as u64 {
             return Ok(Ok(None));
         }
-        let (crc, len) = read_prefix(self.at(offset, PREFIX_LEN)?);
+        let (crc, len) = read_prefix(self.bytes_at(offset, PREFIX_LEN)?);
         if len == 0 {
             return Ok(Ok(None));
         }
@@ -187,7 +187,7 @@ impl LogReader {
         if len < HEADER_LEN {
             return Ok(Err("the record is too short for a transaction"));
         }
-        let body = self.at(offset + PREFIX_LEN as u64, len + 1)?;
+        let body = self.bytes_at(offset + PREFIX_LEN as u64, len + 1)?;
         if body[len] != END_MARK {
             return Ok(Err("the record's end mark is missing"));
         }
@@ -198,14 +198,14 @@ impl LogReader {
     }
 
     /// Looks at everything behind a damaged place. `last_good` is the last transaction before it.
-    pub fn tail(&mut self, damage: Damage, last_good: Zxid) -> Result<Tail, StoreError> {
+    pub fn inspect_tail(&mut self, damage: Damage, last_good: Zxid) -> Result<Tail, StoreError> {
         let from = damage.offset;
-        let used = self.used_after(from)?;
+        let used = self.end_of_nonzero(from)?;
         let mut records_after = 0;
         let mut behind = used;
         let mut at = from + 1;
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
-            match self.resync(at, last_good)? {
+            match self.record_len_at(at, last_good)? {
                 Some(len) => {
                     if records_after == 0 {
                         // The zeros that it begins with may be those of a sector before it.
@@ -226,16 +226,16 @@ impl LogReader {
 
     /// Whether a whole record stood at the damaged place and has changed since: a power cut leaves sectors
     /// out, and never changes one. A part of a record is damaged, or its length, or its end mark.
-    pub fn was_whole(&mut self, damage: Damage, tail: &Tail) -> Result<bool, StoreError> {
+    pub fn was_record_complete(&mut self, damage: Damage, tail: &Tail) -> Result<bool, StoreError> {
         let body = damage.offset + PREFIX_LEN as u64;
         if body >= tail.used {
             return Ok(false);
         }
-        let (crc, len) = read_prefix(self.at(damage.offset, PREFIX_LEN)?);
+        let (crc, len) = read_prefix(self.bytes_at(damage.offset, PREFIX_LEN)?);
         let Ok(rest) = usize::try_from(tail.used - body) else {
             return Ok(false);
         };
-        let bytes = self.at(body, rest)?;
+        let bytes = self.bytes_at(body, rest)?;
         let sound = |bytes: &[u8]| u64::from(adler32(&bytes)) == crc;
         let claimed = usize::try_from(len).ok().filter(|&len| len < bytes.len());
         if let Some(len) = claimed.filter(|&len| len >= HEADER_LEN) {
@@ -250,8 +250,8 @@ impl LogReader {
     }
 
     /// The length of a record that begins exactly at `at`, if one does.
-    fn resync(&mut self, at: u64, last_good: Zxid) -> Result<Option<usize>, StoreError> {
-        let head = self.at(at, PREFIX_LEN + HEADER_LEN)?;
+    fn record_len_at(&mut self, at: u64, last_good: Zxid) -> Result<Option<usize>, StoreError> {
+        let head = self.bytes_at(at, PREFIX_LEN + HEADER_LEN)?;
         // cheap tests first: an adler32 is never 0 and has 32 bits
         if head[..4] != [0; 4] || head[4..8] == [0; 4] {
             return Ok(None);
@@ -268,11 +268,11 @@ impl LogReader {
     fn has_hole(&mut self, from: u64, to: u64) -> Result<bool, StoreError> {
         let mut at = from.next_multiple_of(SECTOR);
         let rest = (at.min(to) - from) as usize;
-        if rest as u64 > ZEROS && self.at(from, rest)?.iter().all(|b| *b == 0) {
+        if rest as u64 > ZEROS && self.bytes_at(from, rest)?.iter().all(|b| *b == 0) {
             return Ok(true);
         }
         while at + SECTOR <= to {
-            if self.at(at, SECTOR as usize)?.iter().all(|b| *b == 0) {
+            if self.bytes_at(at, SECTOR as usize)?.iter().all(|b| *b == 0) {
                 return Ok(true);
             }
             at += SECTOR;
@@ -281,12 +281,12 @@ impl LogReader {
     }
 
     /// The end of the last non-zero byte after `from`, or `from` if all are zero.
-    fn used_after(&mut self, from: u64) -> Result<u64, StoreError> {
+    fn end_of_nonzero(&mut self, from: u64) -> Result<u64, StoreError> {
         let mut used = from;
         let mut at = from;
         while at < self.len {
-            let n = at_most(CHUNK, self.len - at);
-            let bytes = self.at(at, n)?;
+            let n = clamp_len(CHUNK, self.len - at);
+            let bytes = self.bytes_at(at, n)?;
             // Most of it was reserved and never written: compared as a whole, which is much faster than byte by byte.
             let zeros = bytes[0] == 0 && bytes[1..] == bytes[..n - 1];
             if !zeros {
@@ -299,10 +299,10 @@ impl LogReader {
     }
 
     /// `n` bytes from `offset` on, all of them within the file.
-    fn at(&mut self, offset: u64, n: usize) -> Result<&[u8], StoreError> {
+    fn bytes_at(&mut self, offset: u64, n: usize) -> Result<&[u8], StoreError> {
         let end = offset + n as u64;
         if offset < self.buf_at || end > self.buf_at + self.buf_len as u64 {
-            let want = at_most(n.max(CHUNK), self.len - offset);
+            let want = clamp_len(n.max(CHUNK), self.len - offset);
             if self.buf.len() < want {
                 self.buf.resize(want, 0);
             }

@@ -88,14 +88,14 @@ impl Recovery<'_> {
             self.make_durable()?;
             return Ok(self.found);
         }
-        if !self.logs()?.is_empty() {
+        if !self.list_logs()?.is_empty() {
             if !self.rules.trust_empty_snapshot {
                 return Err(StoreError::LogsWithoutSnapshot {
                     dir: self.log_dir.to_owned(),
                     snap_dir: self.snap_dir.to_owned(),
                 });
             }
-            self.note(
+            self.add_note(
                 "No snapshot found, but there are log entries. This should only be allowed during \
                  upgrading (snapshot.trust.empty is set)"
                     .to_owned(),
@@ -112,7 +112,7 @@ impl Recovery<'_> {
             let written = self.snapshots.write(&*replay.image().0)?;
             self.found.snapshot = Some(written.path);
         } else {
-            self.note("the data folder is empty, and db.autocreate is false".to_owned());
+            self.add_note("the data folder is empty, and db.autocreate is false".to_owned());
             self.found.zxid = Zxid(-1);
         }
         Ok(self.found)
@@ -121,11 +121,11 @@ impl Recovery<'_> {
     /// Syncs the files, as a process that ended before its sync may have left data in the system's
     /// memory only: from here on it counts as logged. Older logs were synced when the next one began.
     fn make_durable(&self) -> Result<(), StoreError> {
-        if mutants::is(Mutant::TrustUnsyncedLog) {
+        if mutants::is_active(Mutant::TrustUnsyncedLog) {
             return Ok(());
         }
-        reserve::give_back(self.disk, self.log_dir)?;
-        if let Some(newest) = self.logs()?.last() {
+        reserve::trim_preallocation(self.disk, self.log_dir)?;
+        if let Some(newest) = self.list_logs()?.last() {
             let path = &newest.path;
             let open = self.disk.open(path, Access::ReadWrite);
             let mut file = open.map_err(StoreError::io("open", path))?;
@@ -143,16 +143,16 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    fn note(&mut self, note: String) {
+    fn add_note(&mut self, note: String) {
         self.found.notes.push(note);
     }
 
-    fn logs(&self) -> Result<Vec<Named>, StoreError> {
+    fn list_logs(&self) -> Result<Vec<Named>, StoreError> {
         let entries = self
             .disk
             .list(self.log_dir)
             .map_err(StoreError::io("list", self.log_dir))?;
-        Ok(names::sorted(self.log_dir, &entries, LOG))
+        Ok(names::sorted_by_zxid(self.log_dir, &entries, LOG))
     }
 
     fn remove_unfinished(&self) -> Result<(), StoreError> {
@@ -180,7 +180,7 @@ impl Recovery<'_> {
             };
             let path = dir.join(entry.name);
             finish(self.disk, self.log_dir, &path)?;
-            self.note(format!("finished what {} had begun", path.display()));
+            self.add_note(format!("finished what {} had begun", path.display()));
         }
         Ok(())
     }
@@ -219,9 +219,14 @@ impl Recovery<'_> {
                 Ok(loaded) => {
                     for (file, why) in &broken {
                         let path = file.path.display();
-                        self.note(format!("{path} was passed over: {why}"));
+                        self.add_note(format!("{path} was passed over: {why}"));
                     }
-                    damaged_snapshots::must_reach(self.disk, self.log_dir, &broken, loaded.zxid)?;
+                    damaged_snapshots::check_logs_cover(
+                        self.disk,
+                        self.log_dir,
+                        &broken,
+                        loaded.zxid,
+                    )?;
                     return Ok(Some((loaded, file.path)));
                 }
                 Err(why) => broken.push((file, why)),
@@ -230,14 +235,14 @@ impl Recovery<'_> {
         replay.begin_new();
         match broken.first() {
             // A server that died while it wrote its first snapshot had acknowledged nothing.
-            Some((file, why)) if file.zxid > Zxid(0) || !self.logs()?.is_empty() => {
-                Err(damaged_snapshots::all(self.disk, self.log_dir, file, why)?)
-            }
+            Some((file, why)) if file.zxid > Zxid(0) || !self.list_logs()?.is_empty() => Err(
+                damaged_snapshots::all_damaged_error(self.disk, self.log_dir, file, why)?,
+            ),
             Some(_) => {
                 for (file, why) in &broken {
                     let kept = cut::set_aside_file(self.disk, &file.path)?;
                     let (path, kept) = (file.path.display(), kept.display());
-                    self.note(format!("{path} was moved to {kept}: {why}"));
+                    self.add_note(format!("{path} was moved to {kept}: {why}"));
                 }
                 Ok(None)
             }
@@ -286,7 +291,11 @@ impl Recovery<'_> {
 
     /// A log that was begun and never written to stands where the next one will be made.
     fn remove_empty_logs(&self) -> Result<(), StoreError> {
-        for file in self.logs()?.iter().filter(|f| f.zxid > self.found.zxid) {
+        for file in self
+            .list_logs()?
+            .iter()
+            .filter(|f| f.zxid > self.found.zxid)
+        {
             let Ok(mut reader) = LogReader::open(self.disk, &file.path)? else {
                 continue;
             };
@@ -301,12 +310,12 @@ impl Recovery<'_> {
 
     fn repair(&mut self, damaged: DamagedFile) -> Result<(), StoreError> {
         let (path, offset) = (&damaged.file.path, damaged.damage.offset);
-        let tail = self.look_behind(&damaged)?;
+        let tail = self.inspect_tail(&damaged)?;
         let torn = tail.records_after == 0 || tail.hole;
         if !damaged.newest || !torn {
-            return Err(refusal(&damaged));
+            return Err(damaged_log_error(&damaged));
         }
-        let kept = cut::set_aside(self.disk, path, offset, tail.used)?;
+        let kept = cut::cut_damaged_tail(self.disk, path, offset, tail.used)?;
         let kept = kept.map_or("nothing was in it".to_owned(), |kept| {
             format!("a copy is in {}", kept.display())
         });
@@ -320,7 +329,7 @@ impl Recovery<'_> {
         } else {
             ""
         };
-        self.note(format!(
+        self.add_note(format!(
             "the torn end of {} was cut off at offset {offset} ({}){after}; {kept}; the last \
              transaction is 0x{:x}{doubt}",
             path.display(),
@@ -330,10 +339,10 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    fn look_behind(&self, damaged: &DamagedFile) -> Result<Tail, StoreError> {
+    fn inspect_tail(&self, damaged: &DamagedFile) -> Result<Tail, StoreError> {
         let path = &damaged.file.path;
         if let Ok(mut reader) = LogReader::open(self.disk, path)? {
-            return reader.tail(damaged.damage, damaged.last_good);
+            return reader.inspect_tail(damaged.damage, damaged.last_good);
         }
         // Without a header: cut short or never written is a power cut, other bytes are not.
         let file = self
@@ -367,7 +376,7 @@ fn write_again(file: &mut dyn DiskFile) -> io::Result<()> {
     }
 }
 
-fn refusal(damaged: &DamagedFile) -> StoreError {
+fn damaged_log_error(damaged: &DamagedFile) -> StoreError {
     let path = damaged.file.path.display();
     let later = if damaged.newest {
         ""

@@ -41,7 +41,7 @@ pub(super) fn can_mend(
 }
 
 /// The epochs of a server whose transactions can't show any.
-pub(super) fn epochs(disk: &dyn Disk, snap_dir: &Path) -> Result<Epochs, StoreError> {
+pub(super) fn read_epochs(disk: &dyn Disk, snap_dir: &Path) -> Result<Epochs, StoreError> {
     let accepted = epochs::read(disk, snap_dir, Epoch::Accepted)?.unwrap_or_default();
     let current = epochs::read(disk, snap_dir, Epoch::Current)?;
     Ok(Epochs {
@@ -73,7 +73,7 @@ pub(super) fn set_all_aside(
 ) -> Result<(), StoreError> {
     for (dir, prefix) in [(log_dir, LOG), (snap_dir, SNAPSHOT)] {
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-        for file in names::sorted(dir, &entries, prefix) {
+        for file in names::sorted_by_zxid(dir, &entries, prefix) {
             cut::set_aside_file(disk, &file.path)?;
         }
     }

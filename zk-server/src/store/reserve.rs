@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use super::disk::{Access, Disk, DiskFile, at_most};
+use super::disk::{Access, Disk, DiskFile, clamp_len};
 use super::error::StoreError;
 use super::names::{self, LOG};
 use super::txnlog::END_MARK;
@@ -14,9 +14,9 @@ const CHUNK: usize = 1 << 20;
 /// Shortens the logs of a folder to their last record. Syncs none: the caller syncs the newest one and knows what a failed
 /// sync means, and a shortening that a power cut takes back is repeated. Nothing may be writing them. Java's servers read such
 /// logs too; one without a record stays as it is, because these do not start with it when it is empty.
-pub(super) fn give_back(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
+pub(super) fn trim_preallocation(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
     let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-    for log in names::sorted(dir, &entries, LOG) {
+    for log in names::sorted_by_zxid(dir, &entries, LOG) {
         let path = &log.path;
         let file = disk.open(path, Access::Read);
         let end = file.and_then(|file| end_of_records(&*file));
@@ -40,10 +40,10 @@ fn end_of_records(file: &dyn DiskFile) -> io::Result<Option<u64>> {
     if last != [0] {
         return Ok(None);
     }
-    let mut bytes = vec![0; at_most(CHUNK, len)];
+    let mut bytes = vec![0; clamp_len(CHUNK, len)];
     let mut end = len;
     while end > 0 {
-        let part = at_most(CHUNK, end);
+        let part = clamp_len(CHUNK, end);
         let start = end - part as u64;
         let read = file.read_at(&mut bytes[..part], start)?;
         if let Some(at) = bytes[..read].iter().rposition(|byte| *byte != 0) {
@@ -74,7 +74,7 @@ mod tests {
         log("snapshot.6", b"B", 100);
         let length = |name: &str| std::fs::metadata(dir.path().join(name)).unwrap().len();
         for _ in 0..2 {
-            give_back(&RealDisk, dir.path()).unwrap();
+            trim_preallocation(&RealDisk, dir.path()).unwrap();
             let files = ["log.1", "log.2", "log.3", "log.4", "log.5", "snapshot.6"];
             assert_eq!(files.map(length), [16, 16, 116, 100, 0, 101]);
         }

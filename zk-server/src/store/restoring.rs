@@ -22,16 +22,16 @@ pub struct DatabaseSettings {
 impl DatabaseSettings {
     /// One for a snapshot to fill.
     pub fn for_snapshot(&self) -> Database {
-        self.with(Database::for_snapshot(self.types, self.digest))
+        self.configure(Database::for_snapshot(self.types, self.digest))
     }
 
     /// Creates the database of a new server.
     pub fn new_database(&self) -> Database {
-        self.with(Database::new(self.types, self.digest))
+        self.configure(Database::new(self.types, self.digest))
     }
 
-    fn with(&self, mut database: Database) -> Database {
-        database.committed_mut().keep(self.commit_log);
+    fn configure(&self, mut database: Database) -> Database {
+        database.committed_mut().set_limit(self.commit_log);
         database
     }
 }
@@ -68,10 +68,12 @@ impl Replay for Restoring {
     }
 
     fn loaded(&mut self, zxid: Zxid) -> Result<(), String> {
-        if !self.database.loaded(zxid) {
+        if !self.database.finish_load(zxid) {
             self.mismatches.push(zxid);
         }
-        self.database.committed_mut().keep(self.settings.commit_log);
+        self.database
+            .committed_mut()
+            .set_limit(self.settings.commit_log);
         Ok(())
     }
 

@@ -48,7 +48,7 @@ impl<'d> LogScan<'d> {
     /// Everything after `after` that the folder holds.
     pub fn new(disk: &'d dyn Disk, dir: &Path, after: Zxid) -> Result<Self, StoreError> {
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
-        let logs = names::sorted(dir, &entries, LOG);
+        let logs = names::sorted_by_zxid(dir, &entries, LOG);
         Ok(Self {
             disk,
             files: names::logs_after(&logs, after).to_vec(),
@@ -100,14 +100,14 @@ impl<'d> LogScan<'d> {
             };
             match step {
                 Step::Entry => {
-                    if self.arrive() {
+                    if self.accept_record() {
                         return Ok(ScanStep::Entry);
                     }
                 }
                 Step::End(_) => self.reader = None,
                 Step::Damaged(damage) => {
                     let reader = self.reader.take();
-                    if let Some(found) = self.judge(damage, reader)? {
+                    if let Some(found) = self.classify_damage(damage, reader)? {
                         return Ok(ScanStep::Damaged(found));
                     }
                 }
@@ -116,7 +116,7 @@ impl<'d> LogScan<'d> {
     }
 
     /// Takes note of the record; false when it is not new.
-    fn arrive(&mut self) -> bool {
+    fn accept_record(&mut self) -> bool {
         let Some(reader) = &self.reader else {
             return false;
         };
@@ -126,7 +126,7 @@ impl<'d> LogScan<'d> {
             self.skipped += 1;
             return false;
         }
-        if !follows(self.last, zxid) {
+        if !is_successor(self.last, zxid) {
             self.gaps.push((self.last, zxid));
         }
         self.last = zxid;
@@ -136,7 +136,7 @@ impl<'d> LogScan<'d> {
     /// A server that crashed leaves a torn end and continues in a new file. If that file follows without a gap, nothing is
     /// missing. Where it begins a new epoch, whole records behind the damage are the ones that would be missing, and so is
     /// one that was whole before it was damaged.
-    fn judge(
+    fn classify_damage(
         &self,
         damage: Damage,
         reader: Option<LogReader>,
@@ -145,10 +145,11 @@ impl<'d> LogScan<'d> {
         let following = self.files.get(self.next).map(|f| f.zxid);
         let missing = match following {
             Some(next) if next <= self.last || next.0 == self.last.0 + 1 => false,
-            Some(next) if follows(self.last, next) => match reader {
+            Some(next) if is_successor(self.last, next) => match reader {
                 Some(mut reader) => {
-                    let tail = reader.tail(damage, self.last)?;
-                    let whole = tail.records_after > 0 || reader.was_whole(damage, &tail)?;
+                    let tail = reader.inspect_tail(damage, self.last)?;
+                    let whole =
+                        tail.records_after > 0 || reader.was_record_complete(damage, &tail)?;
                     whole && !tail.hole
                 }
                 // No acknowledged record follows a header that was never written.
@@ -166,7 +167,7 @@ impl<'d> LogScan<'d> {
 }
 
 /// Whether nothing can be missing between the two: the next of the epoch, or a newer epoch.
-fn follows(last: Zxid, next: Zxid) -> bool {
+fn is_successor(last: Zxid, next: Zxid) -> bool {
     next.0 == last.0 + 1 || next.0 >> 32 > last.0 >> 32
 }
 
@@ -217,7 +218,7 @@ pub fn records_from(
     let skipped = |zxid: Zxid| {
         zxid > after && zxid < scan.last && records.binary_search_by_key(&zxid, |r| r.0).is_err()
     };
-    let mut snapshots = names::sorted(snap_dir, &entries, SNAPSHOT).into_iter();
+    let mut snapshots = names::sorted_by_zxid(snap_dir, &entries, SNAPSHOT).into_iter();
     let missing = scan.gaps.iter().any(|&(_, next)| next > after);
     if missing || snapshots.any(|f| skipped(f.zxid)) {
         records.clear();

@@ -80,7 +80,7 @@ impl SnapshotUpload {
 
     /// `expected`: how many bytes are announced.
     pub fn begin(&self, expected: Option<u64>) -> Result<Incoming, SnapshotUploadError> {
-        self.look_for_space(expected.unwrap_or(0))?;
+        self.check_free_space(expected.unwrap_or(0))?;
         let name = self.names.fetch_add(1, Ordering::Relaxed);
         let path = self.dir.join(format!("{WRITING}restore.{name}"));
         let file = self.disk.create(&path);
@@ -93,7 +93,7 @@ impl SnapshotUpload {
         })
     }
 
-    fn look_for_space(&self, wanted: u64) -> Result<(), SnapshotUploadError> {
+    fn check_free_space(&self, wanted: u64) -> Result<(), SnapshotUploadError> {
         let free = self.disk.free_space(&self.dir);
         let free = free.map_err(StoreError::io("look at the space of", &self.dir))?;
         if free < wanted.saturating_add(RESERVE) {
@@ -108,7 +108,7 @@ impl Incoming {
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotUploadError> {
         if self.len - self.looked_at >= LOOK_EVERY {
             self.looked_at = self.len;
-            self.intake.look_for_space(0)?;
+            self.intake.check_free_space(0)?;
         }
         let written = self.file.write_at(bytes, self.len);
         written.map_err(StoreError::io("write to", &self.path))?;
@@ -157,10 +157,10 @@ impl Incoming {
             let why = format!("no server can go on from its zxid 0x{:x}", zxid.0);
             return Err(SnapshotUploadError::NoSnapshot(why));
         }
-        let same_digest = database.loaded(zxid);
+        let same_digest = database.finish_load(zxid);
         database
             .committed_mut()
-            .keep(self.intake.settings.commit_log);
+            .set_limit(self.intake.settings.commit_log);
         Ok(Received {
             database,
             zxid,

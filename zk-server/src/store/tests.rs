@@ -147,7 +147,7 @@ fn a_flipped_bit_before_good_records_stops_the_start_until_given_up() {
         assert!(text.contains(part), "{text}");
     }
     assert_eq!(fs::read(&path).unwrap(), bytes, "a refusal changes nothing");
-    let done = cut::give_up(&RealDisk, &path).unwrap();
+    let done = cut::discard_from_damage(&RealDisk, &path).unwrap();
     assert_eq!((done.kept_records, done.last_good), (1, Some(Zxid(1))));
     assert_eq!(start(dir.path()).unwrap().1.applied, [1]);
     assert_eq!(kept(&dir).len(), 1);
@@ -217,7 +217,13 @@ fn damage_in_an_older_log_counts_only_when_something_is_missing() {
             ..
         }
     ));
-    assert_eq!(cut::give_up(&RealDisk, &path).unwrap().copies.len(), 2);
+    assert_eq!(
+        cut::discard_from_damage(&RealDisk, &path)
+            .unwrap()
+            .copies
+            .len(),
+        2
+    );
     assert_eq!(start(dir.path()).unwrap().1.applied, [1, 2]);
 }
 
@@ -313,7 +319,7 @@ fn a_damaged_snapshot_that_the_log_does_not_reach_is_named_with_the_way_back() {
     let (mut store, ..) = start(dir.path()).unwrap();
     // What a leader sent, and what came after it.
     store.snapshots().write(&Model::at(9, 1000)).unwrap();
-    store.install(&Model::at(9, 1000).image()).unwrap();
+    store.install_snapshot(&Model::at(9, 1000).image()).unwrap();
     store.append(Zxid(10), &record(10, 9)).unwrap();
     store.close().unwrap();
     assert_eq!(start(dir.path()).unwrap().1.applied, [10]);

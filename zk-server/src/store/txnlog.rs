@@ -74,7 +74,7 @@ struct OpenLog {
 impl OpenLog {
     /// Takes away what was not acknowledged, and the room that was reserved. What has failed already is the
     /// error that matters.
-    fn cut_back(&mut self) {
+    fn drop_unsynced(&mut self) {
         let _ = self.file.set_len(self.position - self.unsynced);
     }
 }
@@ -132,7 +132,7 @@ impl TxnLog {
         push_record(&mut self.batch, record);
         self.last = Some(zxid);
         if self.batch.len() >= WRITE_OUT && !self.lacks_room {
-            match self.write_out() {
+            match self.write_batch() {
                 // The sync reports it.
                 Err(error) if error.is_disk_full() => {}
                 done => done?,
@@ -142,7 +142,7 @@ impl TxnLog {
     }
 
     /// Gives back a part of the space that is reserved for records. Returns false if no space is reserved.
-    pub fn spare_reserve(&mut self) -> bool {
+    pub fn release_preallocation(&mut self) -> bool {
         let Some(log) = &mut self.current else {
             return false;
         };
@@ -157,7 +157,7 @@ impl TxnLog {
     /// Makes everything appended durable.
     pub fn sync(&mut self) -> Result<Synced, StoreError> {
         self.check()?;
-        self.write_out()?;
+        self.write_batch()?;
         if let Some(mut log) = self.current.take() {
             self.sync_file(&mut log)?;
             let limit = self.options.size_limit;
@@ -179,10 +179,10 @@ impl TxnLog {
     /// power cut must never follow one that lost its end.
     pub fn roll(&mut self) -> Result<(), StoreError> {
         self.check()?;
-        self.write_out()?;
+        self.write_batch()?;
         if let Some(mut log) = self.current.take() {
             self.sync_file(&mut log)?;
-            self.trim(log)?;
+            self.trim_preallocation(log)?;
         }
         Ok(())
     }
@@ -200,14 +200,14 @@ impl TxnLog {
         }
     }
 
-    fn fail(&mut self, op: &'static str, path: &Path, source: io::Error) -> StoreError {
+    fn poison(&mut self, op: &'static str, path: &Path, source: io::Error) -> StoreError {
         let error = StoreError::io(op, path)(source);
         self.failed = Some(error.to_string());
         error
     }
 
     /// Hands the batch to the file with one write call. After [`StoreError::is_disk_full`] it can be called again.
-    fn write_out(&mut self) -> Result<(), StoreError> {
+    fn write_batch(&mut self) -> Result<(), StoreError> {
         let Some(first) = self.batch_first else {
             return Ok(());
         };
@@ -225,16 +225,16 @@ impl TxnLog {
         let size = padded_size(log.position, end, log.size, self.options.pre_alloc);
         if size > log.size {
             if let Err(e) = log.file.allocate(size) {
-                return Err(self.not_written(log, "reserve space for", e));
+                return Err(self.undo_failed_write(log, "reserve space for", e));
             }
             log.size = size;
         }
         if let Err(e) = log.file.write_at(&self.batch, log.position) {
-            return Err(self.not_written(log, "write to", e));
+            return Err(self.undo_failed_write(log, "write to", e));
         }
         if let Some(writing) = &log.writing {
             if let Err(e) = self.disk.rename(writing, &log.path) {
-                return Err(self.not_written(log, "rename", e));
+                return Err(self.undo_failed_write(log, "rename", e));
             }
             log.writing = None;
         }
@@ -251,7 +251,12 @@ impl TxnLog {
 
     /// Takes away what is there of the batch: half of a record would have to be kept for an operator, on a disk
     /// that may be full.
-    fn not_written(&mut self, mut log: OpenLog, op: &'static str, source: io::Error) -> StoreError {
+    fn undo_failed_write(
+        &mut self,
+        mut log: OpenLog,
+        op: &'static str,
+        source: io::Error,
+    ) -> StoreError {
         if is_disk_full(&source) && log.file.set_len(log.position).is_ok() {
             let error = StoreError::io(op, &log.path)(source);
             if log.position == 0 {
@@ -262,8 +267,8 @@ impl TxnLog {
             self.lacks_room = true;
             return error;
         }
-        log.cut_back();
-        self.fail(op, &log.path, source)
+        log.drop_unsynced();
+        self.poison(op, &log.path, source)
     }
 
     fn create(&mut self, first: Zxid) -> Result<OpenLog, StoreError> {
@@ -286,12 +291,12 @@ impl TxnLog {
                 unsynced: 0,
             }),
             Err(e) if is_disk_full(&e) => Err(StoreError::io("create", &path)(e)),
-            Err(e) => Err(self.fail("create", &path, e)),
+            Err(e) => Err(self.poison("create", &path, e)),
         }
     }
 
     fn sync_file(&mut self, log: &mut OpenLog) -> Result<(), StoreError> {
-        if log.unsynced == 0 || !self.options.force_sync || mutants::is(Mutant::SkipSync) {
+        if log.unsynced == 0 || !self.options.force_sync || mutants::is_active(Mutant::SkipSync) {
             log.unsynced = 0;
             return Ok(());
         }
@@ -300,17 +305,17 @@ impl TxnLog {
             Err(e) => {
                 // What the device has refused may stay in memory as if it were written, and the next start
                 // would read it, sync with success, and count on it. It was never acknowledged.
-                if !mutants::is(Mutant::KeepAfterFailedSync) {
-                    log.cut_back();
+                if !mutants::is_active(Mutant::KeepAfterFailedSync) {
+                    log.drop_unsynced();
                 }
-                return Err(self.fail("sync", &log.path, e));
+                return Err(self.poison("sync", &log.path, e));
             }
         }
         // A file whose name is lost is lost: its first sync covers the folder.
         if !log.name_synced {
             if let Err(e) = self.disk.sync_dir(&self.dir) {
                 let dir = self.dir.clone();
-                return Err(self.fail("sync", &dir, e));
+                return Err(self.poison("sync", &dir, e));
             }
             log.name_synced = true;
         }
@@ -320,10 +325,10 @@ impl TxnLog {
     }
 
     /// Gives back what was reserved past the last record of a complete file.
-    fn trim(&mut self, mut log: OpenLog) -> Result<(), StoreError> {
+    fn trim_preallocation(&mut self, mut log: OpenLog) -> Result<(), StoreError> {
         if log.size > log.position {
             if let Err(e) = log.file.set_len(log.position) {
-                return Err(self.fail("shorten", &log.path, e));
+                return Err(self.poison("shorten", &log.path, e));
             }
         }
         Ok(())

@@ -52,7 +52,7 @@ const STEP_MS: i64 = 1000;
 
 impl Steps {
     /// Change of wall time against monotonic time since the last look.
-    fn look(&mut self, now: Now) -> Option<i64> {
+    fn detect_jump(&mut self, now: Now) -> Option<i64> {
         let last = self.last.replace(now)?;
         let passed = now.mono_us.saturating_sub(last.mono_us) / 1000;
         let step = now.wall_ms - last.wall_ms - i64::try_from(passed).unwrap_or(i64::MAX);
@@ -61,7 +61,7 @@ impl Steps {
 }
 
 /// Logs jumps of the wall clock. Never returns.
-pub(super) async fn watch(clock: Clock) {
+pub(super) async fn log_clock_jumps(clock: Clock) {
     let mut steps = Steps::default();
     let mut every = tokio::time::interval(Duration::from_secs(1));
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -72,7 +72,7 @@ pub(super) async fn watch(clock: Clock) {
         if clock.now().mono_us - now.mono_us > 100_000 {
             continue;
         }
-        if let Some(step) = steps.look(now) {
+        if let Some(step) = steps.detect_jump(now) {
             tracing::warn!(
                 "The clock of this machine jumped by {}{} ms (it was set, or the machine slept). Sessions \
                  do not go by it and live on; times of znodes, and with them TTLs, follow it. Keep the \
@@ -100,7 +100,7 @@ mod tests {
     fn a_jump_is_distinguished_from_time_that_passes() {
         let mut steps = Steps::default();
         let mut at = |mono_s: u64, wall_s: i64| {
-            steps.look(Now {
+            steps.detect_jump(Now {
                 mono_us: mono_s * 1_000_000,
                 wall_ms: wall_s * 1000,
             })

@@ -5,7 +5,7 @@ use proto::quorum::{QuorumConfig, QuorumServer};
 
 /// The first line in which they differ, ours against theirs. A server may know itself as 0.0.0.0, and others by names
 /// and ports of their own (NAT, tunnels, proxies): ports are compared where both have the same hosts.
-pub(super) fn difference(ours: &QuorumConfig, theirs: &QuorumConfig) -> Option<String> {
+pub(super) fn first_difference(ours: &QuorumConfig, theirs: &QuorumConfig) -> Option<String> {
     for server in &ours.servers {
         let id = server.id;
         match theirs.server(id) {
@@ -60,7 +60,7 @@ mod tests {
     }
 
     fn against(theirs: &str) -> Option<String> {
-        difference(&config(OURS), &config(theirs))
+        first_difference(&config(OURS), &config(theirs))
     }
 
     #[test]

@@ -94,7 +94,12 @@ impl Core {
     }
 
     /// A member of an ensemble.
-    pub fn member(peer: Peer, ensemble: Arc<Ensemble>, clock: Clock, log: Arc<LogQueue>) -> Self {
+    pub fn for_member(
+        peer: Peer,
+        ensemble: Arc<Ensemble>,
+        clock: Clock,
+        log: Arc<LogQueue>,
+    ) -> Self {
         Self::with_machine(Machine::Member(Box::new(peer)), Some(ensemble), clock, log)
     }
 
@@ -139,7 +144,7 @@ impl Core {
     }
 
     /// Looks into the server, if one runs; for four-letter words, administration and metrics.
-    pub fn with<T>(&self, look: impl FnOnce(&mut Server) -> T) -> Option<T> {
+    pub fn with_server<T>(&self, look: impl FnOnce(&mut Server) -> T) -> Option<T> {
         match &mut self.lock().machine {
             Machine::Alone(server) => Some(look(server)),
             Machine::Member(peer) => peer.server_mut().map(look),
@@ -155,7 +160,7 @@ impl Core {
             Machine::Alone(server) => server.refuse_growth(is_full),
             Machine::Member(_) => {
                 drop(state);
-                self.peer(PeerInput::DiskSpace { is_full });
+                self.handle_peer_input(PeerInput::DiskSpace { is_full });
             }
             Machine::Restoring(_) | Machine::Idle => {}
         }
@@ -208,31 +213,31 @@ impl Core {
     }
 
     /// Whole frames of one socket read.
-    pub fn frames(&self, conn: ConnId, frames: Bytes) {
-        self.feed(Input::Frames { conn, frames });
+    pub fn handle_frames(&self, conn: ConnId, frames: Bytes) {
+        self.feed_input(Input::Frames { conn, frames });
     }
 
     /// The first frames of a client that has shown a certificate with this subject.
-    pub fn certified_frames(&self, conn: ConnId, subject: String, frames: Bytes) {
+    pub fn handle_certified_frames(&self, conn: ConnId, subject: String, frames: Bytes) {
         let mut after = AfterUnlock::default();
         {
             let mut state = self.lock();
             let now = self.clock.now();
-            self.step(
+            self.step_server(
                 &mut state,
                 now,
                 Input::Certified { conn, subject },
                 &mut after,
             );
-            self.step(&mut state, now, Input::Frames { conn, frames }, &mut after);
-            self.settle(&mut state, now, &mut after);
+            self.step_server(&mut state, now, Input::Frames { conn, frames }, &mut after);
+            self.finish_inputs(&mut state, now, &mut after);
         }
         self.finish(after);
     }
 
     /// Few bytes wait to be written to a connection that the core had choked.
-    pub fn drained(&self, conn: ConnId) {
-        self.feed(Input::Drained { conn });
+    pub fn on_drained(&self, conn: ConnId) {
+        self.feed_input(Input::Drained { conn });
     }
 
     pub fn disconnect(&self, conn: ConnId) {
@@ -262,9 +267,9 @@ impl Core {
             if let Machine::Member(_) = state.machine {
                 let now = self.clock.now();
                 self.step_peer(&mut state, now, PeerInput::Restore { database }, &mut after);
-                self.settle(&mut state, now, &mut after);
+                self.finish_inputs(&mut state, now, &mut after);
             } else {
-                self.restore_alone(&mut state, database, &mut after);
+                self.restore_standalone(&mut state, database, &mut after);
             }
         }
         self.finish(after);
@@ -272,7 +277,7 @@ impl Core {
     }
 
     /// The zxids go on behind those that were given, as in Java: none of them gets a second meaning.
-    fn restore_alone(
+    fn restore_standalone(
         &self,
         state: &mut State,
         mut database: Box<Database>,
@@ -284,22 +289,23 @@ impl Core {
                     let settings = server.settings().clone();
                     let last = server.last_assigned();
                     let mut outputs = Vec::new();
-                    let stats = server.retire(&mut outputs).stats.of_next_role();
+                    let stats = server.retire(&mut outputs).stats.for_next_role();
                     (settings, last, stats, outputs)
                 }
                 machine => {
                     state.machine = machine;
                     let why = "another snapshot is being restored".to_owned();
-                    return state.restored(Err(why));
+                    return state.finish_restore(Err(why));
                 }
             };
         for output in outputs.drain(..) {
-            self.carry_out(state, output, after);
+            self.apply_output(state, output, after);
         }
         if database.last_zxid() <= last {
             database.continue_at(Zxid(last.0 + 1));
         }
-        self.log.disk(DiskOrder::SaveSnapshot(database.image()));
+        self.log
+            .push_disk_order(DiskOrder::SaveSnapshot(database.image()));
         after.logged = true;
         state.machine = Machine::Restoring(Box::new((settings, *database, stats)));
     }
@@ -313,7 +319,7 @@ impl Core {
                 server.set_stats(stats);
                 server.refuse_growth(state.is_disk_full);
                 state.machine = Machine::Alone(Box::new(server));
-                state.restored(Ok(()));
+                state.finish_restore(Ok(()));
                 self.rearm.notify_one();
             }
             machine => state.machine = machine,
@@ -321,7 +327,7 @@ impl Core {
     }
 
     /// Applies the results of the log thread.
-    pub fn disk(&self, done: impl IntoIterator<Item = DiskDone>) {
+    pub fn handle_disk_results(&self, done: impl IntoIterator<Item = DiskDone>) {
         let mut after = AfterUnlock::default();
         {
             let mut state = self.lock();
@@ -329,32 +335,32 @@ impl Core {
             for done in done {
                 self.handle_done(&mut state, now, done, &mut after);
             }
-            self.settle(&mut state, now, &mut after);
+            self.finish_inputs(&mut state, now, &mut after);
         }
         self.finish(after);
     }
 
     /// Gives the core an input and does what it asks for.
-    pub fn feed(&self, input: Input) {
+    pub fn feed_input(&self, input: Input) {
         let mut after = AfterUnlock::default();
         self.handle(&mut self.lock(), input, &mut after);
         self.finish(after);
     }
 
     /// Something for the member of an ensemble, from other servers.
-    pub fn peer(&self, input: PeerInput) {
+    pub fn handle_peer_input(&self, input: PeerInput) {
         let mut after = AfterUnlock::default();
         {
             let mut state = self.lock();
             let now = self.clock.now();
             self.step_peer(&mut state, now, input, &mut after);
-            self.settle(&mut state, now, &mut after);
+            self.finish_inputs(&mut state, now, &mut after);
         }
         self.finish(after);
     }
 
     /// Packets of one socket read.
-    pub fn packets(&self, link: LinkId, packets: impl IntoIterator<Item = QuorumPacket>) {
+    pub fn handle_packets(&self, link: LinkId, packets: impl IntoIterator<Item = QuorumPacket>) {
         let mut after = AfterUnlock::default();
         {
             let mut state = self.lock();
@@ -363,24 +369,24 @@ impl Core {
                 let input = PeerInput::Packet { link, packet };
                 self.step_peer(&mut state, now, input, &mut after);
             }
-            self.settle(&mut state, now, &mut after);
+            self.finish_inputs(&mut state, now, &mut after);
         }
         self.finish(after);
     }
 
     fn handle(&self, state: &mut State, input: Input, after: &mut AfterUnlock) {
         let now = self.clock.now();
-        self.step(state, now, input, after);
-        self.settle(state, now, after);
+        self.step_server(state, now, input, after);
+        self.finish_inputs(state, now, after);
     }
 
-    /// One of the inputs that come together; [`Self::settle`] follows the last one.
-    fn step(&self, state: &mut State, now: Now, input: Input, after: &mut AfterUnlock) {
+    /// One of the inputs that come together; [`Self::finish_inputs`] follows the last one.
+    fn step_server(&self, state: &mut State, now: Now, input: Input, after: &mut AfterUnlock) {
         let Machine::Alone(server) = &mut state.machine else {
             match input {
                 // come again when there is a server
                 Input::Connected { conn, .. } if !matches!(state.machine, Machine::Member(_)) => {
-                    self.carry_out(state, Output::Close { conn }, after);
+                    self.apply_output(state, Output::Close { conn }, after);
                 }
                 Input::Tick => self.step_peer(state, now, PeerInput::Tick, after),
                 input => self.step_peer(state, now, PeerInput::Client(input), after),
@@ -390,7 +396,7 @@ impl Core {
         let mut outputs = std::mem::take(&mut state.outputs);
         server.handle(now, input, &mut outputs);
         for output in outputs.drain(..) {
-            self.carry_out(state, output, after);
+            self.apply_output(state, output, after);
         }
         state.outputs = outputs;
     }
@@ -402,7 +408,7 @@ impl Core {
         let mut outputs = std::mem::take(&mut state.peer_outputs);
         peer.handle(now, input, &mut outputs);
         for output in outputs.drain(..) {
-            self.carry_out_peer(state, output, after);
+            self.apply_peer_output(state, output, after);
         }
         state.peer_outputs = outputs;
     }
@@ -412,9 +418,11 @@ impl Core {
             return self.step_peer(state, now, PeerInput::Disk(done), after);
         }
         match done {
-            DiskDone::Logged { zxid } => self.step(state, now, Input::Logged { zxid }, after),
+            DiskDone::Logged { zxid } => {
+                self.step_server(state, now, Input::Logged { zxid }, after)
+            }
             DiskDone::SnapshotDone { zxid, ok } => {
-                self.step(state, now, Input::SnapshotDone { zxid, ok }, after);
+                self.step_server(state, now, Input::SnapshotDone { zxid, ok }, after);
             }
             DiskDone::SnapshotSaved { .. } => self.serve_restored(state),
             // a server that is alone orders nothing else
@@ -423,7 +431,7 @@ impl Core {
     }
 
     /// Collects the events, notes how long the inputs took since `began`, and sets the timer.
-    fn settle(&self, state: &mut State, began: Now, after: &mut AfterUnlock) {
+    fn finish_inputs(&self, state: &mut State, began: Now, after: &mut AfterUnlock) {
         let took_us = || self.clock.mono_us().saturating_sub(began.mono_us);
         let deadline = match &mut state.machine {
             Machine::Alone(server) => {
@@ -439,8 +447,10 @@ impl Core {
                 let (events, deadline) = (peer.drain_events(), peer.next_deadline());
                 for event in events {
                     match &event {
-                        PeerEvent::Restored(_) => state.restored(Ok(())),
-                        PeerEvent::NotRestored { reason } => state.restored(Err(reason.clone())),
+                        PeerEvent::Restored(_) => state.finish_restore(Ok(())),
+                        PeerEvent::NotRestored { reason } => {
+                            state.finish_restore(Err(reason.clone()))
+                        }
                         _ => {}
                     }
                     after.events.push(CoreEvent::Peer(event));
@@ -449,23 +459,23 @@ impl Core {
             }
             Machine::Restoring(_) | Machine::Idle => None,
         };
-        self.arm(deadline);
+        self.arm_timer(deadline);
     }
 
-    fn arm(&self, deadline: Option<u64>) {
+    fn arm_timer(&self, deadline: Option<u64>) {
         if deadline.is_some_and(|at| at < self.armed_us.load(Ordering::Relaxed)) {
             self.rearm.notify_one();
         }
     }
 
     /// Queues messages to other servers in the order of the outputs; the writes follow later.
-    fn carry_out_peer(&self, state: &mut State, output: PeerOutput, after: &mut AfterUnlock) {
+    fn apply_peer_output(&self, state: &mut State, output: PeerOutput, after: &mut AfterUnlock) {
         let Some(ensemble) = &self.ensemble else {
             return;
         };
         let quorum = &ensemble.quorum;
         match output {
-            PeerOutput::Client(output) => self.carry_out(state, output, after),
+            PeerOutput::Client(output) => self.apply_output(state, output, after),
             PeerOutput::Notify { to, notification } => ensemble.election.notify(to, &notification),
             PeerOutput::Probe {
                 server,
@@ -473,37 +483,37 @@ impl Core {
             } => ensemble.election.probe(server, &notification),
             PeerOutput::Listen(port) => quorum.listen(port),
             PeerOutput::Dial { link, server, port } => quorum.dial(link, server, port),
-            PeerOutput::Send { link, packet } => after.touch_link(quorum.send(link, &packet)),
+            PeerOutput::Send { link, packet } => after.flush_link_later(quorum.send(link, &packet)),
             PeerOutput::SendSnapshot { link, image } => {
-                after.touch_link(quorum.send_snapshot(link, image));
+                after.flush_link_later(quorum.send_snapshot(link, image));
             }
             PeerOutput::ReceiveSnapshot { link, zxid } => quorum.receive_snapshot(link, zxid),
             PeerOutput::Close { link } => after.closed.extend(quorum.link(link)),
             PeerOutput::Disk(order) => {
-                self.log.disk(order);
+                self.log.push_disk_order(order);
                 after.logged = true;
             }
             PeerOutput::Configured { view, active } => {
                 ensemble.configure(&view, active);
-                self.log.configured(view, active);
+                self.log.push_config(view, active);
                 after.logged = true;
             }
         }
     }
 
     /// Bytes are queued in the order of the outputs while the lock is held; the writing comes after.
-    fn carry_out(&self, state: &mut State, output: Output, after: &mut AfterUnlock) {
+    fn apply_output(&self, state: &mut State, output: Output, after: &mut AfterUnlock) {
         match output {
             Output::Send { conn, bytes } => {
                 if let Some(conn) = state.conns.get(&conn) {
-                    conn.queue(bytes);
-                    after.touch(conn);
+                    conn.queue_bytes(bytes);
+                    after.flush_later(conn);
                 }
             }
             Output::Close { conn } => {
                 if let Some(conn) = state.conns.remove(&conn) {
                     conn.close_when_sent();
-                    after.touch(&conn);
+                    after.flush_later(&conn);
                 }
             }
             Output::Pause { conn } => {
@@ -524,7 +534,7 @@ impl Core {
             Output::CheckTicket(ticket) => {
                 let (conn, checker) = (ticket.conn, self.tickets.get());
                 if checker.is_none_or(|checker| checker.try_send(*ticket).is_err()) {
-                    self.carry_out(state, Output::Close { conn }, after);
+                    self.apply_output(state, Output::Close { conn }, after);
                 }
             }
             Output::Append { zxid, record } => {
@@ -532,11 +542,11 @@ impl Core {
                 after.logged = true;
             }
             Output::RollLog => {
-                self.log.disk(DiskOrder::Roll);
+                self.log.push_disk_order(DiskOrder::Roll);
                 after.logged = true;
             }
             Output::Snapshot { image } => {
-                self.log.disk(DiskOrder::Snapshot(image));
+                self.log.push_disk_order(DiskOrder::Snapshot(image));
                 after.logged = true;
             }
             Output::Quorum(_) => {}
@@ -553,7 +563,7 @@ impl Core {
         }
         for event in after.events {
             if let (CoreEvent::Peer(event), Some(ensemble)) = (&event, &self.ensemble) {
-                ensemble.note(event, self.clock.now());
+                ensemble.record_event(event, self.clock.now());
             }
             if !self.is_repeated(&event) {
                 report(event, self.ensemble.as_deref(), self.clock.now());
@@ -563,7 +573,7 @@ impl Core {
 
     /// Clients that cannot log in come again and again.
     fn is_repeated(&self, event: &CoreEvent) -> bool {
-        match event.of_server() {
+        match event.server_event() {
             Some(Event::LoginFailed { client, failure }) => {
                 let cause = format!("{failure:?}");
                 !self.complaints.may_complain(client.ip(), &cause)
@@ -592,7 +602,7 @@ impl Core {
             };
             tokio::select! {
                 () = tokio::time::sleep_until(self.clock.instant(at).into()) => {
-                    self.feed(Input::Tick);
+                    self.feed_input(Input::Tick);
                 }
                 () = self.rearm.notified() => {}
             }
@@ -600,7 +610,7 @@ impl Core {
     }
 
     /// Closes so many of a hundred connections, any of them, and gives their number. Their sessions live on.
-    pub fn shed(&self, percentage: usize) -> usize {
+    pub fn shed_connections(&self, percentage: usize) -> usize {
         let state = self.lock();
         let count = (state.conns.len() * percentage).div_ceil(100);
         for conn in state.conns.values().take(count) {
@@ -620,7 +630,7 @@ impl Core {
 }
 
 impl State {
-    fn restored(&mut self, result: Result<(), String>) {
+    fn finish_restore(&mut self, result: Result<(), String>) {
         if let Some(sender) = self.restoring.take() {
             // Nobody waits any more when the operator has gone.
             let _ = sender.send(result);
@@ -629,14 +639,14 @@ impl State {
 }
 
 impl AfterUnlock {
-    fn touch(&mut self, conn: &Arc<Conn>) {
+    fn flush_later(&mut self, conn: &Arc<Conn>) {
         let same = |known: &Arc<Conn>| Arc::ptr_eq(known, conn);
         if !self.touched.last().is_some_and(same) {
             self.touched.push(conn.clone());
         }
     }
 
-    fn touch_link(&mut self, link: Option<Arc<Link>>) {
+    fn flush_link_later(&mut self, link: Option<Arc<Link>>) {
         let Some(link) = link else { return };
         if !self.links.iter().any(|known| Arc::ptr_eq(known, &link)) {
             self.links.push(link);

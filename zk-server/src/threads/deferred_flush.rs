@@ -56,7 +56,7 @@ pub fn flush_before_park() {
 }
 
 /// Does what takes long, after all that was left is sent. The thread may have no turns any more afterwards.
-pub(crate) fn block<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn flush_and_block<T>(work: impl FnOnce() -> T) -> T {
     DEFERRED.with_borrow_mut(|deferred| deferred.hooked = false);
     flush();
     tokio::task::block_in_place(work)

@@ -76,12 +76,12 @@ impl DiskSpace {
     }
 
     /// Free bytes, and whether that is too little.
-    pub(super) fn now(&self) -> (u64, bool) {
+    pub(super) fn free_and_full(&self) -> (u64, bool) {
         let state = self.state();
         (state.free, state.is_full)
     }
 
-    pub(super) fn snapshot_written(&self, bytes: u64) {
+    pub(super) fn set_snapshot_size(&self, bytes: u64) {
         self.state().last_snapshot = bytes;
     }
 
@@ -91,21 +91,21 @@ impl DiskSpace {
             return true;
         }
         let last = self.state().last_snapshot;
-        let space = self.folders.last().map(|folder| space(folder));
+        let space = self.folders.last().map(|folder| volume_space(folder));
         !matches!(space, Some(Ok(space)) if space.free < last)
     }
 
     /// Looks at the disks. Gives what has changed.
-    pub(super) fn look(&self) -> Option<Change> {
+    pub(super) fn check_disks(&self) -> Option<Change> {
         let all = self.folders.iter();
-        let spaces = all.filter_map(|folder| Some((folder, space(folder).ok()?)));
+        let spaces = all.filter_map(|folder| Some((folder, volume_space(folder).ok()?)));
         let spaces: Vec<(&PathBuf, Space)> = spaces.collect();
-        self.state().judge(&spaces, self.min_free, Instant::now())
+        self.state().update(&spaces, self.min_free, Instant::now())
     }
 }
 
 impl State {
-    fn judge(
+    fn update(
         &mut self,
         spaces: &[(&PathBuf, Space)],
         min_free: Option<u64>,
@@ -142,7 +142,7 @@ impl State {
     }
 }
 
-fn space(folder: &Path) -> io::Result<Space> {
+fn volume_space(folder: &Path) -> io::Result<Space> {
     let stat = statvfs(folder)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.fragment_size() as u64);
     Ok(Space {
@@ -167,7 +167,7 @@ mod tests {
                 total: 1000 * MB,
             };
             let now = begun + Duration::from_secs(seconds);
-            let change = state.judge(&[(&folder, space)], None, now);
+            let change = state.update(&[(&folder, space)], None, now);
             change.map(|change| (change.is_full, change.min_free))
         };
         assert_eq!(look(50 * MB, 0), None);
@@ -194,7 +194,7 @@ mod tests {
                 total: 1 << 40,
             };
             let spaces = [(&log, space(log_free)), (&data, space(data_free))];
-            let change = state.judge(&spaces, min_free, Instant::now());
+            let change = state.update(&spaces, min_free, Instant::now());
             change.map(|change| (change.folder.clone(), change.min_free))
         };
         assert_eq!(look(200 * MB, 300 * MB, None), None);

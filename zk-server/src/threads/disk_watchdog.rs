@@ -39,7 +39,7 @@ struct LastWarning(Option<(Instant, Instant)>);
 
 impl LastWarning {
     /// Duration of the current wait, when a warning is due.
-    fn look(&mut self, since: Option<Instant>, now: Instant) -> Option<Duration> {
+    fn wait_to_report(&mut self, since: Option<Instant>, now: Instant) -> Option<Duration> {
         let since = since?;
         let lasts = now.saturating_duration_since(since);
         let again = match self.0 {
@@ -56,7 +56,7 @@ impl LastWarning {
 }
 
 /// Looks once a second, also whether the disks have room. Never returns.
-pub(super) async fn watch(queue: Arc<LogQueue>, folder: &Path) {
+pub(super) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
     let mut last_warning = LastWarning::default();
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -65,13 +65,13 @@ pub(super) async fn watch(queue: Arc<LogQueue>, folder: &Path) {
             .since()
             .is_some_and(|since| since.elapsed() >= WARN_AFTER);
         if let Some(jobs) = queue.jobs().filter(|_| hangs) {
-            jobs.give_up_reads();
+            jobs.cancel_log_reads();
         }
         if let Some(jobs) = queue.jobs() {
             // A disk on a network may keep it waiting. A panic there is logged by the runtime.
-            let _ = tokio::task::spawn_blocking(move || jobs.look_at_space()).await;
+            let _ = tokio::task::spawn_blocking(move || jobs.check_disk_space()).await;
         }
-        if let Some(lasts) = last_warning.look(queue.waiting.since(), Instant::now()) {
+        if let Some(lasts) = last_warning.wait_to_report(queue.waiting.since(), Instant::now()) {
             tracing::warn!(
                 "The disk of {} has not finished a write of the transaction log for {} s: this \
                  server counts no write as done until it has. Look at the disk (dmesg, iostat; is it on a network?)",
@@ -91,15 +91,19 @@ mod tests {
         let begun = Instant::now();
         let at = |seconds| begun + Duration::from_secs(seconds);
         let mut last_warning = LastWarning::default();
-        assert_eq!(last_warning.look(None, at(0)), None);
-        assert_eq!(last_warning.look(Some(begun), at(4)), None);
+        assert_eq!(last_warning.wait_to_report(None, at(0)), None);
+        assert_eq!(last_warning.wait_to_report(Some(begun), at(4)), None);
         assert_eq!(
-            last_warning.look(Some(begun), at(6)),
+            last_warning.wait_to_report(Some(begun), at(6)),
             Some(Duration::from_secs(6))
         );
-        assert_eq!(last_warning.look(Some(begun), at(7)), None);
-        assert!(last_warning.look(Some(begun), at(66)).is_some());
-        assert_eq!(last_warning.look(Some(at(66)), at(67)), None, "another one");
-        assert!(last_warning.look(Some(at(66)), at(71)).is_some());
+        assert_eq!(last_warning.wait_to_report(Some(begun), at(7)), None);
+        assert!(last_warning.wait_to_report(Some(begun), at(66)).is_some());
+        assert_eq!(
+            last_warning.wait_to_report(Some(at(66)), at(67)),
+            None,
+            "another one"
+        );
+        assert!(last_warning.wait_to_report(Some(at(66)), at(71)).is_some());
     }
 }

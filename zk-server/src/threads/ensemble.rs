@@ -67,7 +67,7 @@ impl ElectionFigures {
         };
     }
 
-    fn note(&mut self, event: &PeerEvent, now: Now) {
+    fn record_event(&mut self, event: &PeerEvent, now: Now) {
         match event {
             PeerEvent::Looking => {
                 self.looking += 1;
@@ -182,16 +182,16 @@ impl Ensemble {
         if active {
             self.election.configure(view);
             self.move_clients(view);
-            let was_listed = self.knows(self.me);
+            let was_listed = self.is_member(self.me);
             *self.view.lock().unwrap_or_else(PoisonError::into_inner) = view.clone();
-            if was_listed && !self.knows(self.me) {
+            if was_listed && !self.is_member(self.me) {
                 tracing::warn!(
                     "The configuration of the ensemble has no line for this server: it follows without a \
                      vote, until reconfig -add brings one"
                 );
             }
         } else {
-            self.election.propose(view);
+            self.election.add_proposed_view(view);
         }
     }
 
@@ -220,18 +220,18 @@ impl Ensemble {
         self.client.subscribe()
     }
 
-    pub fn figures(&self) -> MutexGuard<'_, ElectionFigures> {
+    pub fn metrics(&self) -> MutexGuard<'_, ElectionFigures> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts the member's events.
-    pub(super) fn note(&self, event: &PeerEvent, now: Now) {
-        self.figures().note(event, now);
+    pub(super) fn record_event(&self, event: &PeerEvent, now: Now) {
+        self.metrics().record_event(event, now);
     }
 
     /// Compares the configuration that another server goes by with this server's, and logs once in what it
     /// differs.
-    pub(super) fn compare(&self, from: i64, config: &[u8]) {
+    pub(super) fn warn_of_config_mismatch(&self, from: i64, config: &[u8]) {
         let Ok(theirs) = QuorumConfig::from_text("a notification", config, true) else {
             return;
         };
@@ -243,7 +243,7 @@ impl Ensemble {
             .differences
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        match config_diff::difference(ours.config(), &theirs) {
+        match config_diff::first_difference(ours.config(), &theirs) {
             None => {
                 logged.remove(&from);
             }
@@ -252,7 +252,7 @@ impl Ensemble {
                 tracing::error!(
                     "The configuration of {} is not that of this server: {difference}. Give both the \
                      same server lines and restart the one that is wrong",
-                    self.name_of(from)
+                    self.describe_server(from)
                 );
                 logged.insert(from, difference);
             }
@@ -260,7 +260,7 @@ impl Ensemble {
     }
 
     /// The ids of the servers that vote.
-    pub(super) fn voters(&self) -> String {
+    pub(super) fn format_voters(&self) -> String {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         let servers = view.config().servers.iter().map(|server| server.id);
         let voters: Vec<String> = servers
@@ -281,13 +281,13 @@ impl Ensemble {
     }
 
     /// Whether the configuration lists this server.
-    pub(super) fn knows(&self, id: i64) -> bool {
+    pub(super) fn is_member(&self, id: i64) -> bool {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         view.server(id).is_some()
     }
 
     /// Name of a server in log lines.
-    pub fn name_of(&self, id: i64) -> String {
+    pub fn describe_server(&self, id: i64) -> String {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         match view.server(id).and_then(|server| server.addresses.first()) {
             Some((host, port, _)) => format!("server {id} ({host}:{port})"),

@@ -23,7 +23,7 @@ pub(super) enum CoreEvent {
 }
 
 impl CoreEvent {
-    pub(super) fn of_server(&self) -> Option<&Event> {
+    pub(super) fn server_event(&self) -> Option<&Event> {
         match self {
             Self::Server(event) | Self::Peer(PeerEvent::Server(event)) => Some(event),
             Self::Peer(_) => None,
@@ -54,8 +54,8 @@ fn record_role(event: &PeerEvent, ensemble: &Ensemble, now: Now) {
     }
     let report = ensemble.leader_report.lock();
     let mut report = report.unwrap_or_else(PoisonError::into_inner);
-    let name = |id| ensemble.name_of(id);
-    if let Some(sentence) = report.note(event, (ensemble.me(), now.mono_us), &name) {
+    let name = |id| ensemble.describe_server(id);
+    if let Some(sentence) = report.on_event(event, (ensemble.me(), now.mono_us), &name) {
         history::record(history::Event::new(Kind::Ensemble, &sentence));
     }
 }
@@ -82,7 +82,7 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
         }
         _ => return false,
     };
-    if server.is_some_and(|id| ensemble.knows(id)) {
+    if server.is_some_and(|id| ensemble.is_member(id)) {
         return false;
     }
     let warnings = &ensemble.host_warnings;
@@ -92,7 +92,7 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
 
 fn name(ensemble: Option<&Ensemble>, id: i64) -> String {
     match ensemble {
-        Some(ensemble) => ensemble.name_of(id),
+        Some(ensemble) => ensemble.describe_server(id),
         None => format!("server {id}"),
     }
 }
@@ -104,7 +104,7 @@ fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
         PeerEvent::Server(event) => report_server(event),
         PeerEvent::Zab(event) => report_zab(event, ensemble),
         PeerEvent::Looking => {
-            let voters = ensemble.map_or_else(String::new, Ensemble::voters);
+            let voters = ensemble.map_or_else(String::new, Ensemble::format_voters);
             tracing::info!(
                 "LOOKING: clients wait until a quorum of the servers {voters} has elected a leader"
             );
@@ -124,7 +124,7 @@ fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
         ),
         PeerEvent::Serving { epoch } => {
             tracing::info!("Serving clients in epoch 0x{epoch:x}");
-            if let Some(leader) = ensemble.filter(|ensemble| ensemble.figures().leads()) {
+            if let Some(leader) = ensemble.filter(|ensemble| ensemble.metrics().leads()) {
                 report_writes_begin(leader.me());
             }
         }
@@ -141,13 +141,13 @@ fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
         PeerEvent::Restored(replaced) => tracing::warn!(
             "A quorum has the restored snapshot, as of zxid 0x{:x}. {}",
             replaced.at.0,
-            dropped(*replaced)
+            describe_dropped_history(*replaced)
         ),
         PeerEvent::NotRestored { reason } => tracing::warn!("No snapshot is restored: {reason}"),
         PeerEvent::Replaced(replaced) => tracing::warn!(
             "The leader's state is a snapshot that an operator restored, as of zxid 0x{:x}. {}",
             replaced.at.0,
-            dropped(*replaced)
+            describe_dropped_history(*replaced)
         ),
         PeerEvent::RestoreUndone { at, ours } => tracing::warn!(
             "The snapshot that was restored here as of zxid 0x{:x} is not the ensemble's state: no quorum \
@@ -168,7 +168,7 @@ fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
 }
 
 /// Of this server's history.
-fn dropped(replaced: Replaced) -> String {
+fn describe_dropped_history(replaced: Replaced) -> String {
     let Replaced { taken, ours, .. } = replaced;
     match taken.0 {
         _ if ours.0 <= 0 => "There was nothing before it".to_owned(),
@@ -242,7 +242,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
             reason,
         } => tracing::warn!(
             "Unexpected exception, tries={dials}, connecting to {}, {}: {reason}",
-            leader.what(),
+            leader.role_name(),
             name(leader.id())
         ),
         zab::Event::TurnedAway {
@@ -257,7 +257,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
             };
             tracing::warn!(
                 "Turned away: {}, {}, closes the connection without a word; its log tells why. This server keeps trying. Likely its configuration names a wrong quorum port for that one{later}",
-                leader.what(),
+                leader.role_name(),
                 name(leader.id())
             );
         }
@@ -267,7 +267,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
             zxid,
             ours,
         } => {
-            let from = leader.what();
+            let from = leader.role_name();
             let what = match sync {
                 zab::event::Sync::Diff => format!("Getting a diff from {from}"),
                 zab::event::Sync::Trunc => format!("Truncating log to get in sync with {from}"),

@@ -62,10 +62,10 @@ impl Jobs {
 
     /// Runs a job of the log thread.
     pub(super) fn begin(self: &Arc<Self>, job: Job, sender: Option<SnapshotSender>) {
-        let failed = job.failed();
+        let failed = job.failure_result();
         if let Err(error) = self.spawn(job, sender) {
             tracing::error!("cannot start a thread for a snapshot: {error}");
-            self.core.disk([failed]);
+            self.core.handle_disk_results([failed]);
         }
     }
 
@@ -95,8 +95,8 @@ impl Jobs {
     }
 
     /// Looks whether the disks have room, and notifies the core of changes.
-    pub(super) fn look_at_space(&self) {
-        let Some(change) = self.space.look() else {
+    pub(super) fn check_disk_space(&self) {
+        let Some(change) = self.space.check_disks() else {
             return;
         };
         self.core.set_disk_full(change.is_full);
@@ -118,7 +118,7 @@ impl Jobs {
     }
 
     /// With autopurge, when the log finds no room. No order may be replacing files meanwhile.
-    pub(super) fn purge_if_on(&self) {
+    pub(super) fn purge_if_enabled(&self) {
         if self.purges.is_on {
             self.purge();
         }
@@ -141,7 +141,7 @@ impl Jobs {
     }
 
     /// Called while the disk hangs: learners whose part of the log cannot be read get a snapshot.
-    pub(super) fn give_up_reads(&self) {
+    pub(super) fn cancel_log_reads(&self) {
         let mut given_up = Vec::new();
         self.reads().retain(|&(link, since)| {
             let is_late = since.elapsed() >= READ_LIMIT;
@@ -155,7 +155,8 @@ impl Jobs {
                 "The log cannot be read for a learner while the disk hangs: it gets a snapshot"
             );
             let records = Vec::new();
-            self.core.disk([DiskDone::LogRead { link, records }]);
+            self.core
+                .handle_disk_results([DiskDone::LogRead { link, records }]);
         }
     }
 
@@ -207,7 +208,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
     let snapshots = job.snapshots();
     let (done, result) = match &snapshots {
         Some(snapshots) if !jobs.space.has_room_for_snapshot() => {
-            (job.failed(), Err(snapshots.no_room()))
+            (job.failure_result(), Err(snapshots.disk_full_error()))
         }
         _ => job.run(),
     };
@@ -225,7 +226,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
         }
         Err(error) => {
             if matches!(done, DiskDone::SnapshotDone { .. }) {
-                queue.figures().snapshot_errors += 1;
+                queue.metrics().snapshot_errors += 1;
                 tracing::error!(
                     "The snapshot failed; the log keeps everything and the next one is tried later: \
                      {error}. Look at the disk (full? read-only?): without snapshots logs pile up"
@@ -235,7 +236,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
             }
         }
     }
-    core.disk([done]);
+    core.handle_disk_results([done]);
 }
 
 /// Sends an operator's snapshot to the waiting request. The core has not asked for it and is not notified.
@@ -264,13 +265,13 @@ fn send_snapshot(
 }
 
 fn note_snapshot(written: &Written, begun: Instant, jobs: &Jobs) {
-    jobs.space.snapshot_written(written.bytes);
+    jobs.space.set_snapshot_size(written.bytes);
     // It makes older ones superfluous.
-    if jobs.purges.is_on && jobs.space.now().1 {
+    if jobs.purges.is_on && jobs.space.free_and_full().1 {
         jobs.queue.purge();
     }
     {
-        let mut figures = jobs.queue.figures();
+        let mut figures = jobs.queue.metrics();
         figures.snapshot_ms.record(millis(begun.elapsed()));
         figures.last_snapshot = Some((written.zxid, super::clock::wall_ms() / 1000));
     }

@@ -45,7 +45,7 @@ pub(super) fn start(config: &Config, core: &Arc<Core>) {
         while let Some(Ticket { conn, xid, token }) = tickets.recv().await {
             let result = Box::new(ServerExchange::begin(account.clone(), token).await);
             let Some(core) = core.upgrade() else { return };
-            core.feed(Input::TicketChecked { conn, xid, result });
+            core.feed_input(Input::TicketChecked { conn, xid, result });
         }
     });
 }

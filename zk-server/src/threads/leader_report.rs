@@ -22,7 +22,7 @@ pub(super) struct LeaderReport {
 
 impl LeaderReport {
     /// Takes an event of server `me`. `name` gives a server's id and address.
-    pub(super) fn note(
+    pub(super) fn on_event(
         &mut self,
         event: &PeerEvent,
         (me, now_us): (i64, u64),
@@ -33,7 +33,7 @@ impl LeaderReport {
             PeerEvent::Following { leader, .. } | PeerEvent::Observing { leader, .. } => {
                 self.elected = Some(*leader);
             }
-            PeerEvent::Serving { epoch } => return self.serving(*epoch, now_us, name),
+            PeerEvent::Serving { epoch } => return self.leader_change_line(*epoch, now_us, name),
             // A role in which it never served explains nothing.
             PeerEvent::Abandoned { reason } if self.ended.is_none() => {
                 let (leader, _) = self.served?;
@@ -65,7 +65,12 @@ impl LeaderReport {
         None
     }
 
-    fn serving(&mut self, epoch: i64, now_us: u64, name: &dyn Fn(i64) -> String) -> Option<String> {
+    fn leader_change_line(
+        &mut self,
+        epoch: i64,
+        now_us: u64,
+        name: &dyn Fn(i64) -> String,
+    ) -> Option<String> {
         let leader = self.elected?;
         let previous = self.served.replace((leader, epoch));
         let is = format!("The leader of the ensemble is {}", name(leader));

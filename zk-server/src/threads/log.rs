@@ -44,7 +44,7 @@ enum Order {
 
 impl Order {
     /// Whether it cuts or replaces the log, or may.
-    fn cuts(&self) -> bool {
+    fn rewrites_log(&self) -> bool {
         matches!(
             self,
             Self::Disk(DiskOrder::Truncate { .. } | DiskOrder::SaveSnapshot(_) | DiskOrder::Reload)
@@ -94,7 +94,7 @@ struct Orders {
 impl Orders {
     /// Whether the log that lies there is what a reader has to find.
     fn is_log_settled(&self) -> bool {
-        !self.is_cutting && !self.waiting.iter().any(Order::cuts)
+        !self.is_cutting && !self.waiting.iter().any(Order::rewrites_log)
     }
 
     fn note_arrivals(&mut self) {
@@ -133,12 +133,12 @@ impl LogFigures {
 impl LogQueue {
     /// Queues a record; [`Self::wake`] follows when the caller has let go of its own lock.
     pub fn append(&self, zxid: Zxid, record: Bytes) {
-        self.disk(DiskOrder::Append { zxid, record });
+        self.push_disk_order(DiskOrder::Append { zxid, record });
     }
 
     /// Queues an order; [`Self::wake`] follows. The log is read at once: a stalled disk must not keep a learner from
     /// catching up.
-    pub fn disk(&self, order: DiskOrder) {
+    pub fn push_disk_order(&self, order: DiskOrder) {
         if let DiskOrder::ReadLog { link, after, bytes } = order {
             let orders = self.lock();
             let jobs = self.jobs().filter(|_| orders.is_log_settled());
@@ -152,7 +152,8 @@ impl LogQueue {
 
     /// Free bytes on the disk of the data folders, and whether that is too little.
     pub fn disk_space(&self) -> (u64, bool) {
-        self.jobs().map_or((0, false), |jobs| jobs.space.now())
+        self.jobs()
+            .map_or((0, false), |jobs| jobs.space.free_and_full())
     }
 
     pub(super) fn jobs(&self) -> Option<Arc<Jobs>> {
@@ -160,7 +161,7 @@ impl LogQueue {
     }
 
     /// Queues a new configuration; [`Self::wake`] follows.
-    pub fn configured(&self, view: View, active: bool) {
+    pub fn push_config(&self, view: View, active: bool) {
         self.push(Order::Configured { view, active });
     }
 
@@ -189,7 +190,7 @@ impl LogQueue {
         }
     }
 
-    pub fn figures(&self) -> MutexGuard<'_, LogFigures> {
+    pub fn metrics(&self) -> MutexGuard<'_, LogFigures> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -215,7 +216,7 @@ impl LogQueue {
             return;
         }
         let done = Instant::now();
-        let mut figures = self.figures();
+        let mut figures = self.metrics();
         for (came, records) in arrivals.drain(..) {
             let (queued, whole) = (millis(taken - came), millis(done - came));
             figures.queue_ms.record_many(queued, records);
@@ -225,7 +226,7 @@ impl LogQueue {
 
     /// Moves all orders into `batch`. Returns false when no orders are left and none will arrive. Also returns false after
     /// the first batch of a shutdown, because a leader or reconnecting clients may send orders for ever.
-    fn take(&self, batch: &mut Vec<Order>, arrivals: &mut Vec<(Instant, u64)>) -> bool {
+    fn take_batch(&self, batch: &mut Vec<Order>, arrivals: &mut Vec<(Instant, u64)>) -> bool {
         let mut orders = self.lock();
         orders.is_cutting = false;
         let ends = self.stop.load(Ordering::Relaxed);
@@ -245,7 +246,7 @@ impl LogQueue {
         orders.idle = false;
         orders.note_arrivals();
         std::mem::swap(&mut orders.waiting, batch);
-        orders.is_cutting = batch.iter().any(Order::cuts);
+        orders.is_cutting = batch.iter().any(Order::rewrites_log);
         std::mem::swap(&mut orders.arrivals, arrivals);
         true
     }
@@ -339,20 +340,25 @@ struct Files {
 impl Files {
     fn run(mut self) {
         let (mut batch, mut arrivals, mut done) = (Vec::new(), Vec::new(), Vec::new());
-        while self.beside.queue.clone().take(&mut batch, &mut arrivals) {
+        while self
+            .beside
+            .queue
+            .clone()
+            .take_batch(&mut batch, &mut arrivals)
+        {
             let taken = Instant::now();
-            if let Err(error) = self.carry_out(&mut batch, &mut done) {
-                fatal(&error);
+            if let Err(error) = self.execute_batch(&mut batch, &mut done) {
+                exit_on_log_error(&error);
             }
             self.beside.queue.note_times(&mut arrivals, taken);
         }
         // Snapshots that are being written end with the process, and the next start removes them.
         if let Err(error) = self.worker.close() {
-            fatal(&error);
+            exit_on_log_error(&error);
         }
     }
 
-    fn carry_out(
+    fn execute_batch(
         &mut self,
         batch: &mut Vec<Order>,
         done: &mut Vec<DiskDone>,
@@ -363,7 +369,7 @@ impl Files {
                 Order::Disk(order) => self.orders.push(order),
                 Order::Configured { view, active } => {
                     self.write(done)?;
-                    self.configured(&view, active);
+                    self.write_config(&view, active);
                 }
                 Order::Snapshot(image, sender) => {
                     self.write(done)?;
@@ -383,20 +389,20 @@ impl Files {
 
     fn write(&mut self, done: &mut Vec<DiskDone>) -> Result<(), StoreError> {
         let orders = self.orders.drain(..);
-        let result = self.worker.carry_out(orders, &mut self.beside, done);
+        let result = self.worker.execute_orders(orders, &mut self.beside, done);
         // What is durable is durable, even when a later order has failed.
-        self.core.disk(done.drain(..));
+        self.core.handle_disk_results(done.drain(..));
         result
     }
 
-    fn configured(&self, view: &View, active: bool) {
+    fn write_config(&self, view: &View, active: bool) {
         let Some(files) = &self.settings.dynamic else {
             return;
         };
         let written = if active {
-            files.activated(view.config())
+            files.write_active(view.config())
         } else {
-            files.seen(view.config())
+            files.write_proposed(view.config())
         };
         match written {
             Ok(()) if active => tracing::info!(
@@ -436,12 +442,12 @@ impl JobRunner for Reports {
 
     fn synced(&mut self, sync: &Synced, records: u64, slow: bool) {
         self.queue.waiting.end();
-        self.jobs.look_at_space();
+        self.jobs.check_disk_space();
         if std::mem::take(&mut self.is_out_of_room) {
             tracing::info!("The transaction log is written again");
         }
         {
-            let mut figures = self.queue.figures();
+            let mut figures = self.queue.metrics();
             figures.fsync_ms.record(millis(sync.elapsed));
             figures.batch_size.record(records);
             figures.slow_syncs += u64::from(slow);
@@ -472,10 +478,10 @@ impl JobRunner for Reports {
         let was_syncing = self.queue.waiting.since().is_some();
         // Other orders may be in the middle of replacing files.
         if was_syncing && is_first {
-            self.jobs.purge_if_on();
+            self.jobs.purge_if_enabled();
         }
         self.queue.waiting.end();
-        self.jobs.look_at_space();
+        self.jobs.check_disk_space();
         std::thread::sleep(ROOM_INTERVAL);
         if was_syncing {
             self.queue.waiting.begin();
@@ -489,7 +495,7 @@ pub(super) fn millis(elapsed: Duration) -> u64 {
 }
 
 /// Ends the process at once: what was not synced was not acknowledged.
-fn fatal(error: &StoreError) -> ! {
+fn exit_on_log_error(error: &StoreError) -> ! {
     tracing::error!(
         target: service_common::logging::STARTUP,
         "The transaction log cannot be written, stopping: {error}. Free the disk or replace it, then \

@@ -106,7 +106,7 @@ fn no_write_waits_for_a_purge_that_reads_a_snapshot() {
     queue.append(Zxid(1), Bytes::from_static(&[0; 40]));
     queue.wake();
     let limit = Instant::now() + Duration::from_secs(20);
-    while queue.figures().batch_size.count() == 0 {
+    while queue.metrics().batch_size.count() == 0 {
         assert!(Instant::now() < limit, "the record is not durable");
         std::thread::sleep(Duration::from_millis(1));
     }

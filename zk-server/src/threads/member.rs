@@ -21,11 +21,11 @@ use super::core::Core;
 use super::ensemble::Ensemble;
 use super::log::LogQueue;
 use super::oracle;
-use super::prepare::{self, StartError, unexpected};
+use super::prepare::{self, StartError, unexpected_error};
 use super::quorum_report;
 
 /// The core of this server as a member; it does nothing before its first tick.
-pub(super) async fn core(
+pub(super) async fn build_core(
     config: &Config,
     worker: &mut Worker,
     loaded: Loaded,
@@ -34,12 +34,12 @@ pub(super) async fn core(
     descriptors: Arc<Descriptors>,
 ) -> Result<Arc<Core>, StartError> {
     let Some(me) = config.server_id else {
-        return Err(unexpected("myid file is missing.".to_owned()));
+        return Err(unexpected_error("myid file is missing.".to_owned()));
     };
     tracing::info!(target: STARTUP, "Starting quorum peer, myid={me}");
     let epochs = worker
-        .epochs(loaded.found.zxid)
-        .map_err(|error| prepare::failed_store(&error))?;
+        .load_epochs(loaded.found.zxid)
+        .map_err(|error| prepare::store_error(&error))?;
     for note in &epochs.notes {
         tracing::warn!(target: STARTUP, "{note}");
     }
@@ -57,33 +57,36 @@ pub(super) async fn core(
         active: active.clone(),
         seen: config.members.last_seen.clone().map(View::new),
     };
-    let tls = PeerTls::new(config).map_err(unexpected)?.map(Arc::new);
+    let tls = PeerTls::new(config)
+        .map_err(unexpected_error)?
+        .map(Arc::new);
     if let Some(tls) = &tls {
-        tls.watch();
+        tls.watch_certificates();
     }
     let quorum = Arc::new(QuorumNet::new(
-        quorum_net(config, me, tls.clone()),
+        quorum_net_settings(config, me, tls.clone()),
         active.clone(),
         descriptors.clone(),
     ));
     let runtime = tokio::runtime::Handle::current();
-    let settings = election_net(config, me, tls);
+    let settings = election_net_settings(config, me, tls);
     let elections = ElectionNet::new(settings, &active, clock, runtime, descriptors);
     let ensemble = Arc::new(Ensemble::new(me, quorum.clone(), elections.clone(), active));
     let peer = Peer::new(peer_settings(config, me), start, clock.now());
-    let core = Arc::new(Core::member(peer, ensemble, clock, queue));
-    quorum.attach(&core);
+    let core = Arc::new(Core::for_member(peer, ensemble, clock, queue));
+    quorum.attach_core(&core);
     if let Some(path) = &config.ensemble.oracle {
-        oracle::watch(path.clone(), &core)
-            .map_err(|error| unexpected(format!("cannot start the oracle's thread: {error}")))?;
+        oracle::spawn_watcher(path.clone(), &core).map_err(|error| {
+            unexpected_error(format!("cannot start the oracle's thread: {error}"))
+        })?;
     }
     let weak_core = Arc::downgrade(&core);
     let forward = move |event| {
         if let Some(core) = weak_core.upgrade() {
-            core.peer(match event {
+            core.handle_peer_input(match event {
                 FromServer::Notification { from, notification } => {
                     if let Some(ensemble) = core.ensemble() {
-                        ensemble.compare(from, &notification.config);
+                        ensemble.warn_of_config_mismatch(from, &notification.config);
                     }
                     PeerInput::Notification { from, notification }
                 }
@@ -100,7 +103,7 @@ pub(super) async fn core(
         })?;
     // It is only listened on while this server leads, which may be in a month. A look-up may take long.
     let quorum_port = tokio::spawn(async move {
-        if let Some(why) = quorum.cannot_listen().await {
+        if let Some(why) = quorum.bind_failure().await {
             tracing::warn!(target: STARTUP, "This server could not lead: {why}");
         }
     });
@@ -115,7 +118,7 @@ const QUORUM_PORT_WAIT: Duration = Duration::from_secs(1);
 /// Java's `ExitCode.UNABLE_TO_BIND_QUORUM_PORT`.
 const ELECTION_PORT: u8 = 14;
 
-pub(crate) fn election_net(
+pub(crate) fn election_net_settings(
     config: &Config,
     me: i64,
     tls: Option<Arc<PeerTls>>,
@@ -147,7 +150,7 @@ fn peer_settings(config: &Config, me: i64) -> PeerSettings {
     let ensemble = &config.ensemble;
     PeerSettings {
         id: me,
-        server: prepare::settings(config),
+        server: prepare::core_settings(config),
         zab: zab_settings(config),
         election: election::Settings {
             min_interval_ms: ensemble.min_notification_ms,
@@ -158,7 +161,7 @@ fn peer_settings(config: &Config, me: i64) -> PeerSettings {
         },
         commit_log_count: ensemble.commit_log_count,
         read_only: ensemble.read_only,
-        oracle: ensemble.oracle.as_deref().map(oracle::first),
+        oracle: ensemble.oracle.as_deref().map(oracle::read_initial_grant),
         sync_enabled: ensemble.sync_enabled,
         observer_election_delay_ms: ensemble.observer_election_delay_ms,
     }
@@ -185,7 +188,7 @@ fn zab_settings(config: &Config) -> zab::Settings {
     }
 }
 
-fn quorum_net(config: &Config, me: i64, tls: Option<Arc<PeerTls>>) -> QuorumNetSettings {
+fn quorum_net_settings(config: &Config, me: i64, tls: Option<Arc<PeerTls>>) -> QuorumNetSettings {
     /// Maximum size of a packet without its record.
     const EXTRA: usize = 1 << 20;
     let ensemble = &config.ensemble;

@@ -13,7 +13,7 @@ use crate::peer::PeerInput;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Reads the oracle's file. One that can't be read grants nothing.
-fn ask(path: &Path) -> Result<bool, String> {
+fn read_grant(path: &Path) -> Result<bool, String> {
     let mut first = [0];
     let read = std::fs::File::open(path).and_then(|mut file| file.read(&mut first));
     match read {
@@ -23,28 +23,28 @@ fn ask(path: &Path) -> Result<bool, String> {
 }
 
 /// Reads the oracle's file at the start.
-pub(super) fn first(path: &Path) -> bool {
-    let answer = ask(path);
+pub(super) fn read_initial_grant(path: &Path) -> bool {
+    let answer = read_grant(path);
     log_answer(path, &answer);
     answer.unwrap_or(false)
 }
 
 /// Sends the core every change, as long as there is a core.
-pub(super) fn watch(path: PathBuf, core: &Arc<Core>) -> std::io::Result<()> {
+pub(super) fn spawn_watcher(path: PathBuf, core: &Arc<Core>) -> std::io::Result<()> {
     let core = Arc::downgrade(core);
-    let mut known = ask(&path);
+    let mut known = read_grant(&path);
     std::thread::Builder::new()
         .name("oracle".to_owned())
         .spawn(move || {
             while let Some(core) = Weak::upgrade(&core) {
-                let answer = ask(&path);
+                let answer = read_grant(&path);
                 if answer != known {
                     log_answer(&path, &answer);
                     known = answer;
                 }
                 let grants = known.clone().unwrap_or(false);
                 if core.with_peer(|peer| peer.oracle_grants()) != Some(Some(grants)) {
-                    core.peer(PeerInput::Oracle { grants });
+                    core.handle_peer_input(PeerInput::Oracle { grants });
                 }
                 drop(core);
                 std::thread::sleep(POLL_INTERVAL);

@@ -40,19 +40,20 @@ pub(super) struct Restored {
 }
 
 /// Reads snapshot and log.
-pub(super) fn restore(config: &Config) -> Result<Restored, StartError> {
+pub(super) fn load_database(config: &Config) -> Result<Restored, StartError> {
     let begun = Instant::now();
     let store =
-        Store::open(Arc::new(RealDisk), store_config(config)).map_err(|e| failed_folders(&e))?;
+        Store::open(Arc::new(RealDisk), store_config(config)).map_err(|e| folder_error(&e))?;
     // Before the log is read: what another server is writing looks like a torn end.
-    let folders = FolderLock::take(&store_config(config)).map_err(|error| failed_store(&error))?;
-    let others = others_quorum(config);
+    let folders =
+        FolderLock::acquire(&store_config(config)).map_err(|error| store_error(&error))?;
+    let others = quorum_without_self(config);
     let open = match others.is_empty() {
         true => Worker::open,
         false => Worker::open_member,
     };
     let (worker, loaded) =
-        open(store, database_settings(config)).map_err(|error| failed_store(&error))?;
+        open(store, database_settings(config)).map_err(|error| store_error(&error))?;
     if let Some(damage) = &loaded.damage {
         tracing::error!(
             target: STARTUP,
@@ -63,7 +64,7 @@ pub(super) fn restore(config: &Config) -> Result<Restored, StartError> {
     }
     let found = &loaded.found;
     if found.zxid.0 < 0 && !config.members.distributed {
-        return Err(nothing_to_serve(config));
+        return Err(empty_data_dir_error(config));
     }
     for note in &found.notes {
         tracing::warn!(target: STARTUP, "{note}");
@@ -74,7 +75,7 @@ pub(super) fn restore(config: &Config) -> Result<Restored, StartError> {
         snapshot_ms: ms(found.snapshot_took),
         replayed: found.replayed,
         replay_ms: ms(found.replay_took),
-        snapshot: found.snapshot.as_deref().and_then(written),
+        snapshot: found.snapshot.as_deref().and_then(snapshot_zxid_and_time),
     };
     tracing::info!(
         "Snapshot loaded in {} ms, highest zxid is 0x{:x}, {} transactions replayed",
@@ -91,7 +92,7 @@ pub(super) fn restore(config: &Config) -> Result<Restored, StartError> {
 }
 
 /// The voters that can elect a leader without this server, if they are enough for it.
-fn others_quorum(config: &Config) -> Vec<String> {
+fn quorum_without_self(config: &Config) -> Vec<String> {
     let view = View::new(config.members.quorum.clone());
     let others = view.voters().iter().copied();
     let others: Vec<i64> = others.filter(|&id| Some(id) != config.server_id).collect();
@@ -102,7 +103,7 @@ fn others_quorum(config: &Config) -> Vec<String> {
 }
 
 /// Of a snapshot: its zxid, and the second in which it was written.
-fn written(path: &Path) -> Option<(Zxid, i64)> {
+fn snapshot_zxid_and_time(path: &Path) -> Option<(Zxid, i64)> {
     let zxid = names::zxid_of(path.file_name()?.to_str()?, names::SNAPSHOT)?;
     let at = path.metadata().ok()?.modified().ok()?;
     let at = at.duration_since(UNIX_EPOCH).ok()?.as_secs();
@@ -144,7 +145,7 @@ pub(crate) fn store_config(config: &Config) -> StoreConfig {
     }
 }
 
-pub(crate) fn settings(config: &Config) -> Settings {
+pub(crate) fn core_settings(config: &Config) -> Settings {
     let (core, limits, files) = (&config.core, &config.limits, &config.files);
     let (ensemble, member) = (&config.ensemble, config.members.distributed);
     let access = &config.access;
@@ -251,7 +252,7 @@ pub fn folder_warnings(config: &Config) -> Vec<String> {
 }
 
 /// The folders are missing, unwritable or swapped.
-fn failed_folders(error: &StoreError) -> StartError {
+fn folder_error(error: &StoreError) -> StartError {
     StartError {
         message: format!("{error}. Change dataDir or dataLogDir, or the folder."),
         exit_code: 3,
@@ -259,24 +260,24 @@ fn failed_folders(error: &StoreError) -> StartError {
 }
 
 /// A standalone server has no peer to get a tree from. Java's starts, and refuses every client.
-fn nothing_to_serve(config: &Config) -> StartError {
-    unexpected(format!(
+fn empty_data_dir_error(config: &Config) -> StartError {
+    unexpected_error(format!(
         "dataDir={} is empty, and db.autocreate=false forbids to begin with an empty tree. If it had data, bring that back: \
          is its disk mounted? A new server begins after: touch {0}/initialize",
         config.data_dir.display()
     ))
 }
 
-pub(super) fn failed_store(error: &StoreError) -> StartError {
+pub(super) fn store_error(error: &StoreError) -> StartError {
     let remedy = match error {
-        StoreError::Io { source, .. } => remedy(source.kind()),
+        StoreError::Io { source, .. } => advice_for(source.kind()),
         _ => "",
     };
-    unexpected(format!("{error}{remedy}."))
+    unexpected_error(format!("{error}{remedy}."))
 }
 
 /// Advice for an error of the disk.
-fn remedy(kind: ErrorKind) -> &'static str {
+fn advice_for(kind: ErrorKind) -> &'static str {
     match kind {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
             ": remove other files from that disk, then start again"
@@ -290,7 +291,7 @@ fn remedy(kind: ErrorKind) -> &'static str {
     }
 }
 
-pub(super) fn unexpected(message: String) -> StartError {
+pub(super) fn unexpected_error(message: String) -> StartError {
     StartError {
         message,
         exit_code: 1,

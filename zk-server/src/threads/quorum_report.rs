@@ -52,25 +52,29 @@ struct QuorumReport {
 }
 
 impl QuorumReport {
-    fn look(&mut self, reachability: Reachability<'_>, now_us: u64) -> Option<Line> {
+    fn next_line(&mut self, reachability: Reachability<'_>, now_us: u64) -> Option<Line> {
         let Some(since) = reachability.looking_since else {
-            let found = self.found(reachability, now_us, &reachability.reachable(0, now_us));
+            let found = self.quorum_back_line(
+                reachability,
+                now_us,
+                &reachability.reachable_voters(0, now_us),
+            );
             let stuck = self.stuck.take();
             return found.or_else(|| {
                 let seconds = (now_us - stuck?.0) / 1_000_000;
                 Some(Line::Info(format!("There is a leader after {seconds} s")))
             });
         };
-        let reachable = reachability.reachable(since, now_us);
+        let reachable = reachability.reachable_voters(since, now_us);
         if reachability.view.is_quorum(&reachable) {
             let due = self.stuck.map(|(_, logged_at)| logged_at + WARN_AGAIN_US);
             if now_us >= due.unwrap_or(since + ELECTION_US) {
                 self.stuck = Some((self.stuck.map_or(since, |(begun, _)| begun), now_us));
                 return Some(Line::Warn(
-                    reachability.stuck(&reachable, (now_us - since) / 1_000_000),
+                    reachability.no_leader_text(&reachable, (now_us - since) / 1_000_000),
                 ));
             }
-            return self.found(reachability, now_us, &reachable);
+            return self.quorum_back_line(reachability, now_us, &reachable);
         }
         let logged_at = self.lost.map(|(_, logged_at)| logged_at);
         let due = logged_at.map_or(since + WARN_AFTER_US, |logged_at| logged_at + WARN_AGAIN_US);
@@ -79,10 +83,12 @@ impl QuorumReport {
         }
         let begun = self.lost.map_or(since, |(begun, _)| begun);
         self.lost = Some((begun, now_us));
-        Some(Line::Warn(reachability.lost(&reachable, begun, now_us)))
+        Some(Line::Warn(
+            reachability.no_quorum_text(&reachable, begun, now_us),
+        ))
     }
 
-    fn found(
+    fn quorum_back_line(
         &mut self,
         reachability: Reachability<'_>,
         now_us: u64,
@@ -99,7 +105,7 @@ impl QuorumReport {
 
 impl Reachability<'_> {
     /// Voters that can be reached: this one, and those with a connection that have sent something.
-    fn reachable(&self, since: u64, now_us: u64) -> BTreeSet<i64> {
+    fn reachable_voters(&self, since: u64, now_us: u64) -> BTreeSet<i64> {
         let from = since.saturating_sub(BEFORE_US);
         let from = from.max(now_us.saturating_sub(SILENT_US));
         // With a leader nobody sends notifications: an old one will do.
@@ -129,13 +135,13 @@ impl Reachability<'_> {
         )
     }
 
-    fn lost(&self, reachable: &BTreeSet<i64>, begun: u64, now_us: u64) -> String {
+    fn no_quorum_text(&self, reachable: &BTreeSet<i64>, begun: u64, now_us: u64) -> String {
         let missing: Vec<String> = self
             .view
             .voters()
             .iter()
             .filter(|id| !reachable.contains(id))
-            .map(|id| self.missing(*id, now_us))
+            .map(|id| self.describe_missing(*id, now_us))
             .collect();
         format!(
             "No quorum for {} s, clients wait: {}; not heard: {}",
@@ -145,7 +151,7 @@ impl Reachability<'_> {
         )
     }
 
-    fn missing(&self, id: i64, now_us: u64) -> String {
+    fn describe_missing(&self, id: i64, now_us: u64) -> String {
         let Some(contact) = self.contacts.iter().find(|contact| contact.server == id) else {
             return format!("server {id}");
         };
@@ -163,7 +169,7 @@ impl Reachability<'_> {
         }
     }
 
-    fn stuck(&self, reachable: &BTreeSet<i64>, seconds: u64) -> String {
+    fn no_leader_text(&self, reachable: &BTreeSet<i64>, seconds: u64) -> String {
         format!(
             "No leader for {seconds} s, clients wait, although {}: see the lines before this one and the \
              logs of those servers; their server lines must name the same servers, and each must reach \
@@ -183,7 +189,7 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
         let Some(ensemble) = core.ensemble() else {
             return;
         };
-        let looking_since = ensemble.figures().looking_since_us();
+        let looking_since = ensemble.metrics().looking_since_us();
         if looking_since.is_none() && report.lost.is_none() && report.stuck.is_none() {
             continue;
         }
@@ -195,7 +201,7 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
             looking_since,
         };
         let has_warned = report.lost.is_some() || report.stuck.is_some();
-        let line = report.look(reachability, clock.now().mono_us);
+        let line = report.next_line(reachability, clock.now().mono_us);
         // The history gets the beginning and the end.
         if let (Some(Line::Warn(text)), false) | (Some(Line::Info(text)), _) = (&line, has_warned) {
             history::record(history::Event::new(Kind::Ensemble, &format!("{text}.")));
@@ -253,7 +259,7 @@ mod tests {
             contacts,
             looking_since: since,
         };
-        report.look(reachability, now)
+        report.next_line(reachability, now)
     }
 
     #[test]
@@ -345,7 +351,8 @@ mod tests {
             contacts: &contacts,
             looking_since: Some(S),
         };
-        let Some(Line::Warn(warning)) = QuorumReport::default().look(reachability, 4 * S) else {
+        let Some(Line::Warn(warning)) = QuorumReport::default().next_line(reachability, 4 * S)
+        else {
             panic!()
         };
         assert!(

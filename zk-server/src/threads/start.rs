@@ -30,7 +30,7 @@ use super::kerberos;
 use super::log::{LogQueue, LogSettings, LogThread, Purges};
 use super::member;
 use super::overview;
-use super::prepare::{self, Restored, unexpected};
+use super::prepare::{self, Restored, unexpected_error};
 
 pub use super::kerberos::check_keytabs;
 pub use super::prepare::{StartError, folder_warnings};
@@ -66,27 +66,27 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
     for warning in folder_warnings(&config) {
         tracing::warn!(target: STARTUP, "{warning}");
     }
-    check_keytabs(&config).map_err(unexpected)?;
+    check_keytabs(&config).map_err(unexpected_error)?;
     let Restored {
         mut worker,
         loaded,
         folders,
         startup,
-    } = prepare::restore(&config)?;
-    let secure = Secure::new(&config).map_err(unexpected)?;
+    } = prepare::load_database(&config)?;
+    let secure = Secure::new(&config).map_err(unexpected_error)?;
     if let Some(secure) = &secure {
-        for warning in secure.missing_names(&config) {
+        for warning in secure.missing_name_warnings(&config) {
             tracing::warn!(target: STARTUP, "{warning}");
         }
     }
     let secure_client = match &config.tls.port {
-        Some(port) => Some(listener::bind(port).await.map_err(unexpected)?),
+        Some(port) => Some(listener::bind(port).await.map_err(unexpected_error)?),
         None => None,
     };
     let client = match &config.client {
-        Some(port) => Some(listener::bind(port).await.map_err(unexpected)?),
+        Some(port) => Some(listener::bind(port).await.map_err(unexpected_error)?),
         None if config.members.distributed || secure_client.is_some() => None,
-        None => return Err(no_port(&config)),
+        None => return Err(no_port_error(&config)),
     };
     let bound = ClientPortBound::default();
     bound.set(port_of(client.as_ref()));
@@ -97,13 +97,17 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
     super::why::open_history(&config);
     let core = if config.members.distributed {
         let (queue, descriptors) = (queue.clone(), descriptors.clone());
-        member::core(&config, &mut worker, loaded, clock, queue, descriptors).await?
+        member::build_core(&config, &mut worker, loaded, clock, queue, descriptors).await?
     } else {
-        let server = Server::new(prepare::settings(&config), loaded.database, clock.now());
+        let server = Server::new(
+            prepare::core_settings(&config),
+            loaded.database,
+            clock.now(),
+        );
         Arc::new(Core::new(server, clock, queue.clone()))
     };
     kerberos::start(&config, &core);
-    let intake = worker.intake();
+    let intake = worker.snapshot_upload();
     let settings = LogSettings {
         dynamic: dynamic_files(&config, origin.file),
         purges: Purges {
@@ -113,7 +117,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
         min_free: config.files.disk_min_free,
     };
     let log = LogThread::start(worker, core.clone(), queue.clone(), settings)
-        .map_err(|error| unexpected(format!("cannot start the log thread: {error}")))?;
+        .map_err(|error| unexpected_error(format!("cannot start the log thread: {error}")))?;
     let net = Arc::new(Net {
         limits: config.limits.clone(),
         admission: Arc::new(Admission::new(
@@ -182,19 +186,19 @@ async fn run(
     admin: Option<admin::Port>,
 ) {
     let timer = net.core.clone();
-    timer.feed(Input::Tick);
+    timer.feed_input(Input::Tick);
     tokio::spawn(async move { timer.run_timer().await });
-    tokio::spawn(clock::watch(clock));
+    tokio::spawn(clock::log_clock_jumps(clock));
     let files = net.clone();
     tokio::spawn(async move {
-        disk_watchdog::watch(files.log.clone(), &files.config.data_log_dir).await
+        disk_watchdog::run_watchdog(files.log.clone(), &files.config.data_log_dir).await
     });
     tokio::spawn(serve_clients(client, net.clone()));
     if let Some(listener) = secure_client {
         tokio::spawn(listener::accept(listener, net.clone(), Speaks::Tls));
     }
     if let Some(secure) = &net.secure {
-        secure.watch();
+        secure.watch_certificates();
     }
     if net.core.ensemble().is_none() {
         events::report_writes_begin(0);
@@ -207,7 +211,7 @@ async fn run(
     }
     let files = &net.config.files;
     tracing::info!("autopurge.snapRetainCount set to {}", files.retain);
-    let interval = hours(files.purge_interval_ms);
+    let interval = format_hours(files.purge_interval_ms);
     tracing::info!("autopurge.purgeInterval set to {interval}");
     if files.purge_interval_ms > 0 {
         let log = net.log.clone();
@@ -312,7 +316,7 @@ pub(crate) fn purge_interval(config: &Config) -> Duration {
 }
 
 /// A number of hours, as in the configuration; what is no whole one, with its unit.
-fn hours(ms: u64) -> String {
+fn format_hours(ms: u64) -> String {
     const HOUR: u64 = 3_600_000;
     match ms % HOUR {
         0 => (ms / HOUR).to_string(),
@@ -329,8 +333,8 @@ pub(crate) async fn purge(interval: Duration, mut purge: impl FnMut()) {
     }
 }
 
-fn no_port(config: &Config) -> StartError {
-    let advice = match config.misspelt("clientPort") {
+fn no_port_error(config: &Config) -> StartError {
+    let advice = match config.typo_warning("clientPort") {
         Some(line) => line.to_owned(),
         None => format!(
             "add a line clientPort=2181 to the configuration of {}",
@@ -347,7 +351,7 @@ fn no_port(config: &Config) -> StartError {
 mod tests {
     #[test]
     fn intervals_are_shown_as_the_configuration_has_them() {
-        let shown = [0, 7_200_000, 1_800_000].map(super::hours);
+        let shown = [0, 7_200_000, 1_800_000].map(super::format_hours);
         assert_eq!(shown, ["0", "2", "1800s"]);
     }
 }

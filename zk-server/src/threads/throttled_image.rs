@@ -91,7 +91,7 @@ mod tests {
             };
             database.node(node).unwrap();
         }
-        database.loaded(Zxid(9));
+        database.finish_load(Zxid(9));
         let image = database.image();
         let paced = ThrottledImage(image.clone());
         assert_eq!(walk(&paced), walk(&*image.0));

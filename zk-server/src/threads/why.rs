@@ -31,7 +31,7 @@ pub async fn answer(net: &Net, question: &Question) -> Answer {
     let (log_dir, asked) = (net.config.data_log_dir.clone(), question.clone());
     let work = move || explain(&log_dir, &asked, &history::search, MAX_SEARCHED_BYTES);
     let mut answer = history::run_search(Box::new(work)).await;
-    if let Some(note) = present_state(net, question) {
+    if let Some(note) = describe_present_state(net, question) {
         answer.add_note(&note);
     }
     answer
@@ -54,14 +54,14 @@ pub fn answer_from_files(
     Ok(explain(log_dir, question, &recorded, u64::MAX))
 }
 
-fn present_state(net: &Net, question: &Question) -> Option<String> {
+fn describe_present_state(net: &Net, question: &Question) -> Option<String> {
     match question {
-        Question::Znode(path) => net.core.with(|server| {
+        Question::Znode(path) => net.core.with_server(|server| {
             let exists = server.database().tree().find(path).is_some();
             let state = if exists { "exists" } else { "does not exist" };
             format!("{} {state} now.", text::format_name(path))
         }),
-        Question::Session(id) => net.core.with(|server| {
+        Question::Session(id) => net.core.with_server(|server| {
             let here = server
                 .connections()
                 .find(|conn| conn.open && conn.session == *id);
@@ -113,8 +113,8 @@ fn explain(
     let entries = found.matches.iter().filter(|one| !is_known(one));
     let entries = entries.map(|one| {
         let (kind, sentence) = match is_znode {
-            true => (Kind::Znode, of_znode(&subject, one)),
-            false => (Kind::Session, of_session(one)),
+            true => (Kind::Znode, describe_znode_txn(&subject, one)),
+            false => (Kind::Session, describe_session_txn(one)),
         };
         let sentence = format!("{sentence} (zxid 0x{:x}).", one.header.zxid);
         Entry::new(one.header.time, TRANSACTION_LOG, kind, &sentence)
@@ -162,7 +162,7 @@ fn search_znode(
     Ok(found)
 }
 
-fn of_znode(path: &str, found: &Match) -> String {
+fn describe_znode_txn(path: &str, found: &Match) -> String {
     let session = format!("session 0x{:x}", found.header.client_id);
     match found.effect {
         Effect::Created(kind) => {
@@ -189,7 +189,7 @@ fn of_znode(path: &str, found: &Match) -> String {
     }
 }
 
-fn of_session(found: &Match) -> String {
+fn describe_session_txn(found: &Match) -> String {
     let what = match found.effect {
         Effect::SessionOpened { timeout_ms } => {
             let timeout = format_duration(timeout_ms.unsigned_abs().into());

@@ -193,7 +193,7 @@ impl AclTable {
     }
 
     /// The key of a znode of that snapshot. A key that is missing from its table stays unknown.
-    pub fn loaded(&self, key: i64) -> i32 {
+    pub fn key_for_loaded(&self, key: i64) -> i32 {
         const UNKNOWN: i32 = OPEN - 1;
         match i32::try_from(key) {
             Ok(key) if key >= OPEN => key,
@@ -217,7 +217,7 @@ impl AclTable {
             *uses -= 1;
             if *uses == 0 {
                 self.uses.remove(&key);
-                self.forget(key);
+                self.remove_list(key);
             }
         }
     }
@@ -231,12 +231,12 @@ impl AclTable {
             .copied()
             .collect();
         for key in unused {
-            self.forget(key);
+            self.remove_list(key);
         }
         self.renamed = HashMap::new();
     }
 
-    fn forget(&mut self, key: i32) {
+    fn remove_list(&mut self, key: i32) {
         if let Some(list) = Arc::make_mut(&mut self.lists).remove(&key) {
             // Two keys may have had the same list in a snapshot.
             if self.keys.get(list.bytes()) == Some(&key) {
@@ -253,7 +253,7 @@ impl AclTable {
         self.lists.is_empty()
     }
 
-    pub fn frozen(&self) -> Lists {
+    pub fn snapshot_lists(&self) -> Lists {
         self.lists.clone()
     }
 }
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!(table.intern(Some(&bytes)), a);
         assert_eq!(table.intern(None), OPEN);
         assert_eq!(table.get(a).world_perms(), 1);
-        let image = table.frozen();
+        let image = table.snapshot_lists();
         table.remove_use(a);
         assert_eq!(table.len(), 1);
         table.remove_use(a);
@@ -285,8 +285,11 @@ mod tests {
         for key in [7, 1 << 40, -9, i64::MIN] {
             table.load(key, lists[usize::from(key == 7)].clone());
         }
-        assert_eq!((table.loaded(-1), table.loaded(7)), (OPEN, 7));
-        let large = [1 << 40, -9, i64::MIN].map(|key| table.loaded(key));
+        assert_eq!(
+            (table.key_for_loaded(-1), table.key_for_loaded(7)),
+            (OPEN, 7)
+        );
+        let large = [1 << 40, -9, i64::MIN].map(|key| table.key_for_loaded(key));
         assert!(large.iter().all(|&key| table.get(key).world_perms() == 1));
         assert_eq!(
             large
@@ -296,7 +299,7 @@ mod tests {
             3
         );
         for unknown in [8, -2, 1 << 41] {
-            assert_eq!(table.get(table.loaded(unknown)).world_perms(), 0);
+            assert_eq!(table.get(table.key_for_loaded(unknown)).world_perms(), 0);
         }
         assert_eq!(table.intern(Some(&list_bytes(&[]))), 8);
     }

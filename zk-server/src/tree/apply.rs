@@ -103,7 +103,7 @@ impl DataTree {
             Body::CreateSession { .. } => Ok(Stat::default()),
             Body::CloseSession(paths) => {
                 let named = paths.as_deref().unwrap_or_default();
-                if !mutants::is(Mutant::KeepEphemerals) {
+                if !mutants::is_active(Mutant::KeepEphemerals) {
                     self.kill_session(at.session, at.zxid, named, observer);
                 }
                 Ok(Stat::default())

@@ -21,7 +21,7 @@ struct Bucket {
 
 impl Bucket {
     /// The places with this tag, the lowest first. All but the first may be wrong.
-    fn with(&self, tag: u8) -> impl Iterator<Item = usize> + use<> {
+    fn slots_with_tag(&self, tag: u8) -> impl Iterator<Item = usize> + use<> {
         const ONES: u128 = u128::MAX / 255;
         // The four lanes that are no places have what no tag is.
         let mut lanes = [1; 16];
@@ -64,22 +64,22 @@ impl Buckets {
     }
 
     /// An entry's own bucket and its tag. The highest bits of all hashes here may be the same.
-    fn place(&self, hash: u32) -> (usize, u8) {
+    fn bucket_and_tag(&self, hash: u32) -> (usize, u8) {
         let spread = u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let bucket = (spread >> 32) as usize & (self.buckets.len() - 1);
         (bucket, (spread >> 56) as u8 | 0x80)
     }
 
-    fn behind(&self, bucket: usize) -> usize {
+    fn next_bucket(&self, bucket: usize) -> usize {
         (bucket + 1) & (self.buckets.len() - 1)
     }
 
     /// The entry of that hash that `is` it.
     pub(super) fn find(&self, hash: u32, mut is: impl FnMut(u32) -> bool) -> Option<u32> {
-        let (mut at, tag) = self.place(hash);
+        let (mut at, tag) = self.bucket_and_tag(hash);
         for _ in 0..self.buckets.len() {
             let bucket = &self.buckets[at];
-            for place in bucket.with(tag) {
+            for place in bucket.slots_with_tag(tag) {
                 if is(bucket.entries[place]) {
                     return Some(bucket.entries[place]);
                 }
@@ -87,35 +87,35 @@ impl Buckets {
             if bucket.passed == 0 {
                 break;
             }
-            at = self.behind(at);
+            at = self.next_bucket(at);
         }
         None
     }
 
     /// Adds an entry; there [has to be room](Self::has_room).
     pub(super) fn insert(&mut self, hash: u32, entry: u32) {
-        let (mut at, tag) = self.place(hash);
+        let (mut at, tag) = self.bucket_and_tag(hash);
         loop {
             let bucket = &mut self.buckets[at];
-            if let Some(place) = bucket.with(0).next() {
+            if let Some(place) = bucket.slots_with_tag(0).next() {
                 bucket.tags[place] = tag;
                 bucket.entries[place] = entry;
                 self.len += 1;
                 return;
             }
             bucket.passed += 1;
-            at = self.behind(at);
+            at = self.next_bucket(at);
         }
     }
 
     pub(super) fn remove(&mut self, hash: u32, entry: u32) {
-        let (own, tag) = self.place(hash);
+        let (own, tag) = self.bucket_and_tag(hash);
         let mut at = own;
         for _ in 0..self.buckets.len() {
             let bucket = &mut self.buckets[at];
             let there =
                 |&place: &usize| bucket.tags[place] == tag && bucket.entries[place] == entry;
-            if let Some(place) = bucket.with(tag).find(there) {
+            if let Some(place) = bucket.slots_with_tag(tag).find(there) {
                 bucket.tags[place] = 0;
                 self.len -= 1;
                 break;
@@ -123,12 +123,12 @@ impl Buckets {
             if bucket.passed == 0 {
                 return;
             }
-            at = self.behind(at);
+            at = self.next_bucket(at);
         }
         let mut passed = own;
         while passed != at {
             self.buckets[passed].passed -= 1;
-            passed = self.behind(passed);
+            passed = self.next_bucket(passed);
         }
     }
 
@@ -184,10 +184,10 @@ mod tests {
             for (at, bucket) in buckets.buckets.iter().enumerate() {
                 let taken = (0..PLACES).filter(|&place| bucket.tags[place] != 0);
                 for entry in taken.map(|place| bucket.entries[place]) {
-                    let mut past = buckets.place(hash(entry)).0;
+                    let mut past = buckets.bucket_and_tag(hash(entry)).0;
                     while past != at {
                         passed[past] += 1;
-                        past = buckets.behind(past);
+                        past = buckets.next_bucket(past);
                     }
                 }
             }

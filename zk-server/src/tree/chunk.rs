@@ -82,7 +82,7 @@ impl Record {
         }
     }
 
-    fn has(&self, flag: u8) -> bool {
+    fn has_flag(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 
@@ -95,7 +95,7 @@ impl Record {
     }
 
     fn owner_len(&self) -> usize {
-        if self.has(OWNED) { OWNER } else { 0 }
+        if self.has_flag(OWNED) { OWNER } else { 0 }
     }
 
     /// Of all its bytes.
@@ -149,17 +149,17 @@ impl Chunk {
 
     fn bytes(&self, record: &Record) -> &[u8] {
         let at = usize::from(record.at);
-        match record.has(IS_SEPARATE) {
+        match record.has_flag(IS_SEPARATE) {
             true => &self.long[at].bytes,
             false => &self.text[at..at + record.bytes_len()],
         }
     }
 
     /// Releases the bytes of this slot.
-    fn give_up(&mut self, slot: usize) {
+    fn free_bytes(&mut self, slot: usize) {
         let record = &mut self.records[slot];
         let at = usize::from(record.at);
-        if record.has(IS_SEPARATE) {
+        if record.has_flag(IS_SEPARATE) {
             record.flags &= !IS_SEPARATE;
             self.long.swap_remove(at);
             if let Some(moved) = self.long.get(at) {
@@ -174,7 +174,7 @@ impl Chunk {
     }
 
     /// Gives a slot that has no bytes these ones.
-    fn put(&mut self, slot: usize, owner: i64, name: &[u8], data: Option<&[u8]>) {
+    fn store_bytes(&mut self, slot: usize, owner: i64, name: &[u8], data: Option<&[u8]>) {
         let mut flags = 0;
         if data.is_none() {
             flags |= NULL_DATA;
@@ -223,7 +223,7 @@ impl Chunk {
         }
         let mut text = Vec::with_capacity(self.text.len() - self.waste + more);
         for record in &mut self.records {
-            if !record.has(IS_SEPARATE) {
+            if !record.has_flag(IS_SEPARATE) {
                 let (at, len) = (usize::from(record.at), record.bytes_len());
                 record.at = text.len() as u16;
                 text.extend_from_slice(&self.text[at..at + len]);
@@ -255,7 +255,7 @@ impl<'a> Node<'a> {
     }
 
     fn owner(&self) -> i64 {
-        if !self.has(OWNED) {
+        if !self.has_flag(OWNED) {
             return 0;
         }
         self.bytes()
@@ -271,7 +271,7 @@ impl<'a> Node<'a> {
     /// `None` is Java's null.
     pub fn data(&self) -> Option<&'a [u8]> {
         let from = self.owner_len() + self.name_len as usize;
-        (!self.has(NULL_DATA)).then(|| &self.bytes()[from..])
+        (!self.has_flag(NULL_DATA)).then(|| &self.bytes()[from..])
     }
 
     pub fn stat(&self) -> StatPersisted {
@@ -331,30 +331,31 @@ impl NodeMut<'_> {
         if self.view().owner() != stat.ephemeral_owner {
             let old = self.view();
             let (name, data) = (old.name().to_owned(), old.data().map(<[u8]>::to_owned));
-            self.chunk.give_up(self.slot);
+            self.chunk.free_bytes(self.slot);
             let owner = stat.ephemeral_owner;
-            self.chunk.put(self.slot, owner, &name, data.as_deref());
+            self.chunk
+                .store_bytes(self.slot, owner, &name, data.as_deref());
         }
     }
 
     pub fn set_data(&mut self, data: Option<&[u8]>) {
-        if !self.overwrite(data) {
+        if !self.try_overwrite(data) {
             let old = self.view();
             let (owner, name) = (old.owner(), old.name().to_owned());
-            self.chunk.give_up(self.slot);
-            self.chunk.put(self.slot, owner, &name, data);
+            self.chunk.free_bytes(self.slot);
+            self.chunk.store_bytes(self.slot, owner, &name, data);
         }
     }
 
     /// False when the new data does not fit, or an image has the old.
-    fn overwrite(&mut self, data: Option<&[u8]>) -> bool {
+    fn try_overwrite(&mut self, data: Option<&[u8]>) -> bool {
         let record = &mut self.chunk.records[self.slot];
         let new = data.unwrap_or_default();
         if new.len() != record.data_len() {
             return false;
         }
         let (at, end) = (usize::from(record.at), record.bytes_len());
-        let bytes = if record.has(IS_SEPARATE) {
+        let bytes = if record.has_flag(IS_SEPARATE) {
             match Arc::get_mut(&mut self.chunk.long[at].bytes) {
                 Some(bytes) => bytes,
                 None => return false,
@@ -371,16 +372,16 @@ impl NodeMut<'_> {
     }
 
     /// Makes a node of a vacant slot.
-    pub(super) fn fill(&mut self, stat: &StatPersisted, name: &[u8], data: Option<&[u8]>) {
+    pub(super) fn init(&mut self, stat: &StatPersisted, name: &[u8], data: Option<&[u8]>) {
         **self = Record::vacant(NONE);
         let owner = stat.ephemeral_owner;
-        self.chunk.put(self.slot, owner, name, data);
+        self.chunk.store_bytes(self.slot, owner, name, data);
         self.set_stat(stat);
     }
 
     /// Makes the slot vacant; `next` is the vacant one behind it.
     pub(super) fn clear(&mut self, next: u32) {
-        self.chunk.give_up(self.slot);
+        self.chunk.free_bytes(self.slot);
         **self = Record::vacant(next);
     }
 }
@@ -439,7 +440,7 @@ mod tests {
         let long = chunk
             .records
             .iter()
-            .filter(|record| record.has(IS_SEPARATE));
+            .filter(|record| record.has_flag(IS_SEPARATE));
         assert_eq!(long.count(), chunk.long.len());
         assert!(chunk.text.capacity() <= 2 * CHUNK * (MAX_INLINE_BYTES + OWNER));
     }
@@ -464,7 +465,7 @@ mod tests {
                             ephemeral_owner: owner,
                             ..StatPersisted::default()
                         };
-                        node.fill(&stat, name.as_bytes(), data.as_deref());
+                        node.init(&stat, name.as_bytes(), data.as_deref());
                         *there = Some((name, owner, data));
                     }
                     (Step::Data(data), Some(old)) => {

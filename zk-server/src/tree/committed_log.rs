@@ -9,7 +9,7 @@ use bytes::Bytes;
 /// A learner that needs older transactions gets them from the log on disk, or gets a snapshot.
 const MAX_BYTES: usize = 64 << 20;
 
-/// Contiguous within an epoch, oldest first. Keeps nothing until [`CommittedLog::keep`] is called.
+/// Contiguous within an epoch, oldest first. Keeps nothing until [`CommittedLog::set_limit`] is called.
 #[derive(Debug, Default)]
 pub struct CommittedLog {
     limit: usize,
@@ -22,10 +22,10 @@ pub struct CommittedLog {
 
 impl CommittedLog {
     /// Keeps that many transactions from here on.
-    pub fn keep(&mut self, limit: usize) {
+    pub fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
         while self.entries.len() > limit {
-            self.forget();
+            self.drop_oldest();
         }
     }
 
@@ -43,12 +43,12 @@ impl CommittedLog {
         self.bytes += record.len();
         while self.entries.len() == self.limit || self.bytes > MAX_BYTES && !self.entries.is_empty()
         {
-            self.forget();
+            self.drop_oldest();
         }
         self.entries.push_back((zxid, record));
     }
 
-    fn forget(&mut self) {
+    fn drop_oldest(&mut self) {
         if let Some((zxid, record)) = self.entries.pop_front() {
             self.after = zxid;
             self.bytes -= record.len();
@@ -56,7 +56,7 @@ impl CommittedLog {
     }
 
     /// A snapshot of this zxid is all that there is.
-    pub(super) fn begin(&mut self, zxid: i64) {
+    pub(super) fn reset_to(&mut self, zxid: i64) {
         self.after = zxid;
         self.entries.clear();
         self.bytes = 0;
@@ -67,11 +67,11 @@ impl CommittedLog {
         self.after
     }
 
-    pub fn min(&self) -> Option<i64> {
+    pub fn min_zxid(&self) -> Option<i64> {
         self.entries.front().map(|&(zxid, _)| zxid)
     }
 
-    pub fn max(&self) -> Option<i64> {
+    pub fn max_zxid(&self) -> Option<i64> {
         self.entries.back().map(|&(zxid, _)| zxid)
     }
 
@@ -87,19 +87,19 @@ mod tests {
     #[test]
     fn large_transactions_are_fewer() {
         let mut log = CommittedLog::default();
-        log.keep(500);
+        log.set_limit(500);
         let large = Bytes::from(vec![0; MAX_BYTES / 10]);
         for zxid in 1..=30 {
             log.push(zxid, large.clone());
         }
         assert_eq!(
-            (log.after(), log.min(), log.max()),
+            (log.after(), log.min_zxid(), log.max_zxid()),
             (20, Some(21), Some(30))
         );
         // The last one is always there.
         log.push(31, vec![0; MAX_BYTES + 1].into());
         assert_eq!(
-            (log.after(), log.min(), log.max()),
+            (log.after(), log.min_zxid(), log.max_zxid()),
             (30, Some(31), Some(31))
         );
         for zxid in 32..=600 {

@@ -77,17 +77,17 @@ impl DataTree {
             quotas: QuotaPrefixes::default(),
             data_size: 1,
         };
-        tree.digest = tree.share("", tree.nodes.get(ROOT));
+        tree.digest = tree.digest_share("", tree.nodes.get(ROOT));
         tree
     }
 
     fn add(&mut self, path: &str, data: Option<&[u8]>, acl: i32, stat: StatPersisted) -> NodeId {
         let parent = self.nodes.find(path::parent(path)).unwrap_or(ROOT);
-        self.link(parent, path, data, acl, stat)
+        self.link_node(parent, path, data, acl, stat)
     }
 
     /// Adds a node and everything that follows from its being there.
-    pub(super) fn link(
+    pub(super) fn link_node(
         &mut self,
         parent: NodeId,
         path: &str,
@@ -95,14 +95,14 @@ impl DataTree {
         acl: i32,
         stat: StatPersisted,
     ) -> NodeId {
-        let crc = self.crc(path, self.prefix(path, data), &stat);
+        let crc = self.crc(path, self.prefix_crc(path, data), &stat);
         let id = self
             .nodes
             .insert(parent, path, data, acl, &stat, crc.prefix);
         self.digest = self.digest.wrapping_add(crc.whole.into());
         self.data_size += (path.len() + data.map_or(0, <[u8]>::len)) as i64;
         let owner = stat.ephemeral_owner;
-        match self.types.of(owner) {
+        match self.types.classify(owner) {
             EphemeralType::Container => drop(self.containers.insert(id)),
             EphemeralType::Ttl => drop(self.ttls.insert(id)),
             EphemeralType::Normal => drop(self.ephemerals.entry(owner).or_default().insert(id)),
@@ -112,17 +112,17 @@ impl DataTree {
     }
 
     /// CRC of path and data, or 0 where the digest leaves them out.
-    pub fn prefix(&self, path: &str, data: Option<&[u8]>) -> u32 {
-        if self.digest_enabled && digest::counts(path) {
-            digest::prefix(path, data.unwrap_or_default())
+    pub fn prefix_crc(&self, path: &str, data: Option<&[u8]>) -> u32 {
+        if self.digest_enabled && digest::is_included(path) {
+            digest::prefix_crc(path, data.unwrap_or_default())
         } else {
             0
         }
     }
 
-    /// The checksums of a node with this [`Self::prefix`] and stat.
+    /// The checksums of a node with this [`Self::prefix_crc`] and stat.
     pub fn crc(&self, path: &str, prefix: u32, stat: &StatPersisted) -> Crc {
-        let whole = if self.digest_enabled && digest::counts(path) {
+        let whole = if self.digest_enabled && digest::is_included(path) {
             digest::finish(prefix, stat)
         } else {
             0
@@ -136,7 +136,7 @@ impl DataTree {
     }
 
     /// Contribution of a node to the digest.
-    fn share(&self, path: &str, node: Node<'_>) -> u64 {
+    fn digest_share(&self, path: &str, node: Node<'_>) -> u64 {
         self.crc_of(path, node).whole.into()
     }
 
@@ -172,9 +172,9 @@ impl DataTree {
 
     /// Changes a node and keeps the digest right.
     pub(super) fn update(&mut self, id: NodeId, path: &str, change: impl FnOnce(&mut NodeMut<'_>)) {
-        let old = self.share(path, self.nodes.get(id));
+        let old = self.digest_share(path, self.nodes.get(id));
         change(&mut self.nodes.get_mut(id));
-        let new = self.share(path, self.nodes.get(id));
+        let new = self.digest_share(path, self.nodes.get(id));
         self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
     }
 
@@ -221,8 +221,8 @@ impl DataTree {
             });
         }
         let stat = new_stat(at, owner_of(txn.kind, at.session));
-        let id = self.link(parent, path, data, acl, stat);
-        self.quota_on_create(path, data);
+        let id = self.link_node(parent, path, data, acl, stat);
+        self.update_quota_on_create(path, data);
         let parent_path = if parent_path.is_empty() {
             "/"
         } else {
@@ -264,8 +264,8 @@ impl DataTree {
         }
         let acl = self.acls.get(self.nodes.get(id).acl);
         let has_ttl = self.has_ttl(self.nodes.get(id).stat().ephemeral_owner);
-        let bytes = self.unlink(id, path);
-        self.quota_on_delete(path, bytes);
+        let bytes = self.unlink_node(id, path);
+        self.update_quota_on_delete(path, bytes);
         let parent_path = if parent_path.is_empty() {
             "/"
         } else {
@@ -283,18 +283,18 @@ impl DataTree {
     }
 
     fn has_ttl(&self, owner: i64) -> bool {
-        self.types.of(owner) == EphemeralType::Ttl
+        self.types.classify(owner) == EphemeralType::Ttl
     }
 
     /// Takes a node out with everything that followed from it; returns the length of its data.
-    fn unlink(&mut self, id: NodeId, path: &str) -> i64 {
+    fn unlink_node(&mut self, id: NodeId, path: &str) -> i64 {
         let node = self.nodes.get(id);
         let (acl, bytes) = (node.acl, node.data_len() as i64);
         let owner = node.stat().ephemeral_owner;
-        self.digest = self.digest.wrapping_sub(self.share(path, node));
+        self.digest = self.digest.wrapping_sub(self.digest_share(path, node));
         self.data_size -= path.len() as i64 + bytes;
         self.acls.remove_use(acl);
-        match self.types.of(owner) {
+        match self.types.classify(owner) {
             EphemeralType::Container => drop(self.containers.remove(&id)),
             EphemeralType::Ttl => drop(self.ttls.remove(&id)),
             EphemeralType::Normal => {
@@ -320,7 +320,7 @@ impl DataTree {
         observer: &mut impl Observer,
     ) -> Result<Stat, ErrorCode> {
         let id = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
-        let prefix = self.prefix(path, data);
+        let prefix = self.prefix_crc(path, data);
         let old_len = self.nodes.get(id).data_len() as i64;
         self.update(id, path, |node| {
             node.set_data(data);
@@ -335,7 +335,7 @@ impl DataTree {
         let bytes = data.map_or(0, <[u8]>::len);
         let grown = bytes as i64 - old_len;
         self.data_size += grown;
-        if let Some(quota) = self.quotas.deepest(path) {
+        if let Some(quota) = self.quotas.deepest_prefix(path) {
             self.add_to_quota(quota, 0, grown);
         }
         let node = self.nodes.get(id);
@@ -408,7 +408,7 @@ impl DataTree {
         }
     }
 
-    fn quota_on_create(&mut self, path: &str, data: Option<&[u8]>) {
+    fn update_quota_on_create(&mut self, path: &str, data: Option<&[u8]>) {
         if path.starts_with(quota::ROOT) {
             if let Some(subtree) = path::parent(path).strip_prefix(quota::ROOT) {
                 match path::name(path) {
@@ -418,18 +418,18 @@ impl DataTree {
                 }
             }
         }
-        if let Some(prefix) = self.quotas.deepest(path) {
+        if let Some(prefix) = self.quotas.deepest_prefix(path) {
             self.add_to_quota(prefix, 1, data.map_or(0, <[u8]>::len) as i64);
         }
     }
 
-    fn quota_on_delete(&mut self, path: &str, bytes: i64) {
+    fn update_quota_on_delete(&mut self, path: &str, bytes: i64) {
         if path::name(path) == quota::LIMITS_NODE {
             if let Some(subtree) = path::parent(path).strip_prefix(quota::ROOT) {
                 self.quotas.remove(subtree);
             }
         }
-        if let Some(prefix) = self.quotas.deepest(path) {
+        if let Some(prefix) = self.quotas.deepest_prefix(path) {
             self.add_to_quota(prefix, -1, -bytes);
         }
     }
@@ -443,7 +443,7 @@ impl DataTree {
                 bytes += self.nodes.get(id).data_len() as i64;
             }
         }
-        self.write_quota(subtree, &StatsTrack::with(count, bytes));
+        self.write_quota(subtree, &StatsTrack::from_counts(count, bytes));
     }
 
     fn add_to_quota(&mut self, prefix: &str, count: i64, bytes: i64) {
@@ -474,7 +474,7 @@ impl DataTree {
 
     /// Limit and count of the quota that `path` falls under.
     pub fn quota_of<'p>(&self, path: &'p str) -> Option<(&'p str, StatsTrack, StatsTrack)> {
-        let prefix = self.quotas.deepest(path)?;
+        let prefix = self.quotas.deepest_prefix(path)?;
         let track = |path: &str| {
             let id = self.nodes.find(path)?;
             Some(StatsTrack::parse(
@@ -504,7 +504,7 @@ impl DataTree {
     }
 
     /// Nodes below `path`, as `getAllChildrenNumber` counts them.
-    pub fn descendants(&self, path: &str, id: NodeId) -> i32 {
+    pub fn descendant_count(&self, path: &str, id: NodeId) -> i32 {
         if path == "/" {
             return self.nodes.count() as i32 - 1;
         }
@@ -574,7 +574,7 @@ fn client_stat(stat: &StatPersisted, len: usize, children: u32, types: Ephemeral
         version: stat.version,
         cversion: stat.cversion.wrapping_mul(2).wrapping_sub(children),
         aversion: stat.aversion,
-        ephemeral_owner: match types.of(stat.ephemeral_owner) {
+        ephemeral_owner: match types.classify(stat.ephemeral_owner) {
             EphemeralType::Normal => stat.ephemeral_owner,
             _ => 0,
         },

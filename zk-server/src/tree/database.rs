@@ -55,12 +55,12 @@ const DIGESTS: usize = 1024;
 impl Database {
     /// The database of a new server.
     pub fn new(types: EphemeralTypes, digest_enabled: bool) -> Self {
-        Self::with(DataTree::new(types, digest_enabled))
+        Self::from_tree(DataTree::new(types, digest_enabled))
     }
 
-    /// One for a snapshot to fill; then call [`Database::loaded`].
+    /// One for a snapshot to fill; then call [`Database::finish_load`].
     pub fn for_snapshot(types: EphemeralTypes, digest_enabled: bool) -> Self {
-        Self::with(DataTree::empty(types, digest_enabled))
+        Self::from_tree(DataTree::empty(types, digest_enabled))
     }
 
     /// Clears the database before a snapshot is loaded.
@@ -74,7 +74,7 @@ impl Database {
         }
     }
 
-    fn with(tree: DataTree) -> Self {
+    fn from_tree(tree: DataTree) -> Self {
         Self {
             tree,
             sessions: Arc::default(),
@@ -91,11 +91,11 @@ impl Database {
 
     /// Ends the filling by a snapshot that was begun at `zxid`. False when the snapshot claims to
     /// be exact and its digest is not the tree's.
-    pub fn loaded(&mut self, zxid: Zxid) -> bool {
+    pub fn finish_load(&mut self, zxid: Zxid) -> bool {
         self.begin_load();
         self.loading = false;
         self.last_zxid = zxid.0;
-        self.committed.begin(zxid.0);
+        self.committed.reset_to(zxid.0);
         self.tree.acls.purge_unused();
         // A snapshot of 3.4 has no config node (Java: `createConfigNode`).
         self.add_config_node();
@@ -121,7 +121,7 @@ impl Database {
             aversion: -1,
             ..Default::default()
         };
-        self.tree.link(parent, CONFIG, Some(b""), acl, stat);
+        self.tree.link_node(parent, CONFIG, Some(b""), acl, stat);
     }
 
     /// Sets the text of the configuration in force in `/zookeeper/config` (Java:
@@ -247,7 +247,7 @@ impl Database {
     /// before that zxid does not lead to it.
     pub fn continue_at(&mut self, zxid: Zxid) {
         self.last_zxid = zxid.0;
-        self.committed.begin(zxid.0);
+        self.committed.reset_to(zxid.0);
         self.expected = None;
     }
 
@@ -267,7 +267,7 @@ impl Database {
 
     /// The last time that an operator's snapshot became this ensemble's state: since which zxid, and the
     /// snapshot's own, as far as it is known.
-    pub fn restored(&self) -> Option<(Zxid, Zxid)> {
+    pub fn last_restore(&self) -> Option<(Zxid, Zxid)> {
         let stat = self.tree.node(self.tree.find(SYSTEM)?).stat();
         let taken = if stat.mzxid < stat.czxid {
             stat.mzxid
@@ -278,7 +278,7 @@ impl Database {
     }
 
     /// Owners of ephemerals that are not among the sessions.
-    pub fn orphans(&self) -> Vec<i64> {
+    pub fn orphaned_sessions(&self) -> Vec<i64> {
         let known = |id: &i64| self.sessions.contains_key(id);
         let mut orphans: Vec<i64> = self
             .tree
@@ -291,7 +291,7 @@ impl Database {
 
     /// The folder was empty and must not be trusted to be so: this server has less than any other
     /// (Java: `db.autocreate=false`, a last zxid of -1).
-    pub fn distrust(&mut self) {
+    pub fn mark_untrusted(&mut self) {
         self.last_zxid = -1;
     }
 
@@ -329,7 +329,7 @@ impl Database {
     }
 
     /// Prepares the state for a snapshot.
-    pub fn snapshot_taken(&mut self) {
+    pub fn reset_snapshot_counters(&mut self) {
         self.since_snapshot = (0, 0);
     }
 
@@ -348,7 +348,7 @@ impl Database {
             zxid: self.last_zxid,
             digest: self.tree.digest(),
             sessions: self.sessions.clone(),
-            acls: self.tree.acls().frozen(),
+            acls: self.tree.acls().snapshot_lists(),
             arena: self.tree.arena().clone(),
             nodes: self.tree.nodes.count(),
         }))
@@ -369,7 +369,7 @@ impl ImageSink for Database {
 
     fn acl(&mut self, key: i64, acl: Vec<Acl<'_>>) {
         self.begin_load();
-        let acl = match mutants::is(Mutant::LoseAcls) {
+        let acl = match mutants::is_active(Mutant::LoseAcls) {
             true => vec![Acl::OPEN],
             false => acl,
         };
@@ -378,13 +378,13 @@ impl ImageSink for Database {
 
     fn node(&mut self, node: ImageNode<'_>) -> Result<(), String> {
         self.begin_load();
-        let acl = self.tree.acls.loaded(node.acl);
+        let acl = self.tree.acls.key_for_loaded(node.acl);
         self.tree.acls.add_use(acl);
         let Some(slash) = node.path.rfind('/') else {
             if !node.path.is_empty() {
                 return Err(format!("path \"{}\" does not start with /", node.path));
             }
-            let prefix = self.tree.prefix("", node.data);
+            let prefix = self.tree.prefix_crc("", node.data);
             let root = super::nodes::ROOT;
             self.tree.update(root, "", |root| {
                 root.set_data(node.data);
@@ -407,7 +407,8 @@ impl ImageSink for Database {
         if self.tree.find(node.path).is_some() {
             return Err(format!("\"{}\" is in the snapshot twice", node.path));
         }
-        self.tree.link(parent, node.path, node.data, acl, node.stat);
+        self.tree
+            .link_node(parent, node.path, node.data, acl, node.stat);
         Ok(())
     }
 

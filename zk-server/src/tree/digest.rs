@@ -17,7 +17,7 @@ pub const VERSION: i32 = 2;
 const EXCLUDED: &str = "/zookeeper/";
 
 /// Does the tree's digest count this path?
-pub fn counts(path: &str) -> bool {
+pub fn is_included(path: &str) -> bool {
     !path.starts_with(EXCLUDED)
 }
 
@@ -37,7 +37,7 @@ const MAX_COPIED_BYTES: usize = 4 * CRC_BLOCK_BYTES;
 
 /// Continues the CRC `before` over `bytes`, which begin with `zeros` bytes of padding. Continuing a CRC equals starting from
 /// a zero state with the old state XORed into the next four bytes.
-fn padded(before: u32, bytes: &mut [u8], zeros: usize) -> u32 {
+fn crc_padded(before: u32, bytes: &mut [u8], zeros: usize) -> u32 {
     let next = bytes.iter_mut().skip(zeros);
     for (byte, state) in next.zip((!before).to_le_bytes()) {
         *byte ^= state;
@@ -48,7 +48,7 @@ fn padded(before: u32, bytes: &mut [u8], zeros: usize) -> u32 {
 }
 
 /// CRC over path and data; the root's path is the empty string here.
-pub fn prefix(path: &str, data: &[u8]) -> u32 {
+pub fn prefix_crc(path: &str, data: &[u8]) -> u32 {
     let path = if path == "/" { "" } else { path };
     let length = path.len() + data.len();
     if (4..=MAX_COPIED_BYTES).contains(&length) {
@@ -57,7 +57,7 @@ pub fn prefix(path: &str, data: &[u8]) -> u32 {
         let (zeros, middle) = (end - length, end - data.len());
         bytes[zeros..middle].copy_from_slice(path.as_bytes());
         bytes[middle..end].copy_from_slice(data);
-        return padded(0, &mut bytes[..end], zeros);
+        return crc_padded(0, &mut bytes[..end], zeros);
     }
     let mut crc = Hasher::new();
     crc.update(path.as_bytes());
@@ -65,7 +65,7 @@ pub fn prefix(path: &str, data: &[u8]) -> u32 {
     crc.finalize()
 }
 
-/// The node's digest, from [`prefix`] and its stat.
+/// The node's digest, from [`prefix_crc`] and its stat.
 pub fn finish(prefix: u32, stat: &StatPersisted) -> u32 {
     /// Before its 60 bytes.
     const ZEROS: usize = 4;
@@ -84,7 +84,7 @@ pub fn finish(prefix: u32, stat: &StatPersisted) -> u32 {
     put(&stat.cversion.to_be_bytes());
     put(&stat.aversion.to_be_bytes());
     put(&stat.ephemeral_owner.to_be_bytes());
-    padded(prefix, &mut bytes, ZEROS)
+    crc_padded(prefix, &mut bytes, ZEROS)
 }
 
 #[cfg(test)]
@@ -105,7 +105,10 @@ mod tests {
         all.extend_from_slice(&3i32.to_be_bytes());
         all.extend_from_slice(&[0; 8]);
         all.extend_from_slice(&(-1i64).to_be_bytes());
-        assert_eq!(finish(prefix("/a", b"xyz"), &stat), crc32fast::hash(&all));
+        assert_eq!(
+            finish(prefix_crc("/a", b"xyz"), &stat),
+            crc32fast::hash(&all)
+        );
     }
 
     #[test]
@@ -115,14 +118,14 @@ mod tests {
             for path in ["", "/", "/a", "/a/long/path/of/a/znode"] {
                 let mut all = path.trim_end_matches('/').as_bytes().to_vec();
                 all.extend(&data[..length]);
-                assert_eq!(prefix(path, &data[..length]), crc32fast::hash(&all));
+                assert_eq!(prefix_crc(path, &data[..length]), crc32fast::hash(&all));
             }
         }
     }
 
     #[test]
     fn zookeepers_own_subtree_does_not_count() {
-        assert!(counts("/zookeeper") && counts("/zookeeper2/a") && counts("/"));
-        assert!(!counts("/zookeeper/quota"));
+        assert!(is_included("/zookeeper") && is_included("/zookeeper2/a") && is_included("/"));
+        assert!(!is_included("/zookeeper/quota"));
     }
 }

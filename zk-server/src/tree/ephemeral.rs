@@ -29,7 +29,7 @@ pub struct EphemeralTypes {
 }
 
 impl EphemeralTypes {
-    pub fn of(self, owner: i64) -> EphemeralType {
+    pub fn classify(self, owner: i64) -> EphemeralType {
         if self.extended {
             if self.emulate_353 && owner < 0 && owner != CONTAINER_OWNER {
                 return EphemeralType::Ttl;
@@ -77,13 +77,13 @@ mod tests {
         let ttl = ttl_owner(5000).unwrap();
         assert_eq!(ttl as u64, 0xff00_0000_0000_1388);
         assert_eq!(ttl_of(ttl), 5000);
-        assert_eq!(plain.of(ttl), EphemeralType::Normal);
-        assert_eq!(extended.of(ttl), EphemeralType::Ttl);
-        assert_eq!(extended.of(CONTAINER_OWNER), EphemeralType::Container);
-        assert_eq!(old.of(CONTAINER_OWNER), EphemeralType::Container);
-        assert_eq!(old.of(i64::MIN | 77), EphemeralType::Ttl);
-        assert_eq!(extended.of(i64::MIN | 77), EphemeralType::Normal);
-        assert_eq!(plain.of(0), EphemeralType::Void);
+        assert_eq!(plain.classify(ttl), EphemeralType::Normal);
+        assert_eq!(extended.classify(ttl), EphemeralType::Ttl);
+        assert_eq!(extended.classify(CONTAINER_OWNER), EphemeralType::Container);
+        assert_eq!(old.classify(CONTAINER_OWNER), EphemeralType::Container);
+        assert_eq!(old.classify(i64::MIN | 77), EphemeralType::Ttl);
+        assert_eq!(extended.classify(i64::MIN | 77), EphemeralType::Normal);
+        assert_eq!(plain.classify(0), EphemeralType::Void);
         assert_eq!(
             (ttl_owner(0), ttl_owner(-1), ttl_owner(MAX_TTL + 1)),
             (None, None, None)

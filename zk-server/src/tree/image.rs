@@ -26,10 +26,10 @@ pub(super) struct Frozen {
 
 impl Frozen {
     /// The node behind this one and its subtree; `path` becomes that of its parent.
-    fn behind(&self, mut id: NodeId, path: &mut String) -> Option<NodeId> {
+    fn next_after_subtree(&self, mut id: NodeId, path: &mut String) -> Option<NodeId> {
         while id != ROOT {
             path.truncate(last_slash(path).unwrap_or(0));
-            if let Some(sibling) = self.arena.younger(id) {
+            if let Some(sibling) = self.arena.next_sibling(id) {
                 return Some(sibling);
             }
             id = self.arena.parent(id)?;
@@ -96,7 +96,7 @@ impl ImageSource for Frozen {
             next = self
                 .arena
                 .last_child(id)
-                .or_else(|| self.behind(id, &mut path));
+                .or_else(|| self.next_after_subtree(id, &mut path));
         }
         debug_assert_eq!(seen, self.nodes, "the image holds every node");
     }

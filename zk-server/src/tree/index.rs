@@ -44,29 +44,29 @@ impl Index {
     }
 
     /// The place in the list.
-    fn number(&self, hash: u32) -> usize {
+    fn directory_slot(&self, hash: u32) -> usize {
         // by 32 where there is one part
         (u64::from(hash) >> (32 - self.bits)) as usize
     }
 
-    fn part(&self, hash: u32) -> usize {
-        self.which[self.number(hash)] as usize
+    fn part_index(&self, hash: u32) -> usize {
+        self.which[self.directory_slot(hash)] as usize
     }
 
     /// The entry of that hash that `is` it.
     pub(super) fn find(&self, hash: u32, is: impl FnMut(u32) -> bool) -> Option<u32> {
-        self.parts[self.part(hash)].find(hash, is)
+        self.parts[self.part_index(hash)].find(hash, is)
     }
 
     pub(super) fn remove(&mut self, hash: u32, id: u32) {
-        let part = self.part(hash);
+        let part = self.part_index(hash);
         self.parts[part].remove(hash, id);
     }
 
     /// Adds an entry that is not there. `hash_of` gives that of any.
     pub(super) fn insert(&mut self, hash: u32, id: u32, hash_of: impl Fn(u32) -> u32) {
         loop {
-            let at = self.part(hash);
+            let at = self.part_index(hash);
             let part = &mut self.parts[at];
             if part.has_room() {
                 return part.insert(hash, id);
@@ -80,13 +80,13 @@ impl Index {
             } else {
                 let old = std::mem::replace(part, Buckets::new(count));
                 self.same[at] += 1;
-                self.cut(at, hash, &old, &hash_of);
+                self.split_part(at, hash, &old, &hash_of);
             }
         }
     }
 
     /// Shares the entries of a part, which has one bit more already, with a new one. `hash` is of that part.
-    fn cut(&mut self, at: usize, hash: u32, old: &Buckets, hash_of: &impl Fn(u32) -> u32) {
+    fn split_part(&mut self, at: usize, hash: u32, old: &Buckets, hash_of: &impl Fn(u32) -> u32) {
         let bits = self.same[at];
         if bits > self.bits {
             self.which = self.which.iter().flat_map(|&part| [part; 2]).collect();
@@ -104,7 +104,7 @@ impl Index {
         }
         // The numbers of both lie side by side, those of the new one behind.
         let span = 1 << (self.bits - bits);
-        let first = self.number(hash) & !(2 * span - 1);
+        let first = self.directory_slot(hash) & !(2 * span - 1);
         self.which[first + span..first + 2 * span].fill(self.parts.len() as u32);
         self.parts.push(other);
         self.same.push(bits);

@@ -208,10 +208,12 @@ fn delete(model: &mut Model, path: &str, zxid: i64) {
 }
 
 fn digest(model: &Model) -> i64 {
-    let counted = model.iter().filter(|(path, _)| super::digest::counts(path));
+    let counted = model
+        .iter()
+        .filter(|(path, _)| super::digest::is_included(path));
     counted
         .map(|(path, n)| {
-            let prefix = super::digest::prefix(path, n.data.as_deref().unwrap_or_default());
+            let prefix = super::digest::prefix_crc(path, n.data.as_deref().unwrap_or_default());
             super::digest::finish(prefix, &n.stat) as i64
         })
         .sum()
@@ -245,7 +247,7 @@ fn reload(image: &dyn ImageSource) -> Database {
     image.acls(&mut |key, acl| db.acl(key, acl.to_vec()));
     image.nodes(&mut |node| db.node(node).unwrap());
     db.digest(image.digest().unwrap());
-    assert!(db.loaded(image.zxid()));
+    assert!(db.finish_load(image.zxid()));
     db
 }
 

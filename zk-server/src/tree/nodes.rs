@@ -53,7 +53,7 @@ impl Arena {
     }
 
     /// The sibling that was added after this one.
-    pub fn younger(&self, id: NodeId) -> Option<NodeId> {
+    pub fn next_sibling(&self, id: NodeId) -> Option<NodeId> {
         let node = self.get(id);
         let first = node.parent == NONE || self.get(NodeId(node.parent)).first_child == id.0;
         (!first).then_some(NodeId(node.prev))
@@ -145,9 +145,9 @@ impl Nodes {
             free: NONE,
             used: 0,
         };
-        let root = nodes.take_slot();
+        let root = nodes.allocate_slot();
         let mut node = nodes.arena.get_mut(root);
-        node.fill(&StatPersisted::default(), b"", Some(b""));
+        node.init(&StatPersisted::default(), b"", Some(b""));
         node.acl = acl;
         nodes
     }
@@ -187,7 +187,7 @@ impl Nodes {
             .map(NodeId)
     }
 
-    fn take_slot(&mut self) -> NodeId {
+    fn allocate_slot(&mut self) -> NodeId {
         if self.free == NONE {
             let first = (self.arena.0.len() * CHUNK) as u32;
             let chunk = Chunk::new(first, self.arena.0.last().map(|last| &**last));
@@ -212,7 +212,7 @@ impl Nodes {
     ) -> NodeId {
         let name = proto::zk::path::name(path);
         let hash = self.hash(path);
-        let id = self.take_slot();
+        let id = self.allocate_slot();
         let mut above = self.arena.get_mut(parent);
         let next = std::mem::replace(&mut above.first_child, id.0);
         above.children += 1;
@@ -221,7 +221,7 @@ impl Nodes {
             next => std::mem::replace(&mut self.arena.get_mut(NodeId(next)).prev, id.0),
         };
         let mut node = self.arena.get_mut(id);
-        node.fill(stat, name.as_bytes(), data);
+        node.init(stat, name.as_bytes(), data);
         node.acl = acl;
         node.crc = crc;
         node.hash = hash;
@@ -313,7 +313,7 @@ mod tests {
                 let mut at = nodes.arena().last_child(ROOT);
                 while let Some(id) = at {
                     oldest.push(id);
-                    at = nodes.arena().younger(id);
+                    at = nodes.arena().next_sibling(id);
                 }
                 oldest.reverse();
                 assert_eq!(newest, oldest);

@@ -46,7 +46,7 @@ impl QuotaPrefixes {
     }
 
     /// The deepest subtree with a quota that `path` lies in. The root has none.
-    pub fn deepest<'p>(&self, path: &'p str) -> Option<&'p str> {
+    pub fn deepest_prefix<'p>(&self, path: &'p str) -> Option<&'p str> {
         if self.0.is_empty() {
             return None;
         }
@@ -98,7 +98,7 @@ impl StatsTrack {
             })
     }
 
-    pub fn with(count: i64, bytes: i64) -> Self {
+    pub fn from_counts(count: i64, bytes: i64) -> Self {
         let mut track = Self::default();
         track.set_count(count);
         track.set_bytes(bytes);
@@ -166,7 +166,7 @@ mod tests {
         );
         assert_eq!(track.count_hard_limit(), 9);
         assert_eq!(track.to_text(), text);
-        assert_eq!(StatsTrack::with(1, 2).to_text(), "count=1,bytes=2");
+        assert_eq!(StatsTrack::from_counts(1, 2).to_text(), "count=1,bytes=2");
         assert_eq!(StatsTrack::parse(b"junk").count(), -1);
         assert_eq!(StatsTrack::parse(b"").to_text(), "count=-1,bytes=-1");
         for good in [text, "", "count=1,bytes=2", "a==1", "a=1;;b=-2,"] {
@@ -190,10 +190,10 @@ mod tests {
         quotas.insert("/a/b/c");
         quotas.insert("");
         quotas.insert("/");
-        assert_eq!(quotas.deepest("/a/b/c/d"), Some("/a/b/c"));
-        assert_eq!(quotas.deepest("/a/b"), Some("/a"));
-        assert_eq!(quotas.deepest("/ab"), None);
+        assert_eq!(quotas.deepest_prefix("/a/b/c/d"), Some("/a/b/c"));
+        assert_eq!(quotas.deepest_prefix("/a/b"), Some("/a"));
+        assert_eq!(quotas.deepest_prefix("/ab"), None);
         quotas.remove("/a");
-        assert_eq!(quotas.deepest("/a/b"), None);
+        assert_eq!(quotas.deepest_prefix("/a/b"), None);
     }
 }

@@ -110,7 +110,7 @@ impl<'a> Body<'a> {
     pub fn read(op: i32, r: &mut Reader<'a>) -> Result<Self, TxnError> {
         let op = OpCode::from_code(op).ok_or(TxnError::Unsupported(op))?;
         Ok(match op {
-            OpCode::Create | OpCode::Create2 => Self::create(op, r)?,
+            OpCode::Create | OpCode::Create2 => Self::read_create(op, r)?,
             OpCode::CreateTtl => {
                 let (path, data, acl, parent_cversion) = create_head(r)?;
                 Self::Create(Create {
@@ -162,12 +162,12 @@ impl<'a> Body<'a> {
                 Self::CloseSession(paths)
             }
             OpCode::Error => Self::Error(r.i32()?),
-            OpCode::Multi => Self::multi(r)?,
+            OpCode::Multi => Self::read_multi(r)?,
             _ => return Err(TxnError::Unsupported(op.code())),
         })
     }
 
-    fn create(op: OpCode, r: &mut Reader<'a>) -> Result<Self, TxnError> {
+    fn read_create(op: OpCode, r: &mut Reader<'a>) -> Result<Self, TxnError> {
         let start = *r;
         let new = (|| {
             let (path, data, acl) = create_v0_head(r)?;
@@ -196,7 +196,7 @@ impl<'a> Body<'a> {
         }))
     }
 
-    fn multi(r: &mut Reader<'a>) -> Result<Self, TxnError> {
+    fn read_multi(r: &mut Reader<'a>) -> Result<Self, TxnError> {
         let count = r.i32()?;
         let mut txns = Vec::new();
         for _ in 0..count {

@@ -38,11 +38,11 @@ pub struct Full;
 
 /// Watched paths of one connection.
 const MAX_OF_WATCHER: usize = 1_000_000;
-/// Bytes of all watches together, as [`cost`] counts them: some millions.
+/// Bytes of all watches together, as [`memory_cost`] counts them: some millions.
 const MAX_COST: usize = 1 << 30;
 
 /// Maximum size of a path with its first watcher.
-fn cost(path: &str) -> usize {
+fn memory_cost(path: &str) -> usize {
     path.len() + 160
 }
 
@@ -184,7 +184,7 @@ pub struct Watches {
     cost: usize,
 }
 
-fn spread(hash: u32) -> u64 {
+fn spread_hash(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
@@ -192,7 +192,7 @@ impl Watches {
     fn find(&self, path: &str) -> Option<u32> {
         let hash = self.hasher.hash_one(path) as u32;
         self.index
-            .find(spread(hash), |&(h, slot)| {
+            .find(spread_hash(hash), |&(h, slot)| {
                 h == hash && &*self.paths[slot as usize].path == path
             })
             .map(|&(_, slot)| slot)
@@ -204,7 +204,7 @@ impl Watches {
         let before = found.map_or(0, |slot| self.paths[slot as usize].watchers.get(watcher));
         if before == 0 {
             let own = self.by_watcher.get(watcher as usize).map_or(0, Slots::len);
-            if own >= self.limits.of_watcher || self.cost + cost(path) > self.limits.cost {
+            if own >= self.limits.of_watcher || self.cost + memory_cost(path) > self.limits.cost {
                 return Err(Full);
             }
         }
@@ -217,7 +217,7 @@ impl Watches {
                 }) as u32;
                 let hash = self.hasher.hash_one(path) as u32;
                 self.index
-                    .insert_unique(spread(hash), (hash, slot), |&(h, _)| spread(h));
+                    .insert_unique(spread_hash(hash), (hash, slot), |&(h, _)| spread_hash(h));
                 slot
             }
         };
@@ -237,7 +237,7 @@ impl Watches {
             self.child_count + count(after, Mode::ON_CHILD) - count(before, Mode::ON_CHILD);
         let recursive = Mode::RECURSIVE.0;
         self.recursive = self.recursive + count(after, recursive) - count(before, recursive);
-        let cost = cost(&self.paths[slot as usize].path);
+        let cost = memory_cost(&self.paths[slot as usize].path);
         if after != 0 {
             self.cost += if before == 0 { cost } else { 0 };
             let watcher = watcher as usize;
@@ -254,7 +254,10 @@ impl Watches {
         if self.paths[slot as usize].watchers.is_empty() {
             let watched = self.paths.remove(slot as usize);
             let hash = self.hasher.hash_one(&*watched.path) as u32;
-            if let Ok(entry) = self.index.find_entry(spread(hash), |&(_, s)| s == slot) {
+            if let Ok(entry) = self
+                .index
+                .find_entry(spread_hash(hash), |&(_, s)| s == slot)
+            {
                 entry.remove();
             }
         }
@@ -382,7 +385,7 @@ mod tests {
         ] {
             w.add("/a", watcher, mode).unwrap();
         }
-        assert_eq!(w.cost, 2 * cost("/a"));
+        assert_eq!(w.cost, 2 * memory_cost("/a"));
         assert_eq!((w.count(true), w.count(false)), (2, 2));
         assert_eq!(data(&mut w, "/a"), [1, 2]);
         assert_eq!(data(&mut w, "/a"), [2]);

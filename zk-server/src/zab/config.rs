@@ -13,7 +13,7 @@ pub(super) enum Transaction {
 }
 
 /// Reads a transaction that a leader proposes: what can't be read back is never logged.
-pub(super) fn transaction(zxid: i64, record: &[u8]) -> Result<Transaction, String> {
+pub(super) fn parse_transaction(zxid: i64, record: &[u8]) -> Result<Transaction, String> {
     let unreadable =
         |error| format!("the transaction of proposal 0x{zxid:x} can't be read: {error}");
     let header = Record::check(record).map_err(unreadable)?;
@@ -29,12 +29,12 @@ pub(super) fn transaction(zxid: i64, record: &[u8]) -> Result<Transaction, Strin
     match Record::read(record).map_err(unreadable)?.body {
         Body::SetData { data, .. } => {
             let source = format!("transaction 0x{zxid:x}");
-            view(&source, data.unwrap_or_default()).map(Transaction::Reconfig)
+            parse_view(&source, data.unwrap_or_default()).map(Transaction::Reconfig)
         }
         _ => Ok(Transaction::Plain),
     }
 }
 
-pub(super) fn view(source: &str, text: &[u8]) -> Result<View, String> {
+pub(super) fn parse_view(source: &str, text: &[u8]) -> Result<View, String> {
     View::parse(source, text, true).map_err(|error| error.to_string())
 }

@@ -27,7 +27,7 @@ impl Source {
         }
     }
 
-    pub fn what(self) -> &'static str {
+    pub fn role_name(self) -> &'static str {
         match self {
             Self::Leader(_) => "the leader",
             Self::ObserverMaster(_) => "the observer master",

@@ -29,7 +29,7 @@ pub enum Effect {
         server: i64,
         port: Port,
     },
-    /// Learner: nothing has come from that server for longer than it should. The answer is `Learner::unreachable` if its
+    /// Learner: nothing has come from that server for longer than it should. The answer is `Learner::on_unreachable` if its
     /// machine does not acknowledge what is sent to its election port.
     Probe {
         server: i64,
@@ -103,7 +103,7 @@ pub enum Effect {
         session: i64,
         timeout_ms: i32,
     },
-    /// Learner: the leader asks which sessions are alive; `Learner::pong` sends the answer.
+    /// Learner: the leader asks which sessions are alive; `Learner::answer_ping` sends the answer.
     Pinged {
         zxid: i64,
     },

@@ -72,11 +72,11 @@ impl ObserverMaster {
         }
     }
 
-    pub(super) fn accepted(&mut self, link: LinkId, peer: SocketAddr, now: Now) {
-        self.observers.accepted(link, peer, 0, now);
+    pub(super) fn on_accepted(&mut self, link: LinkId, peer: SocketAddr, now: Now) {
+        self.observers.on_accepted(link, peer, 0, now);
     }
 
-    pub(super) fn packet(
+    pub(super) fn on_packet(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -90,10 +90,10 @@ impl ObserverMaster {
         };
         observer.received += 1;
         let done = match observer.stage {
-            Stage::Connected => self.learner_info(link, packet, start, now, out),
-            Stage::Informed => self.epoch_acknowledged(link, packet, start, db, now, out),
-            Stage::Syncing => self.new_leader_acknowledged(link, packet, now, out),
-            Stage::Active => self.served(link, packet, now, out),
+            Stage::Connected => self.on_learner_info(link, packet, start, now, out),
+            Stage::Informed => self.on_ack_epoch(link, packet, start, db, now, out),
+            Stage::Syncing => self.on_new_leader_ack(link, packet, now, out),
+            Stage::Active => self.on_broadcast_packet(link, packet, now, out),
             // The other stages occur only on a leader, except the one that waits for the disk.
             _ => Err(format!("it sent {:?} before it was its turn", packet.kind)),
         };
@@ -102,7 +102,7 @@ impl ObserverMaster {
         }
     }
 
-    fn learner_info(
+    fn on_learner_info(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -110,24 +110,24 @@ impl ObserverMaster {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        let who = handler::introduced(packet, self.me, start.active.version())?;
+        let who = handler::parse_learner_info(packet, self.me, start.active.version())?;
         if who.role != Role::Observer {
             return Err(format!(
                 "Non observer attempting to connect to ObserverMaster. type = {:?}",
                 packet.kind
             ));
         }
-        if let Some(older) = self.observers.older(who.server) {
+        if let Some(older) = self.observers.older_link(who.server) {
             let reason = format!("server {} has connected again", who.server);
             self.close(older, reason, out);
         }
-        self.observers.identify(link, &who, now, out);
-        self.observers.inform(link, self.epoch, now, out);
+        self.observers.set_identity(link, &who, now, out);
+        self.observers.send_leader_info(link, self.epoch, now, out);
         Ok(())
     }
 
     /// An observer does not count for the epoch: it gets its history at once.
-    fn epoch_acknowledged(
+    fn on_ack_epoch(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -136,7 +136,7 @@ impl ObserverMaster {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        self.observers.epoch_acknowledged(link, packet, now)?;
+        self.observers.on_ack_epoch(link, packet, now)?;
         self.begin_syncs(start, db, now, out);
         Ok(())
     }
@@ -165,7 +165,7 @@ impl ObserverMaster {
         }
     }
 
-    pub(super) fn log_read(
+    pub(super) fn on_log_read(
         &mut self,
         link: LinkId,
         records: &[(Zxid, Bytes)],
@@ -174,7 +174,7 @@ impl ObserverMaster {
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let begun = self.observers.log_read(link, records, db, now, out);
+        let begun = self.observers.on_log_read(link, records, db, now, out);
         self.finish_sync(link, begun, start, out);
     }
 
@@ -197,11 +197,11 @@ impl ObserverMaster {
         }
     }
 
-    pub(super) fn snapshot_sent(&mut self, link: LinkId, now: Now) {
-        self.observers.snapshot_sent(link, now);
+    pub(super) fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
+        self.observers.on_snapshot_sent(link, now);
     }
 
-    fn new_leader_acknowledged(
+    fn on_new_leader_ack(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -209,13 +209,13 @@ impl ObserverMaster {
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         self.observers
-            .new_leader_acknowledged(link, packet, self.epoch, now)?;
+            .on_new_leader_ack(link, packet, self.epoch, now)?;
         self.observers.activate(link, 0, now, out);
         Ok(())
     }
 
     /// A packet of an observer that serves.
-    fn served(
+    fn on_broadcast_packet(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -230,7 +230,7 @@ impl ObserverMaster {
                 let zxid = packet.zxid;
                 return Err(format!("Observers shouldn't send ACKS ack = {zxid:x}"));
             }
-            PacketType::Ping => drop(handler::touched(packet, out)?),
+            PacketType::Ping => drop(handler::read_ping_reply(packet, out)?),
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
                 self.revalidations.push_back(Asked {
@@ -256,17 +256,17 @@ impl ObserverMaster {
     }
 
     /// Records a `sync` of this server itself.
-    pub(super) fn own_sync(&mut self) {
+    pub(super) fn record_own_sync(&mut self) {
         self.syncs.push_back(None);
     }
 
     /// Records a session request of this server itself.
-    pub(super) fn own_revalidation(&mut self, session: i64) {
+    pub(super) fn record_own_revalidation(&mut self, session: i64) {
         self.revalidations.push_back(Asked { session, by: None });
     }
 
     /// The leader has answered the oldest `sync`.
-    pub(super) fn synced(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn on_sync_reply(&mut self, out: &mut Vec<Effect>) {
         match self.syncs.pop_front() {
             Some(Some(link)) => self.send(link, QuorumPacket::new(PacketType::Sync, 0), out),
             Some(None) | None => out.push(Effect::Synced),
@@ -274,7 +274,7 @@ impl ObserverMaster {
     }
 
     /// The leader has answered whether a session lives.
-    pub(super) fn revalidated(
+    pub(super) fn on_revalidated(
         &mut self,
         packet: &QuorumPacket,
         answer: Revalidated,
@@ -297,7 +297,7 @@ impl ObserverMaster {
     }
 
     /// A quorum has logged this. `leader`: the leader of the configuration that it brings.
-    pub(super) fn committed(
+    pub(super) fn on_committed(
         &mut self,
         zxid: i64,
         record: &Bytes,
@@ -306,7 +306,7 @@ impl ObserverMaster {
     ) {
         self.last_committed = zxid;
         for (&link, observer) in self.observers.iter_mut() {
-            if !observer.forwarding() {
+            if !observer.is_forwarding() {
                 continue;
             }
             observer.sent += 1;
@@ -320,7 +320,7 @@ impl ObserverMaster {
     }
 
     pub(super) fn tick(&mut self, now: Now, out: &mut Vec<Effect>) {
-        for link in self.observers.silent(now) {
+        for link in self.observers.timed_out_links(now) {
             self.close(link, "it has been silent for too long".to_owned(), out);
         }
         if self.next_ping_us <= now.mono_us {
@@ -340,12 +340,12 @@ impl ObserverMaster {
     }
 
     /// The connection is closed or broken.
-    pub(super) fn gone(&mut self, link: LinkId, reason: &str, out: &mut Vec<Effect>) {
-        self.observers.forget(link, reason.to_owned(), out);
+    pub(super) fn on_link_closed(&mut self, link: LinkId, reason: &str, out: &mut Vec<Effect>) {
+        self.observers.remove_learner(link, reason.to_owned(), out);
     }
 
     /// Ends this role, as the server no longer follows.
-    pub(super) fn end(mut self, out: &mut Vec<Effect>) {
+    pub(super) fn close_all(mut self, out: &mut Vec<Effect>) {
         for link in std::mem::take(&mut *self.observers).into_keys() {
             out.push(Effect::Close { link });
         }
@@ -361,7 +361,10 @@ impl ObserverMaster {
 
     /// Observers that are sent commits.
     pub(super) fn synced_observers(&self) -> usize {
-        self.observers.values().filter(|o| o.forwarding()).count()
+        self.observers
+            .values()
+            .filter(|o| o.is_forwarding())
+            .count()
     }
 
     fn send(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {
@@ -372,7 +375,7 @@ impl ObserverMaster {
     }
 
     fn close(&mut self, link: LinkId, reason: String, out: &mut Vec<Effect>) {
-        if self.observers.forget(link, reason, out).is_some() {
+        if self.observers.remove_learner(link, reason, out).is_some() {
             out.push(Effect::Close { link });
         }
     }

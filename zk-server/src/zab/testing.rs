@@ -66,7 +66,7 @@ pub(super) fn database(history: &[i64], kept: usize) -> Database {
 
 pub(super) fn replay(history: impl IntoIterator<Item = (i64, Bytes)>, kept: usize) -> Database {
     let mut db = Database::new(EphemeralTypes::default(), true);
-    db.committed_mut().keep(kept);
+    db.committed_mut().set_limit(kept);
     for (zxid, record) in history {
         db.apply_logged(&record).unwrap();
         db.committed_mut().push(zxid, record);

@@ -12,6 +12,6 @@ pub(super) fn begins_epoch(zxid: i64) -> bool {
 }
 
 /// Whether nothing can lie between the two: the next one of an epoch, or the first of a later one.
-pub(super) fn follows(before: i64, zxid: i64) -> bool {
+pub(super) fn is_successor(before: i64, zxid: i64) -> bool {
     zxid == before.wrapping_add(1) || (epoch_of(zxid) > epoch_of(before) && zxid & COUNTER == 1)
 }

@@ -110,7 +110,7 @@ impl World {
                 Order::Configured { view, .. } => server.seen = Some(view),
             }
         }
-        let result = live.worker.carry_out(files, &mut later, &mut done);
+        let result = live.worker.execute_orders(files, &mut later, &mut done);
         self.look_at_configs(index, &logged);
         if result.is_ok() && !done.is_empty() {
             // Nothing relies on damaged files, which stay until they are replaced.

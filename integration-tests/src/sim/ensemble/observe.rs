@@ -142,7 +142,7 @@ impl World {
                     }
                     return;
                 }
-                if live.peer.restores() && !self.facts.proposals.contains_key(&zxid) {
+                if live.peer.is_restoring() && !self.facts.proposals.contains_key(&zxid) {
                     // what only a leader that restores a snapshot has
                     if let Err(why) = self.facts.propose(node, zxid, prev, record) {
                         self.fail("Integrity", why);

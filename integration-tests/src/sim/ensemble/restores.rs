@@ -52,7 +52,7 @@ impl World {
             return;
         };
         let mut receiver = wire::Receiver::new(&settings, 1 << 20);
-        if let Ok(true) = receiver.take(&mut BytesMut::from(&kept.bytes[..])) {
+        if let Ok(true) = receiver.consume(&mut BytesMut::from(&kept.bytes[..])) {
             let database = receiver.finish(kept.zxid, &settings);
             self.input(index, life, PeerInput::Restore { database });
         }

@@ -233,7 +233,7 @@ impl Server {
         let zxid = self.live.as_mut()?.receiving.remove(&link)?;
         let mut receiver = wire::Receiver::new(&settings, 1 << 20);
         let mut buf = BytesMut::from(bytes);
-        match receiver.take(&mut buf) {
+        match receiver.consume(&mut buf) {
             Ok(true) => Some(receiver.finish(Zxid(zxid), &settings)),
             _ => None,
         }
@@ -350,7 +350,7 @@ impl World {
         let (mut worker, loaded) = open(store, server.database_settings()).map_err(text)?;
         server.refills = loaded.damage.is_some();
         let last = loaded.database.last_zxid();
-        let epochs = worker.epochs(last).map_err(text)?;
+        let epochs = worker.load_epochs(last).map_err(text)?;
         let start = PeerStart {
             database: loaded.database,
             current_epoch: epochs.current,

@@ -90,11 +90,11 @@ fn server_main() -> ExitCode {
         }
         Some("--four-letter-word") => {
             service_common::console::exit_on_broken_pipe();
-            four_letter_word(&arguments[1..])
+            run_four_letter_word(&arguments[1..])
         }
         Some("--secure-four-letter-word") => {
             service_common::console::exit_on_broken_pipe();
-            secure_four_letter_word(&arguments[1..], flags)
+            run_secure_four_letter_word(&arguments[1..], flags)
         }
         Some("-h" | "--help") => {
             println!("{USAGE}");
@@ -102,7 +102,7 @@ fn server_main() -> ExitCode {
         }
         Some("--check") => check(&arguments[1..], flags),
         Some("--why") => why::main(&arguments[1..]),
-        Some("--value") => value(&arguments[1..]),
+        Some("--value") => print_value(&arguments[1..]),
         Some(option) if option.starts_with(['-', '\u{2013}', '\u{2014}']) => {
             print_error(&format_args!("unknown option {option}\n{USAGE}"));
             ExitCode::from(INVALID)
@@ -132,7 +132,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
         .and_then(|(config, _)| config.server_id);
     let pattern = Pattern::ZooKeeper {
         myid: myid.map_or_else(String::new, |id| id.to_string()),
-        class: loggers::class,
+        class: loggers::java_class,
     };
     match logging {
         Ok(levels) => {
@@ -155,7 +155,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
             let _listed = jps::register_process(&format!("{MAIN_CLASS} {}", arguments.join(" ")));
             run(config, Origin { file, text }, log_file.as_deref(), &dump)
         }
-        Err(error) => refuse(&error),
+        Err(error) => report_config_error(&error),
     }
 }
 
@@ -237,7 +237,7 @@ fn check_certificates(config: &Config) -> Result<(), String> {
     let Some(secure) = Secure::new(config)? else {
         return Ok(());
     };
-    for warning in secure.missing_names(config) {
+    for warning in secure.missing_name_warnings(config) {
         println!("warning: {warning}.");
     }
     print_certificates(&secure.certificates());
@@ -257,12 +257,12 @@ fn print_certificates(all: &[tls::Summary]) {
 }
 
 /// Prints the value of a key, for scripts, which do not parse configurations themselves.
-fn value(arguments: &[String]) -> ExitCode {
+fn print_value(arguments: &[String]) -> ExitCode {
     let [key, file] = arguments else {
         print_error(&"Usage: zk-server --value key configfile");
         return ExitCode::from(INVALID);
     };
-    match config::value(Path::new(file), key) {
+    match config::read_value(Path::new(file), key) {
         Ok(value) => {
             println!("{}", value.unwrap_or_default());
             ExitCode::SUCCESS
@@ -279,7 +279,7 @@ fn print_error(what: &dyn std::fmt::Display) {
     let _ = writeln!(std::io::stderr(), "{what}");
 }
 
-fn refuse(error: &ConfigError) -> ExitCode {
+fn report_config_error(error: &ConfigError) -> ExitCode {
     for warning in &error.warnings {
         tracing::warn!(target: STARTUP, "{warning}");
     }
@@ -400,12 +400,12 @@ fn log_config(config: Option<&Path>) -> Result<LogConfig, String> {
 }
 
 /// Sends a four-letter word and prints the answer (Java: `FourLetterWordMain`).
-fn four_letter_word(arguments: &[String]) -> ExitCode {
+fn run_four_letter_word(arguments: &[String]) -> ExitCode {
     let [host, port, word] = arguments else {
         print_error(&"Usage: zk-server --four-letter-word host port word");
         return ExitCode::from(INVALID);
     };
-    match ask(host, port, word) {
+    match send_word(host, port, word) {
         Ok(answer) => {
             print!("{answer}");
             ExitCode::SUCCESS
@@ -418,7 +418,7 @@ fn four_letter_word(arguments: &[String]) -> ExitCode {
 }
 
 /// Sends a four-letter word to the TLS port of the server that a configuration describes.
-fn secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCode {
+fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCode {
     let [file, word] = arguments else {
         print_error(&"Usage: zk-server --secure-four-letter-word configfile word");
         return ExitCode::from(INVALID);
@@ -427,7 +427,9 @@ fn secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCode {
         .enable_all()
         .build();
     let answer = match (config::load(Path::new(file), flags), runtime) {
-        (Ok((config, _)), Ok(runtime)) => runtime.block_on(secure::ask(&config, word)),
+        (Ok((config, _)), Ok(runtime)) => {
+            runtime.block_on(secure::send_four_letter_word(&config, word))
+        }
         (Err(error), _) => Err(error.to_string()),
         (_, Err(error)) => Err(error.to_string()),
     };
@@ -443,7 +445,7 @@ fn secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCode {
     }
 }
 
-fn ask(host: &str, port: &str, word: &str) -> std::io::Result<String> {
+fn send_word(host: &str, port: &str, word: &str) -> std::io::Result<String> {
     let port: u16 = port.parse().map_err(std::io::Error::other)?;
     let timeout = Duration::from_secs(5);
     let mut last = std::io::Error::other("the name has no address");

@@ -16,7 +16,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use zk_server::store::RealDisk;
 use zk_server::store::toolkit::compare::{self, Comparison};
-use zk_server::store::toolkit::snapshot_text::{details, json, summary};
+use zk_server::store::toolkit::snapshot_text::{print_details, print_json, print_summary};
 use zk_server::store::toolkit::tree::Tree;
 
 const USAGE: &str = "\
@@ -103,9 +103,9 @@ fn run_format(args: &[String]) -> Result<(), Failure> {
     let mut out = BufWriter::new(io::stdout().lock());
     if as_json {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        json(&tree, now.map_or(0, |d| d.as_millis() as i64), &mut out)?;
+        print_json(&tree, now.map_or(0, |d| d.as_millis() as i64), &mut out)?;
     } else {
-        details(&tree, loaded, data, &mut out)?;
+        print_details(&tree, loaded, data, &mut out)?;
     }
     Ok(out.flush()?)
 }
@@ -144,7 +144,7 @@ fn run_summary(args: &[String]) -> Result<(), Failure> {
         .find(start)
         .ok_or_else(|| Failure(1, format!("{file} has no node {start}")))?;
     let mut out = BufWriter::new(io::stdout().lock());
-    summary(&tree, index, start, depth, &mut out)?;
+    print_summary(&tree, index, start, depth, &mut out)?;
     Ok(out.flush()?)
 }
 

@@ -154,8 +154,8 @@ fn run_cut(file: &str) -> Result<(), ToolError> {
     let failed = |e: StoreError| ToolError::Exit(1, e.to_string());
     let path = Path::new(file);
     // a server that writes it would go on behind the cut
-    let _locked = FolderLock::of_folder(cut::folder_of(path)).map_err(failed)?;
-    let done = cut::give_up(&RealDisk, path).map_err(failed)?;
+    let _locked = FolderLock::acquire_folder(cut::folder_of(path)).map_err(failed)?;
+    let done = cut::discard_from_damage(&RealDisk, path).map_err(failed)?;
     if done.copies.is_empty() {
         println!(
             "{file} is not damaged: {} transactions, nothing was cut.",

@@ -116,7 +116,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), S
         }
         (Some(to), None, []) => Action::BackUp { to, keep },
         (None, Some(path), []) => Action::Restore(path),
-        (None, None, [name, root]) => Action::Show(view(name)?, path(root)?),
+        (None, None, [name, root]) => Action::Show(parse_view(name)?, path(root)?),
         _ => {
             return Err(
                 "Name one of: --to DIR, --restore PATH, or get|ls|diff|history|export PATH"
@@ -130,7 +130,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), S
     Ok((action, options))
 }
 
-fn view(name: &str) -> Result<View, String> {
+fn parse_view(name: &str) -> Result<View, String> {
     Ok(match name {
         "get" => View::Get,
         "ls" => View::List,

@@ -59,36 +59,36 @@ fn execute(action: Action, options: &Options) -> Result<(), Failure> {
             out!("{USAGE}");
             Ok(())
         }
-        Action::BackUp { to, keep } => copy(&source(options)?, Path::new(&to), keep),
+        Action::BackUp { to, keep } => copy(&source_folders(options)?, Path::new(&to), keep),
         Action::Show(view, path) => {
             let mut out = io::BufWriter::new(io::stdout().lock());
-            show::print(&source(options)?, options.at, view, &path, &mut out)
+            show::print(&source_folders(options)?, options.at, view, &path, &mut out)
         }
         Action::Restore(path) => {
-            let past = load_existing(&source(options)?, options.at, &path, usize::MAX)?;
+            let past = load_existing(&source_folders(options)?, options.at, &path, usize::MAX)?;
             restore::run(&past, &path, options)
         }
     }
 }
 
 /// Reads a key of the server's `zoo.cfg`.
-fn configured(options: &Options, key: &str) -> Result<Option<String>, Failure> {
+fn configured_value(options: &Options, key: &str) -> Result<Option<String>, Failure> {
     let Some(file) = &options.zoo_cfg else {
         return Ok(None);
     };
-    let value = config::value(Path::new(file), key);
+    let value = config::read_value(Path::new(file), key);
     let value = value.map_err(|error| Failure::new(error.to_string()))?;
     Ok(value.filter(|value| !value.is_empty()))
 }
 
-fn source(options: &Options) -> Result<Folders, Failure> {
+fn source_folders(options: &Options) -> Result<Folders, Failure> {
     if let Some(dir) = &options.from {
         return Ok(Folders::new(Path::new(dir), Path::new(dir)));
     }
-    let data_dir = configured(options, "dataDir")?;
+    let data_dir = configured_value(options, "dataDir")?;
     let data_dir = data_dir
         .ok_or_else(|| Failure::new("zoo.cfg has no dataDir. Name the folder with --from DIR"))?;
-    let log_dir = configured(options, "dataLogDir")?;
+    let log_dir = configured_value(options, "dataLogDir")?;
     let log_dir = log_dir.as_ref().unwrap_or(&data_dir);
     Ok(Folders::new(Path::new(&data_dir), Path::new(log_dir)))
 }

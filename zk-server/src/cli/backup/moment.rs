@@ -23,7 +23,7 @@ pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, String> {
     if let Some(zxid) = typed.strip_prefix("before ").and_then(zxid) {
         return Ok(Moment::Zxid(Zxid(zxid - 1)));
     }
-    match time(&typed, now) {
+    match parse_time(&typed, now) {
         Some(time) if time > now.timestamp() => Err(format!(
             "\"{text}\" is in the future: it is {} now",
             now.strftime("%Y-%m-%d %H:%M:%S %Z")
@@ -36,7 +36,7 @@ pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, String> {
     }
 }
 
-fn time(typed: &str, now: &Zoned) -> Option<Timestamp> {
+fn parse_time(typed: &str, now: &Zoned) -> Option<Timestamp> {
     if let Some(span) = typed.strip_suffix(" ago") {
         let span: Span = span.parse().ok()?;
         return Some(now.checked_sub(span).ok()?.timestamp());

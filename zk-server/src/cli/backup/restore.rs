@@ -13,7 +13,7 @@ use proto::zk::stat::Stat;
 use service_common::zk_client::{ClientConfig, CreateMode, Error, Op, OwnedAcl, ZkClient};
 
 use super::arguments::Options;
-use super::configured;
+use super::configured_value;
 use crate::cli::arguments::Arguments;
 use crate::cli::fail::Failure;
 use crate::cli::shell::client_config;
@@ -49,8 +49,8 @@ pub(super) fn run(past: &Past, root: &str, options: &Options) -> Result<(), Fail
             "/zookeeper belongs to the servers, and is not restored",
         ));
     }
-    let config = connection(options)?;
-    let logins = logins(options)?;
+    let config = connection_config(options)?;
+    let logins = read_logins(options)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -76,8 +76,8 @@ pub(super) fn run(past: &Past, root: &str, options: &Options) -> Result<(), Fail
 }
 
 /// Collects the settings as `zkCli.sh` does, with the server of `zoo.cfg` as the default.
-fn connection(options: &Options) -> Result<ClientConfig, Failure> {
-    let value = |key| configured(options, key).ok().flatten();
+fn connection_config(options: &Options) -> Result<ClientConfig, Failure> {
+    let value = |key| configured_value(options, key).ok().flatten();
     let mut args = Vec::new();
     if let Some(port) = value("clientPort") {
         let host = value("clientPortAddress").filter(|host| host != "0.0.0.0");
@@ -100,7 +100,7 @@ fn connection(options: &Options) -> Result<ClientConfig, Failure> {
 }
 
 /// Reads the schemes and secrets of `--auth-file`.
-fn logins(options: &Options) -> Result<Vec<(String, String)>, Failure> {
+fn read_logins(options: &Options) -> Result<Vec<(String, String)>, Failure> {
     let Some(file) = &options.auth_file else {
         return Ok(Vec::new());
     };
@@ -126,7 +126,7 @@ async fn restore(
     is_executing: bool,
 ) -> Result<(), Failure> {
     let planned = Plan::compare(zk, past, root).await;
-    let plan = planned.map_err(|error| explain(error, "Nothing was changed."))?;
+    let plan = planned.map_err(|error| explain_error(error, "Nothing was changed."))?;
     plan.print();
     let steps =
         plan.create.len() + plan.set_data.len() + plan.raise_counter.len() + plan.set_acl.len();
@@ -135,7 +135,7 @@ async fn restore(
     } else if is_executing {
         let advice = "The restore is incomplete. Run the command again to continue it.";
         let executed = plan.execute(zk, past).await;
-        executed.map_err(|error| explain(error, advice))?;
+        executed.map_err(|error| explain_error(error, advice))?;
         out!("Restored {root} in {steps} step(s).");
     } else {
         out!("Nothing was changed. Add --execute to carry out these {steps} step(s).");
@@ -143,7 +143,7 @@ async fn restore(
     Ok(())
 }
 
-fn explain(error: Error, state: &str) -> Failure {
+fn explain_error(error: Error, state: &str) -> Failure {
     let advice = match error.code() {
         Some(ErrorCode::NoAuth) => {
             " Log in with --auth-file or --client-configuration as a user that the ACLs allow."
@@ -159,7 +159,7 @@ fn child_path(parent: &str, name: &str) -> String {
 }
 
 /// Returns the number of children that were ever created, which numbers the next sequential one.
-fn counter(stat: &Stat) -> i64 {
+fn sequence_counter(stat: &Stat) -> i64 {
     (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2
 }
 
@@ -176,7 +176,7 @@ fn is_same_acl(live: &[OwnedAcl], past: &[OwnedAcl]) -> bool {
     live.len() == past.len() && live.iter().zip(past).all(is_same)
 }
 
-fn world_may(acl: &[OwnedAcl], rights: i32) -> bool {
+fn is_allowed_to_world(acl: &[OwnedAcl], rights: i32) -> bool {
     let mut entries = acl.iter();
     entries.any(|entry| entry.scheme == "world" && entry.perms & rights == rights)
 }
@@ -211,7 +211,7 @@ impl Plan {
                 number.filter(|number| (0..node.stat.cversion).contains(number))
             });
             let next = numbers.max().map_or(0, |highest| highest + 1);
-            if i64::from(next) > live.as_ref().map_or(0, counter) {
+            if i64::from(next) > live.as_ref().map_or(0, sequence_counter) {
                 plan.raise_counter.push((path.clone(), next));
             }
             match live {
@@ -281,7 +281,7 @@ impl Plan {
         for path in &self.create {
             let Some(node) = past.get(path) else { continue };
             if parents.contains(path.as_str())
-                && !world_may(&node.acl, perms::CREATE | perms::DELETE)
+                && !is_allowed_to_world(&node.acl, perms::CREATE | perms::DELETE)
             {
                 batch.flush().await?;
                 if create_guarded_parent(zk, path, &node).await? {
@@ -297,7 +297,11 @@ impl Plan {
             zk.set_data(path, data, *version).await?;
         }
         for (path, next) in &self.raise_counter {
-            let reached = zk.exists(path, false).await?.as_ref().map_or(0, counter);
+            let reached = zk
+                .exists(path, false)
+                .await?
+                .as_ref()
+                .map_or(0, sequence_counter);
             raise_counter(zk, path, i64::from(*next) - reached).await?;
         }
         for (path, version) in widened.iter().chain(&self.set_acl) {
@@ -336,7 +340,7 @@ async fn create_guarded_parent(zk: &ZkClient, path: &str, node: &Znode<'_>) -> R
         Err(error) if error.code() == Some(ErrorCode::InvalidAcl) => {}
         done => return done.map(|()| true),
     }
-    let is_public = world_may(&node.acl, perms::READ);
+    let is_public = is_allowed_to_world(&node.acl, perms::READ);
     let world = is_public.then(|| OwnedAcl::new(rights, "world", "anyone"));
     send(zk, &[create(path, node, world)]).await?;
     Ok(is_public)

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use super::arguments::View;
 use super::load_existing;
-use crate::auth::acl::permissions;
+use crate::auth::acl::format_permissions;
 use crate::cli::fail::Failure;
 use crate::ids::Zxid;
 use crate::store::backup::{
-    Folders, Moment, Past, Scope, Transactions, Znode, is_within, operations, show_time,
+    Folders, Moment, Past, Scope, Transactions, Znode, format_time, is_within, operations,
 };
 use crate::tree::ephemeral::{EphemeralType, ttl_of};
 use crate::tree::txn::{Body, Kind};
@@ -47,9 +47,9 @@ pub(super) fn print(
             let old = Past::load(folders, at.unwrap_or(Moment::End), scope)?;
             let new = Past::load(folders, Moment::End, scope)?;
             err!("From {} to {}:", old.describe(), new.describe());
-            diff(&old, &new, root, out)
+            print_diff(&old, &new, root, out)
         }
-        View::History => history(folders, at, root, out)?,
+        View::History => print_history(folders, at, root, out)?,
     };
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
@@ -87,7 +87,14 @@ fn to_json(path: &str, node: &Znode<'_>) -> Value {
         Err(_) => json["dataBase64"] = json!(STANDARD.encode(node.data.unwrap_or_default())),
     }
     let acl = node.acl.iter();
-    let acl = acl.map(|acl| format!("{}:{}:{}", acl.scheme, acl.id, permissions(acl.perms)));
+    let acl = acl.map(|acl| {
+        format!(
+            "{}:{}:{}",
+            acl.scheme,
+            acl.id,
+            format_permissions(acl.perms)
+        )
+    });
     json["acl"] = acl.collect();
     let stat = &node.stat;
     match node.kind {
@@ -106,7 +113,7 @@ fn to_json(path: &str, node: &Znode<'_>) -> Value {
     json
 }
 
-fn diff(old: &Past, new: &Past, root: &str, out: &mut dyn Write) -> io::Result<()> {
+fn print_diff(old: &Past, new: &Past, root: &str, out: &mut dyn Write) -> io::Result<()> {
     for path in old.paths(root) {
         let (Some(was), Some(is)) = (old.get(&path), new.get(&path)) else {
             writeln!(out, "- {path}")?;
@@ -127,7 +134,7 @@ fn diff(old: &Past, new: &Past, root: &str, out: &mut dyn Write) -> io::Result<(
 }
 
 /// Prints the changes since a moment. The inner error is that of the output.
-fn history(
+fn print_history(
     folders: &Folders,
     since: Option<Moment>,
     root: &str,
@@ -137,15 +144,18 @@ fn history(
         Some(moment) => moment.last_logged(folders)?,
         None => Zxid(-1),
     };
-    let mut transactions = Transactions::after(folders, after)?;
+    let mut transactions = Transactions::open_after(folders, after)?;
     let mut is_first = true;
-    while let Some(entry) = transactions.advance()? {
+    while let Some(entry) = transactions.next_record()? {
         let header = entry.header;
         if std::mem::take(&mut is_first) {
-            err!("From {:#x} ({}) on:", header.zxid, show_time(header.time));
+            err!("From {:#x} ({}) on:", header.zxid, format_time(header.time));
         }
-        for change in operations(&entry)?.iter().flat_map(|op| changes(op, root)) {
-            let (time, zxid, session) = (show_time(header.time), header.zxid, header.client_id);
+        for change in operations(&entry)?
+            .iter()
+            .flat_map(|op| describe_changes(op, root))
+        {
+            let (time, zxid, session) = (format_time(header.time), header.zxid, header.client_id);
             if let Err(error) = writeln!(out, "{time} {zxid:#x} session {session:#x} {change}") {
                 return Ok(Err(error));
             }
@@ -160,7 +170,7 @@ fn history(
 }
 
 /// Describes the changes of an operation at or below `root`.
-fn changes(operation: &Body<'_>, root: &str) -> Vec<String> {
+fn describe_changes(operation: &Body<'_>, root: &str) -> Vec<String> {
     match operation {
         Body::Create(create) if is_within(create.path, root) => {
             let kind = match create.kind {

@@ -16,7 +16,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "port on which clients connect",
     )
-    .held_by("four_letter_words_answer_as_java"),
+    .tested_by("four_letter_words_answer_as_java"),
     Key::cfg(
         "clientPortAddress",
         Text,
@@ -24,7 +24,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3",
         "address to listen on; all when unset",
     )
-    .held_by("client_port_address_is_listened_on"),
+    .tested_by("client_port_address_is_listened_on"),
     Key::cfg(
         "clientPortListenBacklog",
         Int,
@@ -32,7 +32,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "length of the queue of connections not yet accepted; -1: what the system allows (50 in Java)",
     )
-    .held_by("the_backlog_bounds_connections_not_yet_accepted"),
+    .tested_by("the_backlog_bounds_connections_not_yet_accepted"),
     Key::cfg(
         "tickTime",
         Int,
@@ -40,7 +40,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "basic unit of time in milliseconds",
     )
-    .held_by("session_timeouts_follow_tick_and_limits"),
+    .tested_by("session_timeouts_follow_tick_and_limits"),
     Key::cfg(
         "minSessionTimeout",
         Int,
@@ -48,7 +48,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3",
         "shortest session timeout in milliseconds; -1: 2 ticks",
     )
-    .held_by("session_timeouts_follow_tick_and_limits"),
+    .tested_by("session_timeouts_follow_tick_and_limits"),
     Key::cfg(
         "maxSessionTimeout",
         Int,
@@ -56,7 +56,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3",
         "longest session timeout in milliseconds; -1: 20 ticks",
     )
-    .held_by("session_timeouts_follow_tick_and_limits"),
+    .tested_by("session_timeouts_follow_tick_and_limits"),
     Key::cfg(
         "maxClientCnxns",
         Int,
@@ -64,7 +64,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3",
         "connections that one address may hold; 0: no limit",
     )
-    .held_by("max_client_cnxns_limits_an_address"),
+    .tested_by("max_client_cnxns_limits_an_address"),
     Key::prop(
         "maxCnxns",
         Int,
@@ -72,7 +72,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "connections in all; 0: no limit",
     )
-    .held_by("max_cnxns_limits_all_connections"),
+    .tested_by("max_cnxns_limits_all_connections"),
     Key::prop(
         "clientTcpKeepAlive",
         Bool,
@@ -80,7 +80,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6.1",
         "TCP keep-alive on connections of clients",
     )
-    .held_by("keep_alive_is_set_on_clients_sockets"),
+    .tested_by("keep_alive_is_set_on_clients_sockets"),
     Key::prop(
         "nio.sessionlessCnxnTimeout",
         Int,
@@ -88,7 +88,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "milliseconds after which a connection without session is closed",
     )
-    .held_by("half_open_connections_time_out"),
+    .tested_by("half_open_connections_time_out"),
     Key::prop(
         "nio.numSelectorThreads",
         Int,
@@ -96,8 +96,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "selector threads",
     )
-    .noted(ONE_LAYER),
-    Key::prop("nio.numWorkerThreads", Int, "", "3.5", "worker threads").noted(ONE_LAYER),
+    .with_note(ONE_LAYER),
+    Key::prop("nio.numWorkerThreads", Int, "", "3.5", "worker threads").with_note(ONE_LAYER),
     Key::prop(
         "nio.directBufferBytes",
         Int,
@@ -105,7 +105,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "size of the direct buffers",
     )
-    .noted(ONE_LAYER),
+    .with_note(ONE_LAYER),
     Key::prop(
         "nio.shutdownTimeout",
         Int,
@@ -113,7 +113,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "milliseconds given to the worker threads at the end",
     )
-    .noted(ONE_LAYER),
+    .with_note(ONE_LAYER),
     Key::prop(
         "serverCnxnFactory",
         Text,
@@ -121,7 +121,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "class of the network layer",
     )
-    .noted(ONE_LAYER),
+    .with_note(ONE_LAYER),
     Key::prop(
         "netty.advancedFlowControl.enabled",
         Bool,
@@ -129,7 +129,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "flow control of the Netty layer",
     )
-    .noted(ONE_LAYER),
+    .with_note(ONE_LAYER),
     Key::prop(
         "netty.server.earlyDropSecureConnectionHandshakes",
         Bool,
@@ -137,7 +137,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "drop TLS connections while the server is not serving",
     )
-    .noted("a handshake takes nothing from a server that is not serving"),
+    .with_note("a handshake takes nothing from a server that is not serving"),
     Key::prop(
         "connection_throttle_tokens",
         Int,
@@ -145,7 +145,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "size of the token bucket for new connections; 0: off",
     )
-    .held_by(BUCKET),
+    .tested_by(BUCKET),
     Key::prop(
         "connection_throttle_fill_time",
         Int,
@@ -153,7 +153,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between refills",
     )
-    .held_by(BUCKET),
+    .tested_by(BUCKET),
     Key::prop(
         "connection_throttle_fill_count",
         Int,
@@ -161,7 +161,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "tokens of a refill",
     )
-    .held_by(BUCKET),
+    .tested_by(BUCKET),
     Key::prop(
         "connection_throttle_freeze_time",
         Int,
@@ -169,7 +169,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between adjustments of the dropping rate",
     )
-    .held_by(BLUE),
+    .tested_by(BLUE),
     Key::prop(
         "connection_throttle_drop_increase",
         Float,
@@ -177,7 +177,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "step up of the dropping rate",
     )
-    .held_by(BLUE),
+    .tested_by(BLUE),
     Key::prop(
         "connection_throttle_drop_decrease",
         Float,
@@ -185,7 +185,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "step down of the dropping rate",
     )
-    .held_by(BLUE),
+    .tested_by(BLUE),
     Key::prop(
         "connection_throttle_decrease_ratio",
         Float,
@@ -193,7 +193,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "fill level over which the dropping rate falls",
     )
-    .held_by(BLUE),
+    .tested_by(BLUE),
     Key::prop(
         "connection_throttle_weight_enabled",
         Bool,
@@ -201,7 +201,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "connections cost by kind of session",
     )
-    .held_by(WEIGHTS),
+    .tested_by(WEIGHTS),
     Key::prop(
         "connection_throttle_global_session_weight",
         Int,
@@ -209,7 +209,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "cost of a new global session",
     )
-    .held_by(WEIGHTS),
+    .tested_by(WEIGHTS),
     Key::prop(
         "connection_throttle_local_session_weight",
         Int,
@@ -217,7 +217,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "cost of a local session",
     )
-    .held_by(WEIGHTS),
+    .tested_by(WEIGHTS),
     Key::prop(
         "connection_throttle_renew_session_weight",
         Int,
@@ -225,7 +225,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "cost of a session that is resumed",
     )
-    .held_by(WEIGHTS),
+    .tested_by(WEIGHTS),
     Key::bare(
         "jute.maxbuffer",
         Int,
@@ -233,7 +233,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "longest frame in bytes that a client may send",
     )
-    .held_by("frames_over_the_limit_close_the_connection"),
+    .tested_by("frames_over_the_limit_close_the_connection"),
     Key::prop(
         "jute.maxbuffer.extrasize",
         Int,
@@ -241,7 +241,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.7",
         "how much longer than jute.maxbuffer a record may be; not set: as much again",
     )
-    .held_by("no_record_is_longer_than_java_reads"),
+    .tested_by("no_record_is_longer_than_java_reads"),
     Key::prop(
         "intBufferStartingSizeBytes",
         Int,
@@ -249,5 +249,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "first size of the buffer for answers",
     )
-    .noted("buffers grow as needed"),
+    .with_note("buffers grow as needed"),
 ];

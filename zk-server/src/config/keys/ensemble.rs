@@ -13,9 +13,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "host:port:port[:role][;[address:]port] of a server of the ensemble",
     )
-    .held_by("servers_have_addresses_of_ipv6"),
-    Key::cfg("group*", Text, "", "3.2", "servers of a group").held_by("groups_and_weights_decide_who_counts"),
-    Key::cfg("weight*", Text, "", "3.2", "weight of a server").held_by("groups_and_weights_decide_who_counts"),
+    .tested_by("servers_have_addresses_of_ipv6"),
+    Key::cfg("group*", Text, "", "3.2", "servers of a group").tested_by("groups_and_weights_decide_who_counts"),
+    Key::cfg("weight*", Text, "", "3.2", "weight of a server").tested_by("groups_and_weights_decide_who_counts"),
     Key::cfg(
         "dynamicConfigFile",
         Text,
@@ -23,7 +23,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "file with the servers of the ensemble",
     )
-    .held_by("members_move_to_other_ports_while_they_run"),
+    .tested_by("members_move_to_other_ports_while_they_run"),
     Key::cfg(
         "standaloneEnabled",
         Bool,
@@ -31,7 +31,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "false: a single server runs as an ensemble of one",
     )
-    .held_by("an_ensemble_of_one_grows"),
+    .tested_by("an_ensemble_of_one_grows"),
     Key::cfg(
         "reconfigEnabled",
         Bool,
@@ -39,7 +39,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.3",
         "the reconfig request",
     )
-    .held_by("members_move_to_other_ports_while_they_run"),
+    .tested_by("members_move_to_other_ports_while_they_run"),
     Key::cfg(
         "version",
         Text,
@@ -47,9 +47,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "version of the list of servers, hexadecimal; a dynamic file has it in its name",
     )
-    .held_by("the_list_in_zoo_cfg_has_its_version"),
-    Key::cfg("initLimit", Int, "", "3.0", "ticks for a first sync").held_by("nobody_waits_longer_than_init_limit"),
-    Key::cfg("syncLimit", Int, "", "3.0", "ticks between syncs").held_by("stalled_learner_is_dropped_and_returns"),
+    .tested_by("the_list_in_zoo_cfg_has_its_version"),
+    Key::cfg("initLimit", Int, "", "3.0", "ticks for a first sync").tested_by("nobody_waits_longer_than_init_limit"),
+    Key::cfg("syncLimit", Int, "", "3.0", "ticks between syncs").tested_by("stalled_learner_is_dropped_and_returns"),
     Key::cfg(
         "connectToLearnerMasterLimit",
         Int,
@@ -57,8 +57,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "ticks for connecting to the leader",
     )
-    .held_by("names_are_looked_up_at_every_dial"),
-    Key::cfg("electionAlg", Int, "3", "3.0", "election algorithm").refused(
+    .tested_by("names_are_looked_up_at_every_dial"),
+    Key::cfg("electionAlg", Int, "3", "3.0", "election algorithm").with_refusal(
         &["3"],
         "Invalid electionAlg value. Only 3 is supported: take the line out",
     ),
@@ -69,7 +69,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3",
         "participant or observer",
     )
-    .held_by(QUORUM),
+    .tested_by(QUORUM),
     Key::cfg(
         "syncEnabled",
         Bool,
@@ -77,7 +77,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "observers write log and snapshots",
     )
-    .held_by("an_observer_without_sync_lives_on_apaches_leader"),
+    .tested_by("an_observer_without_sync_lives_on_apaches_leader"),
     Key::prop(
         "observer.syncEnabled",
         Bool,
@@ -85,7 +85,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "observers write log and snapshots",
     )
-    .held_by("an_observer_without_sync_lives_on_apaches_leader"),
+    .tested_by("an_observer_without_sync_lives_on_apaches_leader"),
     Key::cfg(
         "observerMasterPort",
         Int,
@@ -93,7 +93,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "port on which followers serve observers",
     )
-    .held_by("observers_live_on_followers"),
+    .tested_by("observers_live_on_followers"),
     Key::cfg(
         "quorumListenOnAllIPs",
         Bool,
@@ -101,7 +101,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.5",
         "listen for servers on all addresses",
     )
-    .held_by("a_server_may_listen_on_all_addresses"),
+    .tested_by("a_server_may_listen_on_all_addresses"),
     Key::cfg(
         "localSessionsEnabled",
         Bool,
@@ -109,7 +109,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "sessions that only one server knows",
     )
-    .held_by("members_decide_for_their_own_clients"),
+    .tested_by("members_decide_for_their_own_clients"),
     Key::cfg(
         "localSessionsUpgradingEnabled",
         Bool,
@@ -117,9 +117,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "local sessions become global for ephemerals",
     )
-    .held_by("local_sessions_stay_until_they_create_an_ephemeral"),
+    .tested_by("local_sessions_stay_until_they_create_an_ephemeral"),
     Key::cfg("sslQuorum", Bool, "false", "3.5.5", "TLS between servers")
-        .held_by("servers_connect_with_tls"),
+        .tested_by("servers_connect_with_tls"),
     Key::cfg(
         "portUnification",
         Bool,
@@ -127,7 +127,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "TLS and plain text between servers",
     )
-    .held_by("a_running_ensemble_moves_to_tls"),
+    .tested_by("a_running_ensemble_moves_to_tls"),
     Key::cfg(
         "sslQuorumReloadCertFiles",
         Bool,
@@ -135,7 +135,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "read changed certificates again",
     )
-    .noted("changed key stores and trust stores are read again always"),
+    .with_note("changed key stores and trust stores are read again always"),
     Key::cfg(
         "quorum.auth.enableSasl",
         Bool,
@@ -143,7 +143,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "SASL between servers",
     )
-    .held_by("servers_log_in_at_each_other"),
+    .tested_by("servers_log_in_at_each_other"),
     Key::cfg(
         "quorum.auth.serverRequireSasl",
         Bool,
@@ -151,7 +151,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "servers must come with SASL",
     )
-    .held_by("servers_log_in_at_each_other"),
+    .tested_by("servers_log_in_at_each_other"),
     Key::cfg(
         "quorum.auth.learnerRequireSasl",
         Bool,
@@ -159,7 +159,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "learners must use SASL",
     )
-    .held_by("servers_log_in_at_each_other"),
+    .tested_by("servers_log_in_at_each_other"),
     Key::cfg(
         "quorum.auth.learner.saslLoginContext",
         Text,
@@ -167,7 +167,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "section of the JAAS file",
     )
-    .held_by("servers_log_in_at_each_other"),
+    .tested_by("servers_log_in_at_each_other"),
     Key::cfg(
         "quorum.auth.server.saslLoginContext",
         Text,
@@ -175,7 +175,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "section of the JAAS file",
     )
-    .held_by("servers_log_in_at_each_other"),
+    .tested_by("servers_log_in_at_each_other"),
     Key::cfg(
         "quorum.auth.kerberos.servicePrincipal",
         Text,
@@ -183,7 +183,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "principal of the servers",
     )
-    .held_by("servers_log_in_with_kerberos"),
+    .tested_by("servers_log_in_with_kerberos"),
     Key::cfg(
         "quorum.cnxn.threads.size",
         Int,
@@ -191,7 +191,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "threads for election connections",
     )
-    .noted("connections for elections need no threads here"),
+    .with_note("connections for elections need no threads here"),
     Key::cfg(
         "multiAddress.enabled",
         Bool,
@@ -200,7 +200,7 @@ pub(super) const KEYS: &[Key] = &[
         "several addresses a server",
     )
     .or_property()
-    .held_by("a_server_is_reached_at_any_of_its_addresses"),
+    .tested_by("a_server_is_reached_at_any_of_its_addresses"),
     Key::cfg(
         "multiAddress.reachabilityCheckEnabled",
         Bool,
@@ -209,7 +209,7 @@ pub(super) const KEYS: &[Key] = &[
         "leave an address of a server that has others when it does not answer",
     )
     .or_property()
-    .held_by("an_address_that_is_not_checked_has_the_whole_cnx_timeout"),
+    .tested_by("an_address_that_is_not_checked_has_the_whole_cnx_timeout"),
     Key::cfg(
         "multiAddress.reachabilityCheckTimeoutMs",
         Int,
@@ -218,7 +218,7 @@ pub(super) const KEYS: &[Key] = &[
         "milliseconds until such an address is left",
     )
     .or_property()
-    .held_by("a_server_is_reached_at_any_of_its_addresses"),
+    .tested_by("a_server_is_reached_at_any_of_its_addresses"),
     Key::cfg(
         "oraclePath",
         Text,
@@ -226,7 +226,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "file of the oracle of two servers",
     )
-    .held_by("an_oracle_decides_which_of_two_goes_on"),
+    .tested_by("an_oracle_decides_which_of_two_goes_on"),
     Key::prop(
         "leaderServes",
         Text,
@@ -234,7 +234,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "the leader serves clients",
     )
-    .held_by("members_decide_for_their_own_clients"),
+    .tested_by("members_decide_for_their_own_clients"),
     Key::prop(
         "cnxTimeout",
         Int,
@@ -242,7 +242,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "timeout of election connections",
     )
-    .held_by("connections_of_the_election_port_obey_their_options"),
+    .tested_by("connections_of_the_election_port_obey_their_options"),
     Key::prop(
         "quorumCnxnTimeoutMs",
         Int,
@@ -250,7 +250,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds in which a new election connection says who it is; -1: cnxTimeout (syncLimit in Java)",
     )
-    .held_by("connections_of_the_election_port_obey_their_options"),
+    .tested_by("connections_of_the_election_port_obey_their_options"),
     Key::prop(
         "electionPortBindRetry",
         Int,
@@ -258,7 +258,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "tries to bind the election port",
     )
-    .held_by("the_election_port_is_tried_as_often_as_configured"),
+    .tested_by("the_election_port_is_tried_as_often_as_configured"),
     Key::prop(
         "tcpKeepAlive",
         Bool,
@@ -266,7 +266,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.11",
         "keep-alive between servers",
     )
-    .held_by("connections_of_the_election_port_obey_their_options"),
+    .tested_by("connections_of_the_election_port_obey_their_options"),
     Key::prop(
         "fastleader.minNotificationInterval",
         Int,
@@ -274,7 +274,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between notifications, at least",
     )
-    .held_by("votes_are_repeated_as_often_as_configured"),
+    .tested_by("votes_are_repeated_as_often_as_configured"),
     Key::prop(
         "fastleader.maxNotificationInterval",
         Int,
@@ -282,7 +282,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between notifications, at most (60000 in Java)",
     )
-    .held_by("votes_are_repeated_as_often_as_configured"),
+    .tested_by("votes_are_repeated_as_often_as_configured"),
     Key::prop(
         "leader.maxTimeToWaitForEpoch",
         Int,
@@ -290,7 +290,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds that a leader waits for an epoch",
     )
-    .held_by("a_leader_that_cannot_be_reached_is_left_and_knows_it"),
+    .tested_by("a_leader_that_cannot_be_reached_is_left_and_knows_it"),
     Key::prop(
         "leader.maxConcurrentSnapSyncs",
         Int,
@@ -298,7 +298,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "snapshots sent at a time",
     )
-    .held_by("learners_are_synchronised_as_configured"),
+    .tested_by("learners_are_synchronised_as_configured"),
     Key::prop(
         "leader.maxConcurrentDiffSyncs",
         Int,
@@ -306,7 +306,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "differences sent at a time",
     )
-    .held_by("learners_are_synchronised_as_configured"),
+    .tested_by("learners_are_synchronised_as_configured"),
     Key::prop(
         "leader.ackLoggingFrequency",
         Int,
@@ -314,7 +314,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "the latency of every so many acknowledgements is measured",
     )
-    .held_by("members_show_what_javas_members_show"),
+    .tested_by("members_show_what_javas_members_show"),
     Key::prop(
         "leader.closeSocketAsync",
         Bool,
@@ -322,7 +322,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "close sockets in another thread",
     )
-    .noted("nothing waits here for a socket to be closed or written"),
+    .with_note("nothing waits here for a socket to be closed or written"),
     Key::prop(
         "learner.closeSocketAsync",
         Bool,
@@ -330,7 +330,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "close sockets in another thread",
     )
-    .noted("nothing waits here for a socket to be closed or written"),
+    .with_note("nothing waits here for a socket to be closed or written"),
     Key::prop(
         "learner.asyncSending",
         Bool,
@@ -338,7 +338,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "send packets in another thread",
     )
-    .noted("nothing waits here for a socket to be closed or written"),
+    .with_note("nothing waits here for a socket to be closed or written"),
     Key::prop(
         "leaderConnectDelayDuringRetryMs",
         Int,
@@ -346,7 +346,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between tries to connect to the leader",
     )
-    .held_by("a_follower_dials_its_leader_as_often_as_configured"),
+    .tested_by("a_follower_dials_its_leader_as_often_as_configured"),
     Key::prop(
         "observer.reconnectDelayMs",
         Long,
@@ -354,7 +354,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds before an observer connects again",
     )
-    .held_by("an_observer_waits_before_it_connects_to_the_leader"),
+    .tested_by("an_observer_waits_before_it_connects_to_the_leader"),
     Key::prop(
         "observer.election.DelayMs",
         Long,
@@ -362,7 +362,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds before an observer takes part in an election",
     )
-    .held_by("an_observer_waits_before_it_looks_again"),
+    .tested_by("an_observer_waits_before_it_looks_again"),
     Key::prop(
         "observerMaster.sizeLimit",
         Int,
@@ -370,7 +370,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "bytes kept for observers",
     )
-    .noted(
+    .with_note(
         "a follower needs nothing for observers beside its last transactions (commitLogCount) and its log",
     ),
     Key::prop(
@@ -380,7 +380,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "sync followers by snapshot always",
     )
-    .held_by("learners_are_synchronised_as_configured"),
+    .tested_by("learners_are_synchronised_as_configured"),
     Key::prop(
         "forward_learner_requests_to_commit_processor_disabled",
         Bool,
@@ -388,7 +388,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "do not keep learners' requests in the commit processor",
     )
-    .noted("requests of learners pass through no queues of processors here"),
+    .with_note("requests of learners pass through no queues of processors here"),
     Key::prop(
         "follower.skipLearnerRequestToNextProcessor",
         Bool,
@@ -396,7 +396,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "followers do not pass on learners' requests",
     )
-    .noted("requests of learners pass through no queues of processors here"),
+    .with_note("requests of learners pass through no queues of processors here"),
     Key::bare(
         "readonlymode.enabled",
         Bool,
@@ -404,7 +404,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "serve reads while there is no quorum; isro is answered",
     )
-    .held_by("members_without_a_quorum_let_clients_read"),
+    .tested_by("members_without_a_quorum_let_clients_read"),
     Key::bare(
         "leader.nodelay",
         Bool,
@@ -412,7 +412,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "TCP_NODELAY on the leader's sockets",
     )
-    .held_by("each_end_delays_small_packets_as_configured"),
+    .tested_by("each_end_delays_small_packets_as_configured"),
     Key::bare(
         "follower.nodelay",
         Bool,
@@ -420,5 +420,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "TCP_NODELAY on followers' sockets",
     )
-    .held_by("each_end_delays_small_packets_as_configured"),
+    .tested_by("each_end_delays_small_packets_as_configured"),
 ];

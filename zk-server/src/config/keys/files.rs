@@ -14,7 +14,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "folder of the snapshots, and of the log unless dataLogDir is set",
     )
-    .held_by("data_and_log_lie_in_their_folders"),
+    .tested_by("data_and_log_lie_in_their_folders"),
     Key::cfg(
         "dataLogDir",
         Text,
@@ -22,7 +22,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "folder of the transaction log",
     )
-    .held_by("data_and_log_lie_in_their_folders"),
+    .tested_by("data_and_log_lie_in_their_folders"),
     Key::prop(
         "preAllocSize",
         Long,
@@ -30,7 +30,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "kilobytes by which the log file grows",
     )
-    .held_by("data_and_log_lie_in_their_folders"),
+    .tested_by("data_and_log_lie_in_their_folders"),
     Key::prop(
         "snapCount",
         Int,
@@ -38,7 +38,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "transactions between snapshots; the first comes after a random part of it, half or more",
     )
-    .held_by("snapshots_and_logs_follow_their_limits"),
+    .tested_by("snapshots_and_logs_follow_their_limits"),
     Key::prop(
         "snapSizeLimitInKb",
         Long,
@@ -46,7 +46,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "kilobytes of log between snapshots",
     )
-    .held_by("snapshots_and_logs_follow_their_limits"),
+    .tested_by("snapshots_and_logs_follow_their_limits"),
     Key::prop(
         "txnLogSizeLimitInKb",
         Long,
@@ -54,7 +54,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "kilobytes after which a new log file starts",
     )
-    .held_by("snapshots_and_logs_follow_their_limits"),
+    .tested_by("snapshots_and_logs_follow_their_limits"),
     Key::prop(
         "commitLogCount",
         Int,
@@ -62,7 +62,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "transactions kept in memory for followers; Java keeps 500 at least",
     )
-    .held_by("learners_are_synchronised_as_configured"),
+    .tested_by("learners_are_synchronised_as_configured"),
     Key::prop(
         "snapshotSizeFactor",
         Float,
@@ -70,7 +70,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.4",
         "share of the snapshot up to which a follower is synced from the log",
     )
-    .held_by("learners_are_synchronised_as_configured"),
+    .tested_by("learners_are_synchronised_as_configured"),
     Key::prop(
         "forceSync",
         Text,
@@ -78,7 +78,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "no: a write is answered before it is on disk",
     )
-    .held_by("without_force_sync_nothing_is_synced_and_power_cuts_lose_it"),
+    .tested_by("without_force_sync_nothing_is_synced_and_power_cuts_lose_it"),
     Key::prop(
         "fsync.warningthresholdms",
         Long,
@@ -86,7 +86,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3.4",
         "milliseconds after which a slow fsync is warned about",
     )
-    .held_by("a_slow_sync_is_reported"),
+    .tested_by("a_slow_sync_is_reported"),
     Key::prop(
         "datadir.autocreate",
         Bool,
@@ -94,7 +94,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "make a missing data folder",
     )
-    .held_by("folders_are_made_and_logs_trusted_only_where_that_is_allowed"),
+    .tested_by("folders_are_made_and_logs_trusted_only_where_that_is_allowed"),
     Key::prop(
         "db.autocreate",
         Bool,
@@ -102,7 +102,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.4",
         "start with an empty tree when there is none",
     )
-    .held_by("an_empty_folder_counts_only_with_initialize_or_autocreate"),
+    .tested_by("an_empty_folder_counts_only_with_initialize_or_autocreate"),
     Key::prop(
         "snapshot.trust.empty",
         Bool,
@@ -110,7 +110,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "start from log files alone when no snapshot is there",
     )
-    .held_by("folders_are_made_and_logs_trusted_only_where_that_is_allowed"),
+    .tested_by("folders_are_made_and_logs_trusted_only_where_that_is_allowed"),
     Key::prop(
         "snapshot.compression.method",
         Text,
@@ -118,7 +118,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "gz or snappy",
     )
-    .held_by("snapshots_are_compressed_as_asked"),
+    .tested_by("snapshots_are_compressed_as_asked"),
     Key::prop(
         "serializeLastProcessedZxid.enabled",
         Bool,
@@ -126,7 +126,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "snapshots end with the last processed zxid",
     )
-    .held_by("digests_trailers_and_lists_are_written_where_they_are_on"),
+    .tested_by("digests_trailers_and_lists_are_written_where_they_are_on"),
     Key::prop(
         "digest.enabled",
         Bool,
@@ -134,7 +134,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "digest of the tree in log and snapshots",
     )
-    .held_by("digests_trailers_and_lists_are_written_where_they_are_on"),
+    .tested_by("digests_trailers_and_lists_are_written_where_they_are_on"),
     Key::prop(
         "closeSessionTxn.enabled",
         Bool,
@@ -142,7 +142,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "closeSession transactions list the ephemerals they remove",
     )
-    .held_by("digests_trailers_and_lists_are_written_where_they_are_on"),
+    .tested_by("digests_trailers_and_lists_are_written_where_they_are_on"),
     Key::prop(
         "diskMinFreeBytes",
         Long,
@@ -151,7 +151,7 @@ pub(super) const KEYS: &[Key] = &[
         "bytes on the disk of a data folder below which writes that need more room are refused; -1: 128 MB and the last \
          snapshot, but at most 5 % of the disk; 0: none are, and a full disk ends the server, as Apache's",
     )
-    .held_by("nearly_full_disk_refuses_only_what_needs_more_room"),
+    .tested_by("nearly_full_disk_refuses_only_what_needs_more_room"),
     Key::cfg(
         "autopurge.snapRetainCount",
         Int,
@@ -159,7 +159,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "snapshots that a purge keeps, at least 3",
     )
-    .held_by("autopurge_keeps_the_newest_snapshots_and_their_logs"),
+    .tested_by("autopurge_keeps_the_newest_snapshots_and_their_logs"),
     Key::cfg(
         "autopurge.purgeInterval",
         Hours,
@@ -167,7 +167,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "hours between purges, or a number with ms, s, m, h or d behind it, as since 3.10; 0: off",
     )
-    .held_by("a_purge_comes_again_after_each_interval"),
+    .tested_by("a_purge_comes_again_after_each_interval"),
     Key::prop(
         "flushDelay",
         Long,
@@ -175,7 +175,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds that a write may wait for others",
     )
-    .noted(NO_BATCH_KEYS_NOTE),
+    .with_note(NO_BATCH_KEYS_NOTE),
     Key::prop(
         "maxWriteQueuePollTime",
         Long,
@@ -183,7 +183,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds of polling before a flush",
     )
-    .noted(NO_BATCH_KEYS_NOTE),
+    .with_note(NO_BATCH_KEYS_NOTE),
     Key::prop(
         "maxBatchSize",
         Int,
@@ -191,7 +191,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "transactions of one flush",
     )
-    .noted(NO_BATCH_KEYS_NOTE),
+    .with_note(NO_BATCH_KEYS_NOTE),
     Key::prop(
         "test.allowDiscontinuousProposals",
         Bool,
@@ -199,7 +199,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "a switch of Java's own tests",
     )
-    .noted("it belongs to Java's own tests"),
+    .with_note("it belongs to Java's own tests"),
     Key::prop(
         "testingonly.initialZxid",
         Long,
@@ -207,5 +207,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "for tests: a leader's transactions are numbered from here, to see an epoch's last one",
     )
-    .held_by("an_epoch_without_numbers_left_is_followed_by_another"),
+    .tested_by("an_epoch_without_numbers_left_is_followed_by_another"),
 ];

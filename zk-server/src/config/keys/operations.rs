@@ -17,7 +17,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4.10",
         "four-letter words that are answered, with commas between them; *: all",
     )
-    .held_by("words_outside_the_whitelist_are_refused_as_java"),
+    .tested_by("words_outside_the_whitelist_are_refused_as_java"),
     Key::prop(
         "admin.enableServer",
         Text,
@@ -25,7 +25,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "false: no AdminServer",
     )
-    .held_by("the_admin_server_follows_its_keys"),
+    .tested_by("the_admin_server_follows_its_keys"),
     Key::prop(
         "admin.serverAddress",
         Text,
@@ -33,7 +33,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "address of the AdminServer",
     )
-    .held_by("admin_server_has_the_fields_of_java"),
+    .tested_by("admin_server_has_the_fields_of_java"),
     Key::prop(
         "admin.serverPort",
         Int,
@@ -41,7 +41,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "port of the AdminServer",
     )
-    .held_by("admin_server_has_the_fields_of_java"),
+    .tested_by("admin_server_has_the_fields_of_java"),
     Key::prop(
         "admin.idleTimeout",
         Int,
@@ -49,7 +49,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "milliseconds after which an idle connection to the AdminServer is closed",
     )
-    .held_by("the_admin_server_follows_its_keys"),
+    .tested_by("the_admin_server_follows_its_keys"),
     Key::prop(
         "admin.commandURL",
         Text,
@@ -57,7 +57,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "where the AdminServer's commands begin",
     )
-    .held_by("the_admin_server_follows_its_keys"),
+    .tested_by("the_admin_server_follows_its_keys"),
     Key::prop(
         "admin.status",
         Text,
@@ -65,7 +65,7 @@ pub(super) const KEYS: &[Key] = &[
         "none",
         "clients that get the status page: local, all or off",
     )
-    .held_by("page_of_zk_server_guards_access_and_znodes"),
+    .tested_by("page_of_zk_server_guards_access_and_znodes"),
     Key::prop(
         "admin.httpVersion",
         Int,
@@ -73,7 +73,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.6",
         "HTTP version of the AdminServer's answers in Jetty's numbering",
     )
-    .noted("the AdminServer answers in the version that the client speaks"),
+    .with_note("the AdminServer answers in the version that the client speaks"),
     Key::prop(
         "admin.portUnification",
         Bool,
@@ -81,7 +81,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "TLS and plain text on the AdminServer's port",
     )
-    .held_by(ADMIN_TLS),
+    .tested_by(ADMIN_TLS),
     Key::prop(
         "admin.forceHttps",
         Bool,
@@ -89,7 +89,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7.1",
         "TLS only on the AdminServer's port",
     )
-    .held_by(ADMIN_TLS),
+    .tested_by(ADMIN_TLS),
     Key::prop(
         "admin.needClientAuth",
         Bool,
@@ -97,7 +97,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "clients of the AdminServer with TLS must show a certificate",
     )
-    .held_by(ADMIN_TLS),
+    .tested_by(ADMIN_TLS),
     Key::prop(
         "admin.snapshot.enabled",
         Bool,
@@ -105,7 +105,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "the AdminServer's snapshot command",
     )
-    .held_by("commands_that_are_off_say_so_as_java"),
+    .tested_by("commands_that_are_off_say_so_as_java"),
     Key::prop(
         "admin.restore.enabled",
         Bool,
@@ -113,7 +113,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "the AdminServer's restore command",
     )
-    .held_by("commands_that_are_off_say_so_as_java"),
+    .tested_by("commands_that_are_off_say_so_as_java"),
     Key::prop(
         "admin.rateLimiterIntervalInMS",
         Int,
@@ -121,7 +121,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "milliseconds between restores by the AdminServer; microseconds between snapshots, as in Java",
     )
-    .held_by("snapshots_and_restores_are_limited_as_java"),
+    .tested_by("snapshots_and_restores_are_limited_as_java"),
     Key::cfg(
         "metricsProvider.className",
         Text,
@@ -129,7 +129,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "DefaultMetricsProvider, NullMetricsProvider or PrometheusMetricsProvider",
     )
-    .held_by("prometheus_has_the_names_of_java"),
+    .tested_by("prometheus_has_the_names_of_java"),
     Key::cfg(
         "metricsProvider.httpHost",
         Text,
@@ -137,7 +137,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.8",
         "address of the metrics endpoint",
     )
-    .held_by("prometheus_has_the_names_of_java"),
+    .tested_by("prometheus_has_the_names_of_java"),
     Key::cfg(
         "metricsProvider.httpPort",
         Int,
@@ -145,7 +145,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "port of the metrics endpoint",
     )
-    .held_by("prometheus_has_the_names_of_java"),
+    .tested_by("prometheus_has_the_names_of_java"),
     Key::cfg(
         "metricsProvider.httpsPort",
         Int,
@@ -153,7 +153,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "port of the metrics endpoint with TLS",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.keyStore.location",
         Text,
@@ -161,7 +161,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "file with the private key and certificate of the metrics endpoint",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.keyStore.password",
         Text,
@@ -169,7 +169,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "its password",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.keyStore.type",
         Text,
@@ -177,7 +177,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "its format",
     )
-    .noted(STORE_TYPE),
+    .with_note(STORE_TYPE),
     Key::cfg(
         "metricsProvider.ssl.trustStore.location",
         Text,
@@ -185,7 +185,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "file with the certificates by which clients of the metrics endpoint are trusted",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.trustStore.password",
         Text,
@@ -193,7 +193,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "its password",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.trustStore.type",
         Text,
@@ -201,7 +201,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "its format",
     )
-    .noted(STORE_TYPE),
+    .with_note(STORE_TYPE),
     Key::cfg(
         "metricsProvider.ssl.need.client.auth",
         Bool,
@@ -209,7 +209,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "clients must show a certificate",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.want.client.auth",
         Bool,
@@ -217,7 +217,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "clients that need no certificate are asked for one",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.enabledProtocols",
         Text,
@@ -225,7 +225,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "TLSv1.2, TLSv1.3 or both, with a comma; both when unset",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.ssl.ciphersuites",
         Text,
@@ -233,7 +233,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "cipher suites, with commas; all that are safe when unset",
     )
-    .held_by(METRICS_TLS),
+    .tested_by(METRICS_TLS),
     Key::cfg(
         "metricsProvider.exportJvmInfo",
         Bool,
@@ -241,7 +241,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "export metrics of the process as well",
     )
-    .held_by("figures_of_the_process_are_left_out_when_asked"),
+    .tested_by("figures_of_the_process_are_left_out_when_asked"),
     Key::cfg(
         "metricsProvider.numWorkerThreads",
         Int,
@@ -249,7 +249,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7.1",
         "threads that report summaries",
     )
-    .noted("summaries are kept where they are measured"),
+    .with_note("summaries are kept where they are measured"),
     Key::cfg(
         "metricsProvider.maxQueueSize",
         Int,
@@ -257,7 +257,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7.1",
         "reports in the queue",
     )
-    .noted("summaries are kept where they are measured"),
+    .with_note("summaries are kept where they are measured"),
     Key::cfg(
         "metricsProvider.workerShutdownTimeoutMs",
         Long,
@@ -265,7 +265,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7.1",
         "milliseconds given to the reporting threads at the end",
     )
-    .noted("summaries are kept where they are measured"),
+    .with_note("summaries are kept where they are measured"),
     Key::cfg(
         "metricsProvider.*",
         Text,
@@ -273,7 +273,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "options of a metrics provider",
     )
-    .noted("the metrics providers here do not know this option"),
+    .with_note("the metrics providers here do not know this option"),
     Key::prop(
         "audit.enable",
         Bool,
@@ -281,7 +281,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "log who changed which znode",
     )
-    .held_by("each_change_is_a_line_of_the_audit_log"),
+    .tested_by("each_change_is_a_line_of_the_audit_log"),
     Key::prop(
         "audit.impl.class",
         Text,
@@ -289,7 +289,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "class of the audit log",
     )
-    .noted("a Java class cannot be loaded: the audit log has the lines of Slf4jAuditLogger"),
+    .with_note("a Java class cannot be loaded: the audit log has the lines of Slf4jAuditLogger"),
     Key::cfg(
         "jvm.pause.monitor",
         Bool,
@@ -297,7 +297,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "watch pauses of the JVM",
     )
-    .noted(NO_JVM),
+    .with_note(NO_JVM),
     Key::cfg(
         "jvm.pause.warn-threshold.ms",
         Long,
@@ -305,7 +305,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "pause to warn about",
     )
-    .noted(NO_JVM),
+    .with_note(NO_JVM),
     Key::cfg(
         "jvm.pause.info-threshold.ms",
         Long,
@@ -313,7 +313,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "pause to mention",
     )
-    .noted(NO_JVM),
+    .with_note(NO_JVM),
     Key::cfg(
         "jvm.pause.sleep.time.ms",
         Long,
@@ -321,7 +321,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "milliseconds between checks",
     )
-    .noted(NO_JVM),
+    .with_note(NO_JVM),
     Key::prop(
         "jmx.log4j.disable",
         Bool,
@@ -329,8 +329,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "no log4j beans in JMX",
     )
-    .noted(JMX),
-    Key::prop("jmx.log4j.mbean", Text, "", "3.5", "name of the log4j bean").noted(JMX),
+    .with_note(JMX),
+    Key::prop("jmx.log4j.mbean", Text, "", "3.5", "name of the log4j bean").with_note(JMX),
     Key::prop(
         "controllerPort",
         Int,
@@ -338,5 +338,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "port of Java's fault-injection server",
     )
-    .noted("it belongs to Java's own tests"),
+    .with_note("it belongs to Java's own tests"),
 ];

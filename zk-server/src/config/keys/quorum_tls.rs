@@ -16,7 +16,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "file with this server's private key and certificate for other servers",
     )
-    .held_by(SERVED),
+    .tested_by(SERVED),
     Key::prop(
         "ssl.quorum.keyStore.password",
         Text,
@@ -24,7 +24,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "its password",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.keyStore.passwordPath",
         Text,
@@ -32,7 +32,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.8",
         "file with its password, which counts first",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.trustStore.location",
         Text,
@@ -40,7 +40,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "file with the certificates by which servers trust each other",
     )
-    .held_by(SERVED),
+    .tested_by(SERVED),
     Key::prop(
         "ssl.quorum.trustStore.password",
         Text,
@@ -48,7 +48,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "its password",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.trustStore.passwordPath",
         Text,
@@ -56,7 +56,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.8",
         "file with its password, which counts first",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.clientAuth",
         Text,
@@ -64,7 +64,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "whether servers that connect show a certificate: need, want or none",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.enabledProtocols",
         Text,
@@ -72,7 +72,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "TLSv1.2, TLSv1.3 or both, with a comma; both when unset",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.ciphersuites",
         Text,
@@ -80,7 +80,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "cipher suites, with commas; all that are safe when unset",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.handshakeDetectionTimeoutMillis",
         Int,
@@ -88,7 +88,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "milliseconds that a server may be silent during its handshake",
     )
-    .held_by(OPTIONS),
+    .tested_by(OPTIONS),
     Key::prop(
         "ssl.quorum.hostnameVerification",
         Bool,
@@ -96,7 +96,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "compare the names in the certificates of servers that are connected to; counts with fips-mode=false",
     )
-    .held_by("names_of_servers_are_compared_without_fips_mode"),
+    .tested_by("names_of_servers_are_compared_without_fips_mode"),
     Key::prop(
         "ssl.quorum.clientHostnameVerification",
         Bool,
@@ -104,7 +104,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9.4",
         "the certificates of servers that connect must have their addresses",
     )
-    .refused(
+    .with_refusal(
         &["false"],
         "the names of servers that connect are not compared with their addresses: take the line out, or keep Java for it",
     ),
@@ -115,7 +115,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "look up revoked certificates",
     )
-    .refused(&["false"], REVOKED),
+    .with_refusal(&["false"], REVOKED),
     Key::prop(
         "ssl.quorum.ocsp",
         Bool,
@@ -123,7 +123,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "ask whether certificates are revoked",
     )
-    .refused(&["false"], REVOKED),
+    .with_refusal(&["false"], REVOKED),
     Key::prop(
         "ssl.quorum.context.supplier.class",
         Text,
@@ -131,7 +131,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "a class that makes the TLS context",
     )
-    .refused(
+    .with_refusal(
         &[""],
         "no classes of Java run here: name the stores with ssl.quorum.keyStore.location and ssl.quorum.trustStore.location",
     ),
@@ -142,5 +142,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "further settings of Java's TLS between servers",
     )
-    .noted("formats of files are known by their content, and there is one implementation of TLS"),
+    .with_note("formats of files are known by their content, and there is one implementation of TLS"),
 ];

@@ -17,7 +17,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.0",
         "requests in the server at which reading from clients stops",
     )
-    .held_by("reading_stops_at_the_global_limit_of_requests"),
+    .tested_by("reading_stops_at_the_global_limit_of_requests"),
     Key::prop(
         "request_throttle_max_requests",
         Int,
@@ -25,7 +25,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "outstanding requests at which new ones wait; 0: no limit",
     )
-    .held_by("the_throttle_holds_writes_back_in_order"),
+    .tested_by("the_throttle_holds_writes_back_in_order"),
     Key::prop(
         "request_throttle_stall_time",
         Int,
@@ -33,7 +33,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds for which the throttle waits",
     )
-    .noted("waiting requests go on as soon as others are done, not at intervals"),
+    .with_note("waiting requests go on as soon as others are done, not at intervals"),
     Key::prop(
         "request_throttle_drop_stale",
         Bool,
@@ -41,7 +41,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "drop waiting requests that are stale, and their connection",
     )
-    .held_by(STALE),
+    .tested_by(STALE),
     Key::prop(
         "request_stale_connection_check",
         Bool,
@@ -49,7 +49,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "a request of a closed connection is stale",
     )
-    .noted("requests of a closed connection never wait here"),
+    .with_note("requests of a closed connection never wait here"),
     Key::prop(
         "request_stale_latency_check",
         Bool,
@@ -57,7 +57,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "a request older than its session timeout is stale",
     )
-    .held_by(STALE),
+    .tested_by(STALE),
     Key::prop(
         "request_throttler.shutdownTimeout",
         Int,
@@ -65,7 +65,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds given to outstanding requests at the end",
     )
-    .noted("a stop ends as soon as the log is synced"),
+    .with_note("a stop ends as soon as the log is synced"),
     Key::prop(
         "throttled_op_wait_time",
         Int,
@@ -73,7 +73,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6.3",
         "milliseconds after which a request that waited is answered with ThrottledOp; 0: never",
     )
-    .held_by("throttled_request_gets_throttled_op"),
+    .tested_by("throttled_request_gets_throttled_op"),
     Key::prop(
         "largeRequestMaxBytes",
         Int,
@@ -81,7 +81,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "bytes of large requests in the server at a time",
     )
-    .held_by("large_requests_together_have_a_limit"),
+    .tested_by("large_requests_together_have_a_limit"),
     Key::prop(
         "largeRequestThreshold",
         Int,
@@ -89,7 +89,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "bytes from which a request is large; -1: none is",
     )
-    .held_by("large_requests_together_have_a_limit"),
+    .tested_by("large_requests_together_have_a_limit"),
     Key::prop(
         "multiRead.maxOps",
         Int,
@@ -97,7 +97,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "reads in one multiRead request; 0: no limit",
     )
-    .held_by("a_multi_read_has_an_end"),
+    .tested_by("a_multi_read_has_an_end"),
     Key::prop(
         "multiRead.maxResponseBytes",
         Long,
@@ -105,7 +105,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "bytes of the answer to a multiRead request; 0: 1 GB",
     )
-    .held_by("a_multi_read_has_an_end"),
+    .tested_by("a_multi_read_has_an_end"),
     Key::prop(
         "enableEagerACLCheck",
         Bool,
@@ -113,7 +113,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "check ACLs on the server that a client is connected to",
     )
-    .held_by("acls_are_checked_before_the_leader_is_asked"),
+    .tested_by("acls_are_checked_before_the_leader_is_asked"),
     Key::prop(
         "enforceQuota",
         Bool,
@@ -121,11 +121,11 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "refuse writes over a hard quota",
     )
-    .held_by("quotas_are_counted_and_hard_ones_enforced"),
+    .tested_by("quotas_are_counted_and_hard_ones_enforced"),
     Key::prop("skipACL", Text, "no", "3.0", "yes: no ACL is checked")
-        .held_by("no_acl_is_checked_when_they_are_skipped"),
+        .tested_by("no_acl_is_checked_when_they_are_skipped"),
     Key::prop("extendedTypesEnabled", Bool, "false", "3.5.4", "TTL nodes")
-        .held_by("containers_and_ttl_nodes_go_away"),
+        .tested_by("containers_and_ttl_nodes_go_away"),
     Key::prop(
         "emulate353TTLNodes",
         Bool,
@@ -133,7 +133,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.4",
         "read TTL nodes as 3.5.3 wrote them",
     )
-    .held_by("marks"),
+    .tested_by("marks"),
     Key::bare(
         "znode.container.checkIntervalMs",
         Int,
@@ -141,7 +141,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "milliseconds between checks of container and TTL nodes",
     )
-    .held_by("containers_are_looked_at_and_deleted_at_their_pace"),
+    .tested_by("containers_are_looked_at_and_deleted_at_their_pace"),
     Key::bare(
         "znode.container.maxPerMinute",
         Int,
@@ -149,7 +149,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "container and TTL nodes that are deleted in a minute",
     )
-    .held_by("containers_are_looked_at_and_deleted_at_their_pace"),
+    .tested_by("containers_are_looked_at_and_deleted_at_their_pace"),
     Key::bare(
         "znode.container.maxNeverUsedIntervalMs",
         Long,
@@ -157,7 +157,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds after which a container that never had a child is deleted; 0: never, which is no longer the default of 3.10",
     )
-    .held_by("containers_are_looked_at_and_deleted_at_their_pace"),
+    .tested_by("containers_are_looked_at_and_deleted_at_their_pace"),
     Key::prop(
         "maxResponseCacheSize",
         Int,
@@ -165,7 +165,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.6",
         "entries of the cache of node answers",
     )
-    .noted(NO_CACHE),
+    .with_note(NO_CACHE),
     Key::prop(
         "maxGetChildrenResponseCacheSize",
         Int,
@@ -173,7 +173,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "entries of the cache of children answers",
     )
-    .noted(NO_CACHE),
+    .with_note(NO_CACHE),
     Key::prop(
         "watchManagerName",
         Text,
@@ -181,7 +181,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "class that keeps watches",
     )
-    .noted(COMPACT),
+    .with_note(COMPACT),
     Key::prop(
         "watcherCleanThreadsNum",
         Int,
@@ -189,7 +189,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "threads that clean dead watchers",
     )
-    .noted(COMPACT),
+    .with_note(COMPACT),
     Key::prop(
         "watcherCleanThreshold",
         Int,
@@ -197,7 +197,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "dead watchers that start a cleaning",
     )
-    .noted(COMPACT),
+    .with_note(COMPACT),
     Key::prop(
         "watcherCleanIntervalInSeconds",
         Int,
@@ -205,7 +205,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "seconds between cleanings",
     )
-    .noted(COMPACT),
+    .with_note(COMPACT),
     Key::prop(
         "maxInProcessingDeadWatchers",
         Int,
@@ -213,7 +213,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "dead watchers in cleaning",
     )
-    .noted(COMPACT),
+    .with_note(COMPACT),
     Key::prop(
         "bitHashCacheSize",
         Int,
@@ -221,7 +221,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "cache of the bit sets of watchers",
     )
-    .noted(COMPACT),
+    .with_note(COMPACT),
     Key::prop(
         "commitProcessor.numWorkerThreads",
         Int,
@@ -229,7 +229,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "threads of the commit processor",
     )
-    .noted(ONE_CORE),
+    .with_note(ONE_CORE),
     Key::prop(
         "commitProcessor.maxReadBatchSize",
         Int,
@@ -237,7 +237,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "reads between two commits",
     )
-    .noted(ONE_CORE),
+    .with_note(ONE_CORE),
     Key::prop(
         "commitProcessor.maxCommitBatchSize",
         Int,
@@ -245,7 +245,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "commits between reads",
     )
-    .noted(ONE_CORE),
+    .with_note(ONE_CORE),
     Key::prop(
         "commitProcessor.shutdownTimeout",
         Long,
@@ -253,7 +253,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "milliseconds given to the commit threads at the end",
     )
-    .noted(ONE_CORE),
+    .with_note(ONE_CORE),
     Key::prop(
         "messageTracker.Enabled",
         Bool,
@@ -261,7 +261,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "keep the last messages to and from learners",
     )
-    .noted(NO_TRACE),
+    .with_note(NO_TRACE),
     Key::prop(
         "messageTracker.BufferSize",
         Int,
@@ -269,7 +269,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "messages that are kept",
     )
-    .noted(NO_TRACE),
+    .with_note(NO_TRACE),
     Key::prop(
         "pathStats.enabled",
         Bool,
@@ -277,7 +277,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "tell the most used paths in the log",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.slotCapacity",
         Int,
@@ -285,7 +285,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "slots of time that are kept",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.slotDuration",
         Int,
@@ -293,7 +293,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "seconds of a slot",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.maxDepth",
         Int,
@@ -301,7 +301,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "names of a path that count; never more than 4 are told",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.sampleRate",
         Float,
@@ -309,7 +309,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "share of the requests that are counted",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.initialDelay",
         Long,
@@ -317,7 +317,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "minutes before the first report",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.delay",
         Long,
@@ -325,7 +325,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "minutes between reports",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
     Key::prop(
         "pathStats.topPathMax",
         Int,
@@ -333,7 +333,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "paths in a report",
     )
-    .held_by(TOP_PATHS),
+    .tested_by(TOP_PATHS),
 ];
 
 const NO_TRACE: &str = "the log says why a connection between servers ended, not what went over it";

@@ -26,7 +26,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "the digest scheme",
     )
-    .held_by("digest_and_super_follow_their_keys"),
+    .tested_by("digest_and_super_follow_their_keys"),
     Key::prop(
         "DigestAuthenticationProvider.superDigest",
         Text,
@@ -34,7 +34,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.2",
         "user:hash of the super user",
     )
-    .held_by("digest_and_super_follow_their_keys"),
+    .tested_by("digest_and_super_follow_their_keys"),
     Key::prop(
         "DigestAuthenticationProvider.digestAlg",
         Text,
@@ -42,7 +42,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "hash of the digest scheme",
     )
-    .held_by("digest_and_super_follow_their_keys"),
+    .tested_by("digest_and_super_follow_their_keys"),
     Key::prop(
         "IPAuthenticationProvider.usexforwardedfor",
         Bool,
@@ -50,7 +50,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9.1",
         "the AdminServer takes the client's address from X-Forwarded-For",
     )
-    .held_by("only_administrators_of_the_root_may_run_snapshot_and_restore"),
+    .tested_by("only_administrators_of_the_root_may_run_snapshot_and_restore"),
     Key::prop(
         "SASLAuthenticationProvider.superPassword",
         Text,
@@ -58,8 +58,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "password of the SASL super user",
     )
-    .held_by(SUPER),
-    Key::prop("superUser", Text, "", "3.6", "super user of SASL").held_by(SUPER),
+    .tested_by(SUPER),
+    Key::prop("superUser", Text, "", "3.6", "super user of SASL").tested_by(SUPER),
     Key::prop(
         "superUser.*",
         Text,
@@ -67,7 +67,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "further super users of SASL",
     )
-    .held_by(SUPER),
+    .tested_by(SUPER),
     Key::prop(
         "authProvider.*",
         Text,
@@ -75,7 +75,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "class of an authentication scheme",
     )
-    .warned(BUILT_IN, NO_PROVIDER),
+    .with_warning(BUILT_IN, NO_PROVIDER),
     Key::prop(
         "ensembleAuthName",
         Text,
@@ -83,7 +83,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "name that clients must give with the scheme ensemble",
     )
-    .held_by("a_client_of_another_ensemble_is_closed"),
+    .tested_by("a_client_of_another_ensemble_is_closed"),
     Key::prop(
         "sessionRequireClientSASLAuth",
         Bool,
@@ -91,7 +91,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "only clients with SASL are served",
     )
-    .held_by("only_clients_that_log_in_are_served"),
+    .tested_by("only_clients_that_log_in_are_served"),
     Key::prop(
         "allowSaslFailedClients",
         Bool,
@@ -99,7 +99,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "clients whose SASL failed stay connected",
     )
-    .held_by("a_failed_login_closes_the_connection_or_not"),
+    .tested_by("a_failed_login_closes_the_connection_or_not"),
     Key::prop(
         "enforce.auth.enabled",
         Bool,
@@ -107,7 +107,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "only authenticated clients are served",
     )
-    .held_by(ENFORCED),
+    .tested_by(ENFORCED),
     Key::prop(
         "enforce.auth.schemes",
         Text,
@@ -115,7 +115,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "schemes that count as authenticated",
     )
-    .held_by(ENFORCED),
+    .tested_by(ENFORCED),
     Key::prop(
         "letAnySaslUserDoX",
         Text,
@@ -123,7 +123,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "one permission for all SASL users",
     )
-    .held_by(LOGIN),
+    .tested_by(LOGIN),
     Key::prop(
         "requireKerberosConfig",
         Bool,
@@ -131,7 +131,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "fail without a Kerberos realm",
     )
-    .noted("a start fails whenever Kerberos is configured and cannot work"),
+    .with_note("a start fails whenever Kerberos is configured and cannot work"),
     Key::prop(
         "security.auth_to_local",
         Text,
@@ -139,7 +139,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "mapping of principals",
     )
-    .held_by(KERBEROS),
+    .tested_by(KERBEROS),
     Key::prop(
         "kerberos.canonicalizeHostNames",
         Bool,
@@ -147,7 +147,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "canonical host names in principals",
     )
-    .held_by("servers_log_in_with_kerberos"),
+    .tested_by("servers_log_in_with_kerberos"),
     Key::prop(
         "kerberos.removeHostFromPrincipal",
         Bool,
@@ -155,7 +155,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "cut the host from principals",
     )
-    .held_by(KERBEROS),
+    .tested_by(KERBEROS),
     Key::prop(
         "kerberos.removeRealmFromPrincipal",
         Bool,
@@ -163,7 +163,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "cut the realm from principals",
     )
-    .held_by(KERBEROS),
+    .tested_by(KERBEROS),
     Key::prop(
         "kerberos.minReLoginTimeMs",
         Long,
@@ -171,7 +171,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "milliseconds between Kerberos logins",
     )
-    .noted(RENEWAL),
+    .with_note(RENEWAL),
     Key::prop(
         "kerberos.shutdownTimeoutMs",
         Long,
@@ -179,9 +179,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "milliseconds that a stop waits for the renewal of tickets",
     )
-    .noted(RENEWAL),
-    Key::prop("kinit", Text, "/usr/bin/kinit", "3.4", "the kinit program").noted(RENEWAL),
-    Key::prop("server.realm", Text, "", "3.5", "Kerberos realm").noted(CLIENT),
+    .with_note(RENEWAL),
+    Key::prop("kinit", Text, "/usr/bin/kinit", "3.4", "the kinit program").with_note(RENEWAL),
+    Key::prop("server.realm", Text, "", "3.5", "Kerberos realm").with_note(CLIENT),
     Key::prop(
         "server.principal",
         Text,
@@ -189,7 +189,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "principal of the server",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "sasl.serverconfig",
         Text,
@@ -197,7 +197,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "section of the JAAS file",
     )
-    .held_by(SUPER),
+    .tested_by(SUPER),
     Key::prop(
         "sasl.clientconfig",
         Text,
@@ -205,8 +205,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "section of the JAAS file",
     )
-    .noted(CLIENT),
-    Key::prop("sasl.client", Bool, "true", "3.4", "SASL of clients").noted(CLIENT),
+    .with_note(CLIENT),
+    Key::prop("sasl.client", Bool, "true", "3.4", "SASL of clients").with_note(CLIENT),
     Key::prop(
         "sasl.client.username",
         Text,
@@ -214,7 +214,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "user part of the principal",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "sasl.client.canonicalize.hostname",
         Bool,
@@ -222,7 +222,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "canonical host names",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "sasl.client.allowReverseDnsLookup",
         Bool,
@@ -230,7 +230,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "names of servers from their addresses",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "hostProvider.dnsSrvRefreshIntervalSeconds",
         Long,
@@ -238,7 +238,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "seconds between look-ups of the servers behind a DNS name",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "shuffleDnsResponse",
         Bool,
@@ -246,7 +246,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.10",
         "any of a server's addresses, not the first",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "disableAutoWatchReset",
         Bool,
@@ -254,7 +254,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.3",
         "clients do not set watches anew",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::prop(
         "clientCnxnSocket",
         Text,
@@ -262,8 +262,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "class of the client's network layer",
     )
-    .noted(CLIENT),
-    Key::prop("client.secure", Bool, "false", "3.5", "TLS of clients").noted(CLIENT),
+    .with_note(CLIENT),
+    Key::prop("client.secure", Bool, "false", "3.5", "TLS of clients").with_note(CLIENT),
     Key::prop(
         "request.timeout",
         Long,
@@ -271,7 +271,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5",
         "milliseconds that clients wait for an answer",
     )
-    .noted(CLIENT),
+    .with_note(CLIENT),
     Key::bare(
         "java.security.auth.login.config",
         Text,
@@ -279,7 +279,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "the JAAS file",
     )
-    .held_by(LOGIN),
+    .tested_by(LOGIN),
     Key::bare(
         "sun.security.jgss.native",
         Bool,
@@ -287,7 +287,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.4",
         "the system's Kerberos library",
     )
-    .noted("this server always uses the system's library"),
+    .with_note("this server always uses the system's library"),
     Key::bare(
         "jdk.tls.rejectClientInitiatedRenegotiation",
         Bool,
@@ -295,5 +295,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "no TLS renegotiation",
     )
-    .noted("no TLS connection is renegotiated here"),
+    .with_note("no TLS connection is renegotiated here"),
 ];

@@ -18,7 +18,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "port on which clients connect with TLS",
     )
-    .held_by(SERVED),
+    .tested_by(SERVED),
     Key::cfg(
         "secureClientPortAddress",
         Text,
@@ -26,7 +26,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "address of the TLS port; all when unset",
     )
-    .held_by("secure_port_address_is_listened_on"),
+    .tested_by("secure_port_address_is_listened_on"),
     Key::prop(
         "client.portUnification",
         Bool,
@@ -34,7 +34,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.7",
         "clientPort takes TLS and plain text",
     )
-    .held_by("one_port_serves_tls_and_plain_text"),
+    .tested_by("one_port_serves_tls_and_plain_text"),
     Key::prop(
         "ssl.keyStore.location",
         Text,
@@ -42,8 +42,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "file with this server's private key and certificate",
     )
-    .held_by(SERVED),
-    Key::prop("ssl.keyStore.password", Text, "", "3.5.1", "its password").held_by(STORES),
+    .tested_by(SERVED),
+    Key::prop("ssl.keyStore.password", Text, "", "3.5.1", "its password").tested_by(STORES),
     Key::prop(
         "ssl.keyStore.passwordPath",
         Text,
@@ -51,9 +51,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.8",
         "file with its password, which counts first",
     )
-    .held_by(STORES),
+    .tested_by(STORES),
     Key::prop("ssl.keyStore.type", Text, "", "3.5.5", "its format")
-        .noted("the content of the file shows its format"),
+        .with_note("the content of the file shows its format"),
     Key::prop(
         "ssl.trustStore.location",
         Text,
@@ -61,8 +61,8 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "file with the certificates by which clients are trusted",
     )
-    .held_by(SERVED),
-    Key::prop("ssl.trustStore.password", Text, "", "3.5.1", "its password").held_by(STORES),
+    .tested_by(SERVED),
+    Key::prop("ssl.trustStore.password", Text, "", "3.5.1", "its password").tested_by(STORES),
     Key::prop(
         "ssl.trustStore.passwordPath",
         Text,
@@ -70,9 +70,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.8",
         "file with its password, which counts first",
     )
-    .held_by(STORES),
+    .tested_by(STORES),
     Key::prop("ssl.trustStore.type", Text, "", "3.5.5", "its format")
-        .noted("the content of the file shows its format"),
+        .with_note("the content of the file shows its format"),
     Key::prop(
         "ssl.clientAuth",
         Text,
@@ -80,7 +80,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "whether clients show a certificate: need, want or none",
     )
-    .held_by("client_certificates_are_needed_wanted_or_not_asked_for"),
+    .tested_by("client_certificates_are_needed_wanted_or_not_asked_for"),
     Key::prop(
         "ssl.enabledProtocols",
         Text,
@@ -88,7 +88,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "TLSv1.2, TLSv1.3 or both, with a comma; both when unset",
     )
-    .held_by("protocols_and_cipher_suites_follow_their_keys"),
+    .tested_by("protocols_and_cipher_suites_follow_their_keys"),
     Key::prop(
         "ssl.ciphersuites",
         Text,
@@ -96,7 +96,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "cipher suites, with commas; all that are safe when unset",
     )
-    .held_by("protocols_and_cipher_suites_follow_their_keys"),
+    .tested_by("protocols_and_cipher_suites_follow_their_keys"),
     Key::prop(
         "ssl.handshakeDetectionTimeoutMillis",
         Int,
@@ -104,7 +104,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "milliseconds that a client may be silent during its handshake",
     )
-    .held_by("refused_handshakes_are_logged_once"),
+    .tested_by("refused_handshakes_are_logged_once"),
     Key::prop(
         "netty.server.outstandingHandshake.limit",
         Int,
@@ -112,7 +112,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "TLS handshakes at a time; -1: 2000",
     )
-    .held_by("handshakes_over_the_limit_are_closed"),
+    .tested_by("handshakes_over_the_limit_are_closed"),
     Key::prop(
         "X509AuthenticationProvider.superUser",
         Text,
@@ -120,9 +120,9 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.1",
         "certificate name of the super user",
     )
-    .held_by("certificates_are_identities_of_access_control_lists"),
+    .tested_by("certificates_are_identities_of_access_control_lists"),
     Key::prop("ssl.protocol", Text, "TLSv1.3", "3.5.5", "name of the TLS context")
-        .noted("ssl.enabledProtocols says which protocols are served"),
+        .with_note("ssl.enabledProtocols says which protocols are served"),
     Key::prop(
         "ssl.hostnameVerification",
         Bool,
@@ -130,7 +130,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "clients compare names in the server's certificate",
     )
-    .noted(OF_CLIENTS),
+    .with_note(OF_CLIENTS),
     Key::prop(
         "ssl.clientHostnameVerification",
         Bool,
@@ -138,7 +138,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9.4",
         "the certificates of clients must have their addresses",
     )
-    .refused(
+    .with_refusal(
         &["false"],
         "the names of clients are not compared with their addresses: take the line out, or keep Java for it",
     ),
@@ -149,11 +149,11 @@ pub(super) const KEYS: &[Key] = &[
         "3.9.5",
         "names of clients from their addresses",
     )
-    .noted("it only counts with ssl.clientHostnameVerification, which is not served"),
+    .with_note("it only counts with ssl.clientHostnameVerification, which is not served"),
     Key::prop("ssl.crl", Bool, "false", "3.5.5", "look up revoked certificates")
-        .refused(&["false"], REVOKED),
+        .with_refusal(&["false"], REVOKED),
     Key::prop("ssl.ocsp", Bool, "false", "3.5.5", "ask whether certificates are revoked")
-        .refused(&["false"], REVOKED),
+        .with_refusal(&["false"], REVOKED),
     Key::prop(
         "ssl.context.supplier.class",
         Text,
@@ -161,15 +161,15 @@ pub(super) const KEYS: &[Key] = &[
         "3.5.5",
         "a class that makes the TLS context",
     )
-    .refused(&[""], "no classes of Java run here: name the stores with ssl.keyStore.location and \
+    .with_refusal(&[""], "no classes of Java run here: name the stores with ssl.keyStore.location and \
                      ssl.trustStore.location"),
     Key::prop("ssl.authProvider", Text, "x509", "3.5.1", "scheme that names clients by their certificates")
-        .refused(&["x509"], "no other scheme than x509 reads certificates here: take the line out"),
-    Key::prop("ssl.sslProvider", Text, "JDK", "3.9", "implementation of TLS").noted(ONE_LAYER),
+        .with_refusal(&["x509"], "no other scheme than x509 reads certificates here: take the line out"),
+    Key::prop("ssl.sslProvider", Text, "JDK", "3.9", "implementation of TLS").with_note(ONE_LAYER),
     Key::prop("ssl.client.*", Text, "", "3.10", "certificates for this server's own connections")
-        .noted(OF_CLIENTS),
+        .with_note(OF_CLIENTS),
     Key::prop("ssl.server.*", Text, "", "3.10", "certificates by which clients trust servers")
-        .noted(OF_CLIENTS),
+        .with_note(OF_CLIENTS),
     Key::prop(
         "client.certReload",
         Bool,
@@ -177,7 +177,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.9",
         "read changed certificates again",
     )
-    .noted("changed key stores and trust stores are read again always"),
+    .with_note("changed key stores and trust stores are read again always"),
     Key::prop(
         "fips-mode",
         Bool,
@@ -185,5 +185,5 @@ pub(super) const KEYS: &[Key] = &[
         "3.8.2",
         "false: servers compare the names in each other's certificates; true, if it is set: no logins by DIGEST-MD5",
     )
-    .held_by("names_of_servers_are_compared_without_fips_mode"),
+    .tested_by("names_of_servers_are_compared_without_fips_mode"),
 ];

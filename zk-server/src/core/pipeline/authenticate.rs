@@ -28,10 +28,10 @@ impl Server {
                 .is_some_and(|conn| conn.ids.iter().any(|id| enforced(&id.scheme)))
     }
 
-    pub(super) fn not_authenticated(&mut self, slot: u32, xid: i32, out: &mut Vec<Output>) {
-        self.refuse(slot, xid, ErrorCode::SessionClosedRequireSaslAuth);
+    pub(super) fn refuse_unauthenticated(&mut self, slot: u32, xid: i32, out: &mut Vec<Output>) {
+        self.reply_error(slot, xid, ErrorCode::SessionClosedRequireSaslAuth);
         if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
-            self.event(Event::NotAuthenticated { client });
+            self.push_event(Event::NotAuthenticated { client });
         }
         self.close(slot, out);
     }
@@ -43,10 +43,10 @@ impl Server {
         let client = conn.peer;
         let mended = RepairedText::default();
         let Ok(packet) = AuthPacket::read(&mut Reader::with_utf8_repair(body, &mended)) else {
-            self.event(Event::Malformed { client });
+            self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
-        let address = crate::auth::ip::host_address(conn.peer.ip());
+        let address = crate::auth::ip::format_host_address(conn.peer.ip());
         let providers = &self.settings.providers;
         let has_certificate = conn.ids.iter().any(|id| &*id.scheme == "x509");
         let ok = match providers.authenticate(packet.scheme, packet.auth, &address) {
@@ -54,7 +54,7 @@ impl Server {
                 let room = conn.add_identities(ids);
                 if !room {
                     let what = "identities";
-                    self.event(Event::LimitReached { client, what });
+                    self.push_event(Event::LimitReached { client, what });
                 }
                 room
             }
@@ -71,39 +71,39 @@ impl Server {
             Proof::WrongEnsemble => {
                 self.stats.ensemble_auth_failed += 1;
                 let scheme = packet.scheme.to_owned();
-                self.event(Event::AuthFailed { client, scheme });
+                self.push_event(Event::AuthFailed { client, scheme });
                 return self.close(slot, out);
             }
         };
-        if let Some(conn) = self.conns.writer(slot) {
+        if let Some(conn) = self.conns.get_for_write(slot) {
             let err = if ok {
                 ErrorCode::Ok
             } else {
                 ErrorCode::AuthFailed
             };
-            reply::error(&mut conn.out, xid, 0, err);
+            reply::write_error(&mut conn.out, xid, 0, err);
             self.stats.packets_sent += 1;
         }
         if !ok {
             self.stats.auth_failed += 1;
             let scheme = packet.scheme.to_owned();
-            self.event(Event::AuthFailed { client, scheme });
+            self.push_event(Event::AuthFailed { client, scheme });
             self.close(slot, out);
         }
     }
 
     /// Answers a `sasl` request. A server without users answers with an empty token, and the login is over.
-    pub(super) fn login(&mut self, slot: u32, xid: i32, body: &[u8], out: &mut Vec<Output>) {
+    pub(super) fn handle_sasl(&mut self, slot: u32, xid: i32, body: &[u8], out: &mut Vec<Output>) {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
         let client = conn.peer;
         let Ok(token) = Option::<&[u8]>::read(&mut Reader::new(body)) else {
-            self.event(Event::Malformed { client });
+            self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
         let logins = &self.settings.sasl;
-        if !logins.is_on() {
+        if !logins.is_enabled() {
             return self.send_token(slot, xid, None);
         }
         let (id, token) = (conn.id, token.unwrap_or_default());
@@ -136,12 +136,12 @@ impl Server {
             }),
         };
         match result {
-            Ok((ids, message)) => self.grant(slot, xid, ids, Some(&message), out),
-            Err(failure) => self.login_failed(slot, xid, failure, out),
+            Ok((ids, message)) => self.grant_identities(slot, xid, ids, Some(&message), out),
+            Err(failure) => self.on_login_failed(slot, xid, failure, out),
         }
     }
 
-    pub(crate) fn ticket_checked(
+    pub(crate) fn on_ticket_checked(
         &mut self,
         id: ConnId,
         xid: i32,
@@ -183,13 +183,13 @@ impl Server {
         };
         match ids {
             // Java's client waits for a token that is null, not empty.
-            Ok(ids) => self.grant(slot, xid, ids, None, out),
-            Err(failure) => self.login_failed(slot, xid, failure, out),
+            Ok(ids) => self.grant_identities(slot, xid, ids, None, out),
+            Err(failure) => self.on_login_failed(slot, xid, failure, out),
         }
     }
 
     /// Adds identities to a connection, and sends the token.
-    fn grant(
+    fn grant_identities(
         &mut self,
         slot: u32,
         xid: i32,
@@ -204,14 +204,20 @@ impl Server {
             return self.send_token(slot, xid, token);
         }
         let (client, what) = (conn.peer, "identities");
-        self.event(Event::LimitReached { client, what });
+        self.push_event(Event::LimitReached { client, what });
         self.close(slot, out);
     }
 
-    fn login_failed(&mut self, slot: u32, xid: i32, failure: LoginFailure, out: &mut Vec<Output>) {
+    fn on_login_failed(
+        &mut self,
+        slot: u32,
+        xid: i32,
+        failure: LoginFailure,
+        out: &mut Vec<Output>,
+    ) {
         self.stats.auth_failed += 1;
         if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
-            self.event(Event::LoginFailed { client, failure });
+            self.push_event(Event::LoginFailed { client, failure });
         }
         let schemes = &self.settings.enforced_schemes;
         let is_required = schemes.iter().any(|scheme| scheme == "sasl");
@@ -222,9 +228,9 @@ impl Server {
             true => ErrorCode::SessionClosedRequireSaslAuth,
             false => ErrorCode::AuthFailed,
         };
-        if let Some(conn) = self.conns.writer(slot) {
+        if let Some(conn) = self.conns.get_for_write(slot) {
             let err = err.code();
-            reply::frame(&mut conn.out, ReplyHeader { xid, zxid: 0, err }, |out| {
+            reply::write_frame(&mut conn.out, ReplyHeader { xid, zxid: 0, err }, |out| {
                 None::<&[u8]>.write(out);
             });
             self.stats.packets_sent += 1;
@@ -233,8 +239,8 @@ impl Server {
     }
 
     fn send_token(&mut self, slot: u32, xid: i32, token: Option<&[u8]>) {
-        if let Some(conn) = self.conns.writer(slot) {
-            reply::ok(&mut conn.out, xid, 0, |out| token.write(out));
+        if let Some(conn) = self.conns.get_for_write(slot) {
+            reply::write_ok(&mut conn.out, xid, 0, |out| token.write(out));
             self.stats.packets_sent += 1;
         }
     }

@@ -35,7 +35,7 @@ impl Server {
             record,
             mut requester,
         } = proposal;
-        let ephemerals = self.ephemerals_to_note(op, session);
+        let ephemerals = self.ephemerals_to_audit(op, session);
         if op == OpCode::CloseSession {
             self.note_close_session(session, &record);
         }
@@ -49,31 +49,31 @@ impl Server {
             .db
             .apply(&record, &mut delivery)
             .expect("a record that prep has made or a learner has checked can be applied");
-        self.overlay.applied(zxid);
-        let began = self.turn_begins();
+        self.overlay.on_applied(zxid);
+        let began = self.begin_turn();
         let ms = self.now.wall_ms.saturating_sub(header.time);
         self.stats.applied_ms.record(u64::try_from(ms).unwrap_or(0));
         if self.mode != Mode::Standalone {
             self.stats.committed += 1;
         }
         if self.is_learner() {
-            if let Some(forwarded) = self.forwards.answered(&header) {
+            if let Some(forwarded) = self.forwards.pop_answered(&header) {
                 (op, requester) = (forwarded.op, forwarded.requester);
             }
         }
         if !ephemerals.is_empty() {
-            self.note_ephemerals(session, &ephemerals);
+            self.audit_ephemerals(session, &ephemerals);
         }
         match header.op {
-            CLOSE_SESSION => self.session_closed(session),
-            CREATE_SESSION if self.settings.local_sessions => self.session_created(session),
+            CLOSE_SESSION => self.on_session_closed(session),
+            CREATE_SESSION if self.settings.local_sessions => self.on_session_created(session),
             _ => {}
         }
         match &requester {
             Some(requester) => {
                 self.large_bytes -= requester.large;
                 if let Some(asked) = &requester.asked {
-                    self.note_done(asked, &applied, header.op == OpCode::Error.code());
+                    self.audit_result(asked, &applied, header.op == OpCode::Error.code());
                 }
                 let there = self.conns.get(requester.slot);
                 if there.is_some_and(|conn| conn.id == requester.conn) {
@@ -91,33 +91,36 @@ impl Server {
         self.note_committed(began, requester.is_some());
         self.report_mismatch(zxid);
         self.db.committed_mut().push(zxid, record);
-        if self.snapshots.applied(zxid, self.db.tree().snapshot_size()) {
+        if self
+            .snapshots
+            .on_applied(zxid, self.db.tree().snapshot_size())
+        {
             self.stats.snapshots += 1;
-            self.db.snapshot_taken();
+            self.db.reset_snapshot_counters();
             let image = self.db.image();
             out.push(Output::Snapshot { image });
         }
     }
 
     /// A member of an ensemble: its own log has everything up to `zxid`.
-    pub fn noted_logged(&mut self, zxid: Zxid) {
+    pub fn on_logged(&mut self, zxid: Zxid) {
         let (after, now) = (self.last_logged, self.now.wall_ms);
         for proposal in self.proposals.between(after, zxid.0) {
-            if let Some(ms) = made_before(&proposal.record, now) {
+            if let Some(ms) = txn_age_ms(&proposal.record, now) {
                 self.stats.logged_ms.record(ms);
             }
         }
         self.last_logged = zxid.0;
     }
 
-    fn session_closed(&mut self, session: i64) {
+    fn on_session_closed(&mut self, session: i64) {
         self.tracker.remove(session);
         self.touched.remove(&session);
         self.upgrading.remove(&session);
     }
 
     /// Marks a session as the ensemble's; a local one is upgraded.
-    fn session_created(&mut self, session: i64) {
+    fn on_session_created(&mut self, session: i64) {
         self.upgrading.remove(&session);
         if self.is_learner() {
             self.tracker.remove(session);
@@ -130,7 +133,7 @@ impl Server {
     fn report_mismatch(&mut self, zxid: i64) {
         if self.db.digest_mismatches() > 0 && !self.mismatch_reported {
             self.mismatch_reported = true;
-            self.event(Event::DigestMismatch { zxid });
+            self.push_event(Event::DigestMismatch { zxid });
         }
     }
 
@@ -157,12 +160,12 @@ impl Server {
         if applied.err == ErrorCode::SessionMoved.code() {
             // As Java: no reply, or client and leader would disagree on where the session is.
             let session = self.conns.get(slot).map_or(0, |conn| conn.session);
-            self.event(Event::SessionMoved { session });
+            self.push_event(Event::SessionMoved { session });
             return self.close(slot, out);
         }
         if op == OpCode::CreateSession {
             self.finish_session_init(slot, !failed, out);
-        } else if let Some(conn) = self.conns.writer(slot) {
+        } else if let Some(conn) = self.conns.get_for_write(slot) {
             let start = conn.out.len();
             let header = ReplyHeader {
                 xid: requester.xid,
@@ -175,17 +178,17 @@ impl Server {
                 },
             };
             let tree = self.db.tree();
-            reply::frame(&mut conn.out, header, |out| {
+            reply::write_frame(&mut conn.out, header, |out| {
                 if op == OpCode::Reconfig && !failed {
                     let node = tree.find(applied.path).map(|id| tree.node(id));
                     node.and_then(|node| node.data()).write(out);
                 }
                 if !failed {
-                    body(op, applied, out);
+                    write_reply_body(op, applied, out);
                 }
             });
             self.stats.packets_sent += 1;
-            self.stats.response(conn.out.len() - start - 4);
+            self.stats.record_response_size(conn.out.len() - start - 4);
         }
         if !failed {
             self.stats.ops.add(op);
@@ -196,7 +199,7 @@ impl Server {
         };
         let (from, now) = (requester.at_us, self.now.mono_us);
         conn.stats
-            .answered(requester.xid, zxid, short_name(op), from, now);
+            .record_reply(requester.xid, zxid, short_name(op), from, now);
         let is_next =
             matches!(conn.queue.front(), Some(Waiting::Write(token)) if *token == requester.token);
         debug_assert!(is_next, "replies in order");
@@ -208,7 +211,7 @@ impl Server {
             OpCode::CloseSession => self.close(slot, out),
             OpCode::CreateSession => self.begin_requests(slot, out),
             _ => {
-                self.drain(slot, out);
+                self.drain_queue(slot, out);
                 self.resume_if_idle(slot, out);
             }
         }
@@ -216,14 +219,14 @@ impl Server {
 }
 
 /// Age of a transaction in milliseconds, by the clock of the server that made it.
-pub(crate) fn made_before(record: &[u8], now_ms: i64) -> Option<u64> {
+pub(crate) fn txn_age_ms(record: &[u8], now_ms: i64) -> Option<u64> {
     // session, cxid and zxid stand before the time
     let time = record.get(20..28)?.try_into().ok()?;
     u64::try_from(now_ms.saturating_sub(i64::from_be_bytes(time))).ok()
 }
 
 /// Encodes the reply of a successful write behind its header.
-fn body(op: OpCode, applied: &Applied<'_>, out: &mut Vec<u8>) {
+fn write_reply_body(op: OpCode, applied: &Applied<'_>, out: &mut Vec<u8>) {
     match op {
         OpCode::Create => applied.path.write(out),
         OpCode::Create2 | OpCode::CreateTtl | OpCode::CreateContainer => {
@@ -233,7 +236,7 @@ fn body(op: OpCode, applied: &Applied<'_>, out: &mut Vec<u8>) {
         OpCode::SetData | OpCode::SetAcl | OpCode::Reconfig => applied.stat.write(out),
         OpCode::Multi => {
             for sub in &applied.multi {
-                multi_result(sub, out);
+                write_multi_result(sub, out);
             }
             MultiHeader::END.write(out);
         }
@@ -241,7 +244,7 @@ fn body(op: OpCode, applied: &Applied<'_>, out: &mut Vec<u8>) {
     }
 }
 
-fn multi_result(sub: &Applied<'_>, out: &mut Vec<u8>) {
+fn write_multi_result(sub: &Applied<'_>, out: &mut Vec<u8>) {
     let op = OpCode::from_code(sub.op).unwrap_or(OpCode::Error);
     // Java sends create2 for all creations but the first kind.
     let sent = match op {
@@ -257,7 +260,7 @@ fn multi_result(sub: &Applied<'_>, out: &mut Vec<u8>) {
     .write(out);
     match op {
         OpCode::Error => err.write(out),
-        op => body(op, sub, out),
+        op => write_reply_body(op, sub, out),
     }
 }
 

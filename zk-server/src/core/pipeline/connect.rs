@@ -24,15 +24,15 @@ impl Server {
         };
         let client = conn.peer;
         let Ok((request, knows_read_only)) = ConnectRequest::read_lenient(frame) else {
-            self.event(Event::Malformed { client });
+            self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
         let resumed = request.session_id != 0;
-        if !self.throttle.admits(resumed, self.now.mono_us / 1000) {
+        if !self.throttle.try_admit(resumed, self.now.mono_us / 1000) {
             self.stats.connections_throttled += 1;
             // At the first, second, fourth and so on: a crowd must not fill the log.
             if self.stats.connections_throttled.is_power_of_two() {
-                self.event(Event::ConnectionThrottled { client });
+                self.push_event(Event::ConnectionThrottled { client });
             }
             return self.close(slot, out);
         }
@@ -42,13 +42,13 @@ impl Server {
             return self.close(slot, out);
         }
         if self.mode == Mode::ReadOnly && !request.read_only {
-            self.event(Event::ReadWriteClient { client });
+            self.push_event(Event::ReadWriteClient { client });
             return self.close(slot, out);
         }
         let ours = self.db.last_zxid().0;
         if request.last_zxid_seen > ours {
             let seen = request.last_zxid_seen;
-            self.event(Event::ClientAhead { client, seen, ours });
+            self.push_event(Event::ClientAhead { client, seen, ours });
             return self.close(slot, out);
         }
         let timeout = request
@@ -65,7 +65,7 @@ impl Server {
             self.by_session.insert(session, slot);
             self.create_session(slot, session, timeout, out);
         } else {
-            self.resume(slot, &request, timeout, out);
+            self.resume_session(slot, &request, timeout, out);
         }
     }
 
@@ -98,7 +98,7 @@ impl Server {
         }
     }
 
-    fn resume(
+    fn resume_session(
         &mut self,
         slot: u32,
         request: &ConnectRequest<'_>,
@@ -121,18 +121,18 @@ impl Server {
             }
         }
         if knows && self.is_learner() && !local {
-            return self.ask_leader(slot, session, out);
+            return self.request_revalidation(slot, session, out);
         }
         let valid = knows && self.tracker.touch(session, timeout);
         if valid {
             self.tracker.set_owner(session, Owner::Here);
-            self.take_over(slot, session, out);
+            self.attach_session(slot, session, out);
         }
         self.finish_session_init(slot, valid, out);
     }
 
     /// The session belongs to this connection. Unlike Java only for one who knows the password.
-    pub(crate) fn take_over(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
+    pub(crate) fn attach_session(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
         self.last_connections.remove(&session);
         if let Some(old) = self.by_session.insert(session, slot) {
             self.close(old, out);
@@ -145,7 +145,7 @@ impl Server {
 
     /// Sends the client its session, or that it has none any more.
     pub(crate) fn finish_session_init(&mut self, slot: u32, valid: bool, out: &mut Vec<Output>) {
-        let Some(conn) = self.conns.writer(slot) else {
+        let Some(conn) = self.conns.get_for_write(slot) else {
             return;
         };
         let password = if valid {

@@ -14,12 +14,12 @@ use super::request::Write;
 
 impl Server {
     /// Whether this server deletes unused containers. Only a server that creates transactions does.
-    pub(crate) fn sweeps(&self) -> bool {
+    pub(crate) fn should_sweep(&self) -> bool {
         matches!(self.mode, Mode::Standalone | Mode::Leading)
     }
 
     pub(crate) fn sweep_containers(&mut self, out: &mut Vec<Output>) {
-        if !self.sweeps() {
+        if !self.should_sweep() {
             return;
         }
         let now = self.now.mono_us;
@@ -62,7 +62,7 @@ impl Server {
     fn is_unused(&self, stat: &StatPersisted, children: u32) -> bool {
         let owner = stat.ephemeral_owner;
         let age = self.now.wall_ms.saturating_sub(stat.mtime);
-        let old = match self.settings.types.of(owner) {
+        let old = match self.settings.types.classify(owner) {
             // One that never had a child may be about to get its first.
             EphemeralType::Container => {
                 let never_used = self.settings.container_max_never_used_ms;

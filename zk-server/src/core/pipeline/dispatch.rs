@@ -33,7 +33,7 @@ const MAX_UNLOGGED: usize = 256 << 20;
 
 /// The operations that a client may ask for (Java: `Request.isValid`; it also lets
 /// `createSession` through, which no client sends).
-fn valid(op: i32) -> Option<OpCode> {
+fn client_op(op: i32) -> Option<OpCode> {
     OpCode::from_code(op).filter(|op| {
         !matches!(
             op,
@@ -70,7 +70,7 @@ impl Ordered<'_> {
 }
 
 impl Server {
-    pub(crate) fn request(
+    pub(crate) fn handle_request(
         &mut self,
         slot: u32,
         frames: &Bytes,
@@ -84,7 +84,7 @@ impl Server {
         let client = conn.peer;
         let (session, timeout, ending) = (conn.session, conn.timeout_ms, conn.ending);
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
-            self.event(Event::Malformed { client });
+            self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
         let body = &frame[HEADER..];
@@ -92,35 +92,35 @@ impl Server {
             return self.authenticate(slot, header.xid, body, out);
         }
         if header.op == OpCode::Sasl.code() {
-            return self.login(slot, header.xid, body, out);
+            return self.handle_sasl(slot, header.xid, body, out);
         }
         if !self.is_authenticated(slot) {
-            return self.not_authenticated(slot, header.xid, out);
+            return self.refuse_unauthenticated(slot, header.xid, out);
         }
         // It asks for no right: servers alone delete so.
         if header.op == OpCode::DeleteContainer.code() {
             let op = header.op;
-            self.event(Event::UnknownRequest { client, op });
+            self.push_event(Event::UnknownRequest { client, op });
             return self.close(slot, out);
         }
-        let large = self.large(frame.len());
+        let large = self.large_request_bytes(frame.len());
         if large > 0 && self.large_bytes + large > self.settings.large_request_max_bytes {
             self.stats.large_requests_rejected += 1;
-            self.event(Event::LargeRequestRefused {
+            self.push_event(Event::LargeRequestRefused {
                 client,
                 bytes: large,
             });
             return self.close(slot, out);
         }
         // A request of a session that is gone or going is dropped without a reply.
-        if ending || !self.touch(session, timeout) {
+        if ending || !self.touch_session(session, timeout) {
             return;
         }
         self.choke_if_full(slot, out);
         let at_us = self.now.mono_us;
-        let write = valid(header.op).filter(|&op| self.ordered(op, session));
-        if self.throttle_is_full() {
-            self.throttle(slot);
+        let write = client_op(header.op).filter(|&op| self.is_ordered(op, session));
+        if self.is_throttle_full() {
+            self.apply_throttle(slot);
         }
         let hold = self
             .conns
@@ -135,11 +135,11 @@ impl Server {
                 }
             }
             self.enqueue(slot, frames.slice(range), at_us);
-            return self.advance(slot, out);
+            return self.submit_queued_writes(slot, out);
         }
         match write {
-            None => self.answer(slot, header, body, at_us, out),
-            Some(_) if self.many_reads_wait(slot) => {
+            None => self.answer_read(slot, header, body, at_us, out),
+            Some(_) if self.has_many_queued_reads(slot) => {
                 self.throttle_connection(slot);
                 self.enqueue(slot, frames.slice(range), at_us);
             }
@@ -161,7 +161,7 @@ impl Server {
                         self.note_queued(slot);
                     }
                     Err(err) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
-                        self.refuse(slot, xid, err);
+                        self.reply_error(slot, xid, err);
                     }
                     Err(_) => {
                         self.throttle_connection(slot);
@@ -174,7 +174,7 @@ impl Server {
 
     /// Has this request a place in the order of all writes? Everything else is answered from the
     /// tree.
-    fn ordered(&self, op: OpCode, session: i64) -> bool {
+    fn is_ordered(&self, op: OpCode, session: i64) -> bool {
         let ordered = match self.mode {
             Mode::Standalone => return is_write(op),
             Mode::Leading => is_write(op),
@@ -190,7 +190,7 @@ impl Server {
         let body = &ordered.frames[ordered.frame.start + HEADER..ordered.frame.end];
         let learner = self.is_learner();
         if learner && ordered.op == OpCode::Sync {
-            let requester = self.requester(ordered);
+            let requester = self.new_requester(ordered);
             return Ok(self.forward_sync(ordered.body(), requester, out));
         }
         let mended = RepairedText::default();
@@ -201,11 +201,11 @@ impl Server {
             self.check_early(ordered.slot, &write)?;
         }
         if self.settings.local_sessions {
-            self.upgrade_for(ordered.slot, &write, out)?;
+            self.upgrade_session_for(ordered.slot, &write, out)?;
         }
         let requester = Requester {
-            asked: self.asked(ordered.slot, &write),
-            ..self.requester(ordered)
+            asked: self.audit_entry(ordered.slot, &write),
+            ..self.new_requester(ordered)
         };
         if learner {
             return Ok(self.forward(ordered.op, ordered.body(), requester, out));
@@ -213,8 +213,8 @@ impl Server {
         Ok(self.propose(&write, requester, out))
     }
 
-    fn requester(&mut self, ordered: &Ordered<'_>) -> Requester {
-        let large = self.large(ordered.frame.len());
+    fn new_requester(&mut self, ordered: &Ordered<'_>) -> Requester {
+        let large = self.large_request_bytes(ordered.frame.len());
         self.large_bytes += large;
         Requester {
             slot: ordered.slot,
@@ -228,7 +228,7 @@ impl Server {
     }
 
     /// The bytes of a frame that count as a large request.
-    pub(crate) fn large(&self, len: usize) -> usize {
+    pub(crate) fn large_request_bytes(&self, len: usize) -> usize {
         match self.settings.large_request_threshold {
             Some(threshold) if len > threshold => len,
             _ => 0,
@@ -236,7 +236,7 @@ impl Server {
     }
 
     fn enqueue(&mut self, slot: u32, frame: Bytes, at_us: u64) {
-        self.large_bytes += self.large(frame.len());
+        self.large_bytes += self.large_request_bytes(frame.len());
         self.held += 1;
         if let Some(conn) = self.conns.get_mut(slot) {
             conn.queue.push(frame, at_us);
@@ -256,14 +256,14 @@ impl Server {
     }
 
     /// The throttle stands before everything that a client asks for, reads too.
-    fn throttle(&mut self, slot: u32) {
+    fn apply_throttle(&mut self, slot: u32) {
         let waits = self.conns.get(slot).is_some_and(|conn| conn.throttled);
         self.stats.throttle_waits += u64::from(!waits);
         self.throttle_connection(slot);
     }
 
     /// The reads before a write that is on its way are all answered at once.
-    fn many_reads_wait(&self, slot: u32) -> bool {
+    fn has_many_queued_reads(&self, slot: u32) -> bool {
         self.conns
             .get(slot)
             .is_some_and(|conn| !conn.queue.is_sorted())
@@ -283,7 +283,7 @@ impl Server {
     }
 
     /// A connection can take replies again.
-    pub(crate) fn drained(&mut self, id: ConnId, out: &mut Vec<Output>) {
+    pub(crate) fn on_drained(&mut self, id: ConnId, out: &mut Vec<Output>) {
         let Some(slot) = self.slot_of(id) else {
             return;
         };
@@ -300,11 +300,11 @@ impl Server {
         if self.conns.get(slot).is_some_and(|c| !c.queue.is_empty()) {
             self.throttle_connection(slot);
         }
-        self.drain(slot, out);
+        self.drain_queue(slot, out);
         self.resume_if_idle(slot, out);
     }
 
-    fn throttle_is_full(&self) -> bool {
+    fn is_throttle_full(&self) -> bool {
         let max = self.settings.throttle_max_requests;
         max > 0 && self.outstanding_writes() >= max || self.proposals.bytes() >= MAX_UNLOGGED
     }
@@ -312,14 +312,14 @@ impl Server {
     /// Resumes the connections that the throttle held back.
     pub(crate) fn wake_throttled(&mut self, out: &mut Vec<Output>) {
         for _ in 0..self.throttled.len() {
-            if self.throttle_is_full() {
+            if self.is_throttle_full() {
                 return;
             }
             let Some(id) = self.throttled.pop_front() else {
                 return;
             };
             if let Some(slot) = self.slot_of(id) {
-                self.drain(slot, out);
+                self.drain_queue(slot, out);
                 self.resume_if_idle(slot, out);
                 if self.conns.get(slot).is_some_and(|c| c.throttled) {
                     self.throttled.push_back(id);
@@ -329,9 +329,9 @@ impl Server {
     }
 
     /// Does what waits at the head of a connection's queue, up to the next uncommitted write.
-    pub(crate) fn drain(&mut self, slot: u32, out: &mut Vec<Output>) {
+    pub(crate) fn drain_queue(&mut self, slot: u32, out: &mut Vec<Output>) {
         loop {
-            let full = self.throttle_is_full();
+            let full = self.is_throttle_full();
             let Some(conn) = self.conns.get(slot) else {
                 return;
             };
@@ -348,7 +348,7 @@ impl Server {
                 Some(Waiting::Request { frame, .. })
                     if !full
                         || conn.queue.has_writes()
-                        || !conn.throttled && !self.writes(frame, conn.session) => {}
+                        || !conn.throttled && !self.is_ordered_frame(frame, conn.session) => {}
                 _ => break,
             }
             let Some(conn) = self.conns.get_mut(slot) else {
@@ -358,12 +358,12 @@ impl Server {
                 return;
             };
             self.held -= 1;
-            self.large_bytes -= self.large(frame.len());
-            self.dequeued_request(slot, &frame, at_us, out);
+            self.large_bytes -= self.large_request_bytes(frame.len());
+            self.handle_dequeued(slot, &frame, at_us, out);
         }
-        self.advance(slot, out);
+        self.submit_queued_writes(slot, out);
         self.note_waiting(slot);
-        let full = self.throttle_is_full();
+        let full = self.is_throttle_full();
         if let Some(conn) = self.conns.get_mut(slot) {
             let held_back = full && matches!(conn.queue.front(), Some(Waiting::Request { .. }));
             // One that is choked is woken when its client has read.
@@ -372,19 +372,19 @@ impl Server {
     }
 
     /// Sends writes on their way that wait behind few reads.
-    fn advance(&mut self, slot: u32, out: &mut Vec<Output>) {
+    fn submit_queued_writes(&mut self, slot: u32, out: &mut Vec<Output>) {
         while let Some(conn) = self.conns.get(slot) {
             if conn.choked || conn.phase != Phase::Open {
                 return;
             }
-            let Some((frame, at_us)) = conn.queue.unsorted() else {
+            let Some((frame, at_us)) = conn.queue.first_unsorted() else {
                 return;
             };
             let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
                 return;
             };
-            let op = match valid(header.op) {
-                Some(op) if self.ordered(op, conn.session) => op,
+            let op = match client_op(header.op) {
+                Some(op) if self.is_ordered(op, conn.session) => op,
                 // Sent before the session was there; what comes behind counts on it.
                 None if is_proof(header.op) => return,
                 _ => {
@@ -394,7 +394,7 @@ impl Server {
                     continue;
                 }
             };
-            if !self.may_overtake(slot, op) || self.is_over(conn.session) {
+            if !self.may_overtake(slot, op) || self.is_session_closing(conn.session) {
                 return;
             }
             let frame = frame.clone();
@@ -411,7 +411,7 @@ impl Server {
                 return;
             };
             self.held -= 1;
-            self.large_bytes -= self.large(frame.len());
+            self.large_bytes -= self.large_request_bytes(frame.len());
             if let Some(conn) = self.conns.get_mut(slot) {
                 conn.queue.mark_write(token);
             }
@@ -431,11 +431,11 @@ impl Server {
 
     /// The end of this session has its place in the log: an ephemeral that comes behind it would stay for
     /// ever. For a learner's clients the leader checks that.
-    fn is_over(&self, session: i64) -> bool {
+    fn is_session_closing(&self, session: i64) -> bool {
         !self.is_learner() && !self.tracker.is_alive(session)
     }
 
-    fn dequeued_request(&mut self, slot: u32, frame: &Bytes, at_us: u64, out: &mut Vec<Output>) {
+    fn handle_dequeued(&mut self, slot: u32, frame: &Bytes, at_us: u64, out: &mut Vec<Output>) {
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
             return self.close(slot, out);
         };
@@ -445,7 +445,7 @@ impl Server {
             if self.settings.drop_stale {
                 self.stats.stale_requests_dropped += 1;
                 if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
-                    self.event(Event::StaleRequest { client });
+                    self.push_event(Event::StaleRequest { client });
                 }
                 return self.close(slot, out);
             }
@@ -453,26 +453,26 @@ impl Server {
         if self.settings.throttle_max_requests > 0 {
             let waited = self.now.mono_us.saturating_sub(at_us);
             if self.conns.get(slot).is_some_and(|conn| conn.throttled) {
-                self.stats.work.held_back(waited);
+                self.stats.work.record_throttled(waited);
             }
         }
         if is_proof(header.op) {
             // Sent before the session was there.
-            return self.request(slot, frame, 0..frame.len(), out);
+            return self.handle_request(slot, frame, 0..frame.len(), out);
         }
         if !self.is_authenticated(slot) {
-            return self.not_authenticated(slot, header.xid, out);
+            return self.refuse_unauthenticated(slot, header.xid, out);
         }
         let session = self.conns.get(slot).map_or(0, |conn| conn.session);
         if self.waited_too_long(slot, header.op, at_us) {
             self.stats.throttled_ops += 1;
-            return self.refuse(slot, header.xid, ErrorCode::ThrottledOp);
+            return self.reply_error(slot, header.xid, ErrorCode::ThrottledOp);
         }
-        let Some(op) = valid(header.op).filter(|&op| self.ordered(op, session)) else {
-            return self.answer(slot, header, body, at_us, out);
+        let Some(op) = client_op(header.op).filter(|&op| self.is_ordered(op, session)) else {
+            return self.answer_read(slot, header, body, at_us, out);
         };
-        if self.is_over(session) {
-            return self.refuse(slot, header.xid, ErrorCode::SessionExpired);
+        if self.is_session_closing(session) {
+            return self.reply_error(slot, header.xid, ErrorCode::SessionExpired);
         }
         let ordered = Ordered {
             slot,
@@ -485,10 +485,10 @@ impl Server {
         match self.submit(&ordered, out) {
             Ok(token) => {
                 if let Some(conn) = self.conns.get_mut(slot) {
-                    conn.queue.put_back(token);
+                    conn.queue.push_write_front(token);
                 }
             }
-            Err(err) => self.refuse(slot, header.xid, err),
+            Err(err) => self.reply_error(slot, header.xid, err),
         }
     }
 
@@ -517,16 +517,16 @@ impl Server {
             })
     }
 
-    fn writes(&self, frame: &[u8], session: i64) -> bool {
+    fn is_ordered_frame(&self, frame: &[u8], session: i64) -> bool {
         RequestHeader::read(&mut Reader::new(frame))
-            .is_ok_and(|header| valid(header.op).is_some_and(|op| self.ordered(op, session)))
+            .is_ok_and(|header| client_op(header.op).is_some_and(|op| self.is_ordered(op, session)))
     }
 
     /// Answers with an error and nothing else.
-    pub(crate) fn refuse(&mut self, slot: u32, xid: i32, err: ErrorCode) {
+    pub(crate) fn reply_error(&mut self, slot: u32, xid: i32, err: ErrorCode) {
         let zxid = self.db.last_zxid().0;
-        if let Some(conn) = self.conns.writer(slot) {
-            reply::error(&mut conn.out, xid, zxid, err);
+        if let Some(conn) = self.conns.get_for_write(slot) {
+            reply::write_error(&mut conn.out, xid, zxid, err);
             self.stats.packets_sent += 1;
         }
     }

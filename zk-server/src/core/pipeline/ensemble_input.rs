@@ -21,23 +21,23 @@ use super::prep::Allowed;
 use super::request::Write;
 
 impl Server {
-    pub(crate) fn quorum_input(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
+    pub(crate) fn handle_quorum_input(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
         if self.mode == Mode::Leading {
-            self.input_of_leader(message, out);
+            self.handle_as_leader(message, out);
         } else if self.is_learner() {
-            self.input_of_learner(message, out);
+            self.handle_as_learner(message, out);
         }
     }
 
-    fn input_of_leader(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
+    fn handle_as_leader(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
         match message {
             FromQuorum::Commit { zxid } => self.commit_to(zxid.0, out),
-            FromQuorum::Remote(request) => self.remote(&request, out),
+            FromQuorum::Remote(request) => self.handle_forwarded(&request, out),
             FromQuorum::Touch {
                 session,
                 timeout_ms,
             } => {
-                if !mutants::is(Mutant::ForgetTouches) {
+                if !mutants::is_active(Mutant::ForgetTouches) {
                     self.tracker.touch(session, timeout_ms);
                 }
             }
@@ -66,19 +66,19 @@ impl Server {
         }
     }
 
-    fn input_of_learner(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
+    fn handle_as_learner(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
         match message {
             FromQuorum::Commit { zxid } => self.commit_to(zxid.0, out),
-            FromQuorum::Proposal { zxid, record } => self.proposed(zxid, record, false, out),
-            FromQuorum::Pending { zxid, record } => self.proposed(zxid, record, true, out),
-            FromQuorum::Revalidated { session, valid } => self.revalidated(session, valid, out),
-            FromQuorum::Synced => self.synced(out),
+            FromQuorum::Proposal { zxid, record } => self.on_proposal(zxid, record, false, out),
+            FromQuorum::Pending { zxid, record } => self.on_proposal(zxid, record, true, out),
+            FromQuorum::Revalidated { session, valid } => self.on_revalidated(session, valid, out),
+            FromQuorum::Synced => self.on_sync_reply(out),
             // of an observer that this follower serves
             FromQuorum::Touch {
                 session,
                 timeout_ms,
             } => {
-                self.touch(session, timeout_ms);
+                self.touch_session(session, timeout_ms);
             }
             FromQuorum::Remote(_)
             | FromQuorum::Revalidate { .. }
@@ -88,7 +88,7 @@ impl Server {
     }
 
     /// A learner's client wants something: a transaction answers in every case.
-    fn remote(&mut self, request: &RemoteRequest, out: &mut Vec<Output>) {
+    fn handle_forwarded(&mut self, request: &RemoteRequest, out: &mut Vec<Output>) {
         let Some(op) = OpCode::from_code(request.op) else {
             return;
         };
@@ -97,7 +97,7 @@ impl Server {
         let mut allowed = Allowed::ALL;
         let mended = RepairedText::default();
         let write = match op {
-            OpCode::CreateSession => self.remote_session(session, owner, &request.body),
+            OpCode::CreateSession => self.prepare_remote_session(session, owner, &request.body),
             OpCode::CloseSession => Write::CloseSession,
             // The leader itself answers it.
             OpCode::Sync => {
@@ -106,7 +106,7 @@ impl Server {
             }
             op => match Write::read(op, &request.body, &mended) {
                 Ok(write) => {
-                    allowed = self.allowed(session, owner);
+                    allowed = self.session_permissions(session, owner);
                     write
                 }
                 Err(_) => Write::Refused {
@@ -118,7 +118,12 @@ impl Server {
         self.propose_remote((session, xid), &write, &request.ids, allowed, out);
     }
 
-    fn remote_session(&mut self, session: i64, owner: Owner, body: &Bytes) -> Write<'static> {
+    fn prepare_remote_session(
+        &mut self,
+        session: i64,
+        owner: Owner,
+        body: &Bytes,
+    ) -> Write<'static> {
         let refused = |err| Write::Refused {
             op: OpCode::CreateSession,
             err,
@@ -140,7 +145,7 @@ impl Server {
         self.stats.revalidations += 1;
         let valid = self.tracker.is_global(session)
             && self.tracker.touch(session, timeout_ms)
-            && !mutants::is(Mutant::ForgetSessions);
+            && !mutants::is_active(Mutant::ForgetSessions);
         if valid {
             self.tracker.set_owner(session, Owner::Link(link));
             // Its connection here, if it still has one, must not write any more.
@@ -156,7 +161,7 @@ impl Server {
     }
 
     /// Asks the leader whether a session lives that a client has come back with.
-    pub(crate) fn ask_leader(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
+    pub(crate) fn request_revalidation(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
@@ -170,7 +175,7 @@ impl Server {
         }));
     }
 
-    fn revalidated(&mut self, session: i64, valid: bool, out: &mut Vec<Output>) {
+    fn on_revalidated(&mut self, session: i64, valid: bool, out: &mut Vec<Output>) {
         let Some(waiting) = self.revalidations.get_mut(&session) else {
             return;
         };
@@ -188,7 +193,7 @@ impl Server {
             if self.settings.local_sessions && !self.db.sessions().contains_key(&session) {
                 self.upgrading.insert(session);
             }
-            self.take_over(slot, session, out);
+            self.attach_session(slot, session, out);
             if self.mode == Mode::Observing {
                 return self.wait_for_writes_of(slot, session, out);
             }
@@ -221,13 +226,13 @@ impl Server {
     pub(crate) fn begin_requests(&mut self, slot: u32, out: &mut Vec<Output>) {
         self.drain_and_resume(slot, out);
         if let Some(conn) = self.conns.get_mut(slot) {
-            conn.queue.trim();
+            conn.queue.shrink_if_empty();
         }
     }
 
     /// Resets the timeout of a session whose client has sent something. False when there is no such
     /// session any more.
-    pub(crate) fn touch(&mut self, session: i64, timeout_ms: i32) -> bool {
+    pub(crate) fn touch_session(&mut self, session: i64, timeout_ms: i32) -> bool {
         if !self.is_learner() {
             return self.tracker.touch(session, timeout_ms);
         }

@@ -62,7 +62,7 @@ impl Server {
         mut requester: Requester,
         out: &mut Vec<Output>,
     ) -> i64 {
-        let token = self.forwards.token();
+        let token = self.forwards.next_token();
         requester.token = token;
         let conn = self.conns.get(requester.slot);
         let session = conn.map_or(0, |conn| conn.session);
@@ -93,7 +93,7 @@ impl Server {
         mut requester: Requester,
         out: &mut Vec<Output>,
     ) -> i64 {
-        let token = self.forwards.token();
+        let token = self.forwards.next_token();
         requester.token = token;
         let conn = self.conns.get(requester.slot);
         out.push(Output::Quorum(ToQuorum::Forward {
@@ -108,7 +108,7 @@ impl Server {
     }
 
     /// The leader has answered the oldest `sync`.
-    pub(crate) fn synced(&mut self, out: &mut Vec<Output>) {
+    pub(crate) fn on_sync_reply(&mut self, out: &mut Vec<Output>) {
         let (body, requester) = match self.forwards.syncs.pop_front() {
             Some(Sync::Asked(body, requester)) => (body, requester),
             Some(Sync::Own { slot, conn }) => {
@@ -135,14 +135,14 @@ impl Server {
             op: OpCode::Sync.code(),
         };
         self.stats.syncs += 1;
-        self.answer(slot, header, &body, requester.at_us, out);
-        self.drain(slot, out);
+        self.answer_read(slot, header, &body, requester.at_us, out);
+        self.drain_queue(slot, out);
         self.resume_if_idle(slot, out);
     }
 
     /// The leader proposes a transaction, which `zab` has found to be one that can be applied. `logged`: it
     /// is in the log already.
-    pub(crate) fn proposed(
+    pub(crate) fn on_proposal(
         &mut self,
         zxid: Zxid,
         record: Bytes,
@@ -157,14 +157,14 @@ impl Server {
                     "the leader proposed 0x{:x} as 0x{:x} after 0x{last:x}",
                     header.zxid, zxid.0
                 );
-                return self.abandon(&reason, out);
+                return self.abandon_role(&reason, out);
             }
             Err(error) => {
                 let reason = format!(
                     "the leader's proposal 0x{:x} cannot be read: {error}",
                     zxid.0
                 );
-                return self.abandon(&reason, out);
+                return self.abandon_role(&reason, out);
             }
         };
         self.last_assigned = zxid.0;
@@ -180,7 +180,7 @@ impl Server {
                 zxid,
                 record: record.clone(),
             });
-            if self.snapshots.appended(zxid.0, len) {
+            if self.snapshots.on_appended(zxid.0, len) {
                 out.push(Output::RollLog);
             }
         }

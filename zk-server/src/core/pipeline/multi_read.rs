@@ -27,9 +27,9 @@ pub(super) fn multi_read(read: &mut Read<'_>, r: &mut Reader<'_>) -> Result<(), 
     }
     let start = read.out.len();
     let header = read.header;
-    reply::frame(read.out, header, |_| {});
+    reply::write_frame(read.out, header, |_| {});
     for (op, path) in asked {
-        one(read, op, path);
+        answer_op(read, op, path);
         // A request of a few bytes a path could ask for gigabytes.
         if read.out.len() - start + read.looked_at.get() > settings.multi_read_max_bytes {
             return Err(ErrorCode::BadArguments.into());
@@ -41,8 +41,8 @@ pub(super) fn multi_read(read: &mut Read<'_>, r: &mut Reader<'_>) -> Result<(), 
     Ok(())
 }
 
-fn one(read: &mut Read<'_>, op: OpCode, path: &str) {
-    let found = read.readable(path).map(|(id, _)| id);
+fn answer_op(read: &mut Read<'_>, op: OpCode, path: &str) {
+    let found = read.find_readable(path).map(|(id, _)| id);
     let header = |op: OpCode, err| MultiHeader {
         op: op.code(),
         done: false,
@@ -57,10 +57,10 @@ fn one(read: &mut Read<'_>, op: OpCode, path: &str) {
             header(op, 0).write(read.out);
             if op == OpCode::GetChildren {
                 let names = write_children(read.tree, id, read.out);
-                read.namespaces.read(path, names);
+                read.namespaces.record_read(path, names);
             } else {
                 let node = read.tree.node(id);
-                read.namespaces.read(path, node.data_len());
+                read.namespaces.record_read(path, node.data_len());
                 node.data().write(read.out);
                 read.tree.stat(node).write(read.out);
             }

@@ -15,7 +15,7 @@ use super::request::Write;
 impl Server {
     /// A local session that creates an ephemeral becomes one of the ensemble first (Java:
     /// `QuorumZooKeeperServer.checkUpgradeSession`).
-    pub(crate) fn upgrade_for(
+    pub(crate) fn upgrade_session_for(
         &mut self,
         slot: u32,
         write: &Write<'_>,
@@ -31,7 +31,7 @@ impl Server {
         let Some(timeout) = self.tracker.upgrade(session) else {
             return Ok(());
         };
-        self.event(Event::SessionUpgraded { session });
+        self.push_event(Event::SessionUpgraded { session });
         if !self.is_learner() {
             let create = Write::CreateSession { timeout };
             self.propose_internal(session, &create, out);
@@ -49,7 +49,7 @@ impl Server {
     pub(crate) fn check_early(&self, slot: u32, write: &Write<'_>) -> Result<(), ErrorCode> {
         let providers = &self.settings.providers;
         let ids = self.conns.get(slot).map_or(&[][..], |conn| &conn.ids);
-        let room = self.settings.room_in_record();
+        let room = self.settings.max_record_body();
         let (path, perm) = match write {
             Write::Create(op) if matches!(op.op, OpCode::Create | OpCode::Create2) => {
                 acl::fixup(providers, &op.acl, ids, room)?;

@@ -95,7 +95,7 @@ impl Prep<'_> {
         match self.write(write, out) {
             // Without the list and the digest, as 3.5 wrote it: all versions delete what the tree
             // lists. A longer record would keep Java's server from starting.
-            Ok(()) if out.len() > self.settings.room_in_record() && header.op == CLOSE => {
+            Ok(()) if out.len() > self.settings.max_record_body() && header.op == CLOSE => {
                 out.truncate(start);
             }
             Ok(()) => {
@@ -180,8 +180,8 @@ impl Prep<'_> {
     }
 
     /// Whether what an operation has written can be read again. Asked before its changes are noted.
-    pub(super) fn fits(&self, out: &[u8]) -> Checked {
-        if out.len() + self.reserved > self.settings.room_in_record() {
+    pub(super) fn check_record_size(&self, out: &[u8]) -> Checked {
+        if out.len() + self.reserved > self.settings.max_record_body() {
             return Err(ErrorCode::BadArguments);
         }
         Ok(())
@@ -193,21 +193,21 @@ impl Prep<'_> {
             .ok_or(ErrorCode::NoNode)
     }
 
-    pub(super) fn put(&mut self, path: &str, record: Record) {
+    pub(super) fn record_change(&mut self, path: &str, record: Record) {
         self.overlay.put(self.tree, path, self.at.zxid, record);
     }
 
-    pub(super) fn allow(&self, record: &Record, perm: i32) -> Checked {
+    pub(super) fn check_acl(&self, record: &Record, perm: i32) -> Checked {
         acl::check(&self.settings.providers, &record.acl, perm, self.ids)
     }
 
     /// The list that `asked` becomes, shared with znodes that have the same. It goes behind `out`.
-    fn fixup(&self, asked: &[Acl<'_>], out: &[u8]) -> Checked<Arc<AclList>> {
+    fn fixup_acl(&self, asked: &[Acl<'_>], out: &[u8]) -> Checked<Arc<AclList>> {
         if asked == [Acl::OPEN] {
             return Ok(AclList::open());
         }
         let taken = out.len() + self.reserved;
-        let room = self.settings.room_in_record().saturating_sub(taken);
+        let room = self.settings.max_record_body().saturating_sub(taken);
         let fixed = acl::fixup(&self.settings.providers, asked, self.ids, room)?;
         let bytes = crate::tree::acls::list_bytes(&fixed);
         Ok(match self.tree.acls().find(&bytes) {
@@ -217,7 +217,7 @@ impl Prep<'_> {
     }
 
     fn create(&mut self, op: &CreateOp<'_>, out: &mut Vec<u8>) -> Checked {
-        let (kind, sequential) = self.kind(op)?;
+        let (kind, sequential) = self.node_kind(op)?;
         if kind == Kind::Ephemeral {
             self.allowed.global?;
         } else {
@@ -228,9 +228,9 @@ impl Prep<'_> {
         }
         let slash = path::last_slash(op.path).ok_or(ErrorCode::BadArguments)?;
         let parent_path = &op.path[..slash];
-        let acl = self.fixup(&op.acl, out)?;
+        let acl = self.fixup_acl(&op.acl, out)?;
         let mut parent = self.find(parent_path)?;
-        self.allow(&parent, perms::CREATE)?;
+        self.check_acl(&parent, perms::CREATE)?;
         let numbered;
         let path = if sequential {
             numbered = format!("{}{:010}", op.path, parent.stat.cversion);
@@ -239,14 +239,14 @@ impl Prep<'_> {
             op.path
         };
         path::validate(path).map_err(|_| ErrorCode::BadArguments)?;
-        if self.overlay.has(self.tree, path) {
+        if self.overlay.will_exist(self.tree, path) {
             return Err(ErrorCode::NodeExists);
         }
-        if self.tree.types().of(parent.stat.ephemeral_owner) == EphemeralType::Normal {
+        if self.tree.types().classify(parent.stat.ephemeral_owner) == EphemeralType::Normal {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         quota_text(path, op.data)?;
-        self.quota(path, op.data.map_or(0, <[u8]>::len) as i64, 1)?;
+        self.check_quota(path, op.data.map_or(0, <[u8]>::len) as i64, 1)?;
         let cversion = parent.stat.cversion.wrapping_add(1);
         path.write(out);
         op.data.write(out);
@@ -260,28 +260,28 @@ impl Prep<'_> {
         if let Kind::Ttl(ttl) = kind {
             ttl.write(out);
         }
-        self.fits(out)?;
+        self.check_record_size(out)?;
         let record = Record {
             stat: new_stat(self.at, owner_of(kind, self.at.session)),
             children: 0,
             acl,
             crc: Crc {
-                prefix: self.tree.prefix(path, op.data),
+                prefix: self.tree.prefix_crc(path, op.data),
                 whole: 0,
             },
             data_len: op.data.map_or(0, <[u8]>::len),
         };
-        self.growth.add(self.weight(path, &record))?;
+        self.growth.add(self.snapshot_bytes(path, &record))?;
         parent.children += 1;
         parent.stat.cversion = cversion;
         parent.stat.pzxid = self.at.zxid;
-        self.put(parent_path, parent);
-        self.put(path, record);
+        self.record_change(parent_path, parent);
+        self.record_change(path, record);
         Ok(())
     }
 
     /// Type of the node that an operation creates, and whether its name gets a number.
-    fn kind(&self, op: &CreateOp<'_>) -> Checked<(Kind, bool)> {
+    fn node_kind(&self, op: &CreateOp<'_>) -> Checked<(Kind, bool)> {
         let mode = CreateMode::from_flag(op.flags).ok_or(ErrorCode::BadArguments)?;
         if mode.is_ttl() && !self.tree.types().extended {
             return Err(ErrorCode::Unimplemented);
@@ -306,32 +306,32 @@ impl Prep<'_> {
 
     fn delete(&mut self, op: &DeleteRequest<'_>, out: &mut Vec<u8>) -> Checked {
         self.allowed.any?;
-        let parent_path = deletable(op.path)?;
+        let parent_path = deletable_parent(op.path)?;
         let parent = self.find(parent_path)?;
-        self.allow(&parent, perms::DELETE)?;
+        self.check_acl(&parent, perms::DELETE)?;
         let node = self.find(op.path)?;
         next_version(node.stat.version, op.version)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
         op.path.write(out);
-        self.fits(out)?;
+        self.check_record_size(out)?;
         self.unlink(parent_path, parent, op.path, &node);
         Ok(())
     }
 
     fn delete_container(&mut self, path: &str, out: &mut Vec<u8>) -> Checked {
-        let parent_path = deletable(path)?;
+        let parent_path = deletable_parent(path)?;
         let node = self.find(path)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        if self.tree.types().of(node.stat.ephemeral_owner) == EphemeralType::Normal {
+        if self.tree.types().classify(node.stat.ephemeral_owner) == EphemeralType::Normal {
             return Err(ErrorCode::BadVersion);
         }
         let parent = self.find(parent_path)?;
         path.write(out);
-        self.fits(out)?;
+        self.check_record_size(out)?;
         self.unlink(parent_path, parent, path, &node);
         Ok(())
     }
@@ -339,17 +339,17 @@ impl Prep<'_> {
     fn unlink(&mut self, parent_path: &str, mut parent: Record, path: &str, node: &Record) {
         parent.children = parent.children.saturating_sub(1);
         parent.stat.pzxid = self.at.zxid;
-        self.put(parent_path, parent);
+        self.record_change(parent_path, parent);
         self.overlay.remove(self.tree, path, self.at.zxid, node);
         // Less is never refused.
-        let _ = self.growth.add(-self.weight(path, node));
+        let _ = self.growth.add(-self.snapshot_bytes(path, node));
     }
 
     /// Bytes that a znode takes in a snapshot, about. Small ephemerals count nothing: locks and members of clusters go
     /// on while the disks are nearly full.
-    fn weight(&self, path: &str, node: &Record) -> i64 {
+    fn snapshot_bytes(&self, path: &str, node: &Record) -> i64 {
         let owner = node.stat.ephemeral_owner;
-        let is_ephemeral = self.tree.types().of(owner) == EphemeralType::Normal;
+        let is_ephemeral = self.tree.types().classify(owner) == EphemeralType::Normal;
         let bytes = path.len() + node.data_len + node.acl.bytes().len();
         match is_ephemeral && bytes <= SMALL_EPHEMERAL {
             true => 0,
@@ -361,47 +361,49 @@ impl Prep<'_> {
         self.allowed.any?;
         path::validate(op.path).map_err(|_| ErrorCode::BadArguments)?;
         let mut node = self.find(op.path)?;
-        self.allow(&node, perms::WRITE)?;
+        self.check_acl(&node, perms::WRITE)?;
         quota_text(op.path, op.data)?;
         let len = op.data.map_or(0, <[u8]>::len);
-        self.quota(op.path, len as i64 - node.data_len as i64, 0)?;
+        self.check_quota(op.path, len as i64 - node.data_len as i64, 0)?;
         let version = next_version(node.stat.version, op.version)?;
         op.path.write(out);
         op.data.write(out);
         version.write(out);
-        self.fits(out)?;
-        let before = self.weight(op.path, &node);
+        self.check_record_size(out)?;
+        let before = self.snapshot_bytes(op.path, &node);
         node.data_len = len;
-        self.growth.add(self.weight(op.path, &node) - before)?;
+        self.growth
+            .add(self.snapshot_bytes(op.path, &node) - before)?;
         node.stat = StatPersisted {
             version,
             mtime: self.at.time,
             mzxid: self.at.zxid,
             ..node.stat
         };
-        node.crc.prefix = self.tree.prefix(op.path, op.data);
-        self.put(op.path, node);
+        node.crc.prefix = self.tree.prefix_crc(op.path, op.data);
+        self.record_change(op.path, node);
         Ok(())
     }
 
     fn set_acl(&mut self, op: &SetAclRequest<'_>, out: &mut Vec<u8>) -> Checked {
         self.allowed.any?;
         path::validate(op.path).map_err(|_| ErrorCode::BadArguments)?;
-        let acl = self.fixup(&op.acl, out)?;
+        let acl = self.fixup_acl(&op.acl, out)?;
         let mut node = self.find(op.path)?;
-        self.allow(&node, perms::ADMIN)?;
+        self.check_acl(&node, perms::ADMIN)?;
         let version = next_version(node.stat.aversion, op.version)?;
         op.path.write(out);
         out.extend_from_slice(acl.bytes());
         version.write(out);
-        self.fits(out)?;
+        self.check_record_size(out)?;
         node.stat.aversion = version;
-        let before = self.weight(op.path, &node);
+        let before = self.snapshot_bytes(op.path, &node);
         // Java's record keeps the old list until the transaction is applied: a write behind it
         // would be checked against permissions that are gone.
         node.acl = acl;
-        self.growth.add(self.weight(op.path, &node) - before)?;
-        self.put(op.path, node);
+        self.growth
+            .add(self.snapshot_bytes(op.path, &node) - before)?;
+        self.record_change(op.path, node);
         Ok(())
     }
 
@@ -409,11 +411,11 @@ impl Prep<'_> {
         self.allowed.any?;
         path::validate(op.path).map_err(|_| ErrorCode::BadArguments)?;
         let node = self.find(op.path)?;
-        self.allow(&node, perms::READ)?;
+        self.check_acl(&node, perms::READ)?;
         let version = next_version(node.stat.version, op.version)?;
         op.path.write(out);
         version.write(out);
-        self.fits(out)
+        self.check_record_size(out)
     }
 
     /// Names every ephemeral that the session has or is about to have.
@@ -423,7 +425,7 @@ impl Prep<'_> {
             .ephemerals_of(self.at.session)
             .into_iter()
             .collect();
-        self.overlay.settle(self.at.session, &mut paths);
+        self.overlay.adjust_ephemerals(self.at.session, &mut paths);
         for path in &paths {
             let parent_path = path::parent(path);
             if let (Ok(parent), Ok(node)) = (self.find(parent_path), self.find(path)) {
@@ -438,7 +440,7 @@ impl Prep<'_> {
         }
     }
 
-    fn quota(&mut self, path: &str, bytes: i64, count: i64) -> Checked {
+    fn check_quota(&mut self, path: &str, bytes: i64, count: i64) -> Checked {
         if !self.settings.enforce_quota {
             return Ok(());
         }
@@ -504,7 +506,7 @@ fn quota_text(path: &str, data: Option<&[u8]>) -> Checked {
 }
 
 /// The parent of a path that may be deleted.
-fn deletable(path: &str) -> Checked<&str> {
+fn deletable_parent(path: &str) -> Checked<&str> {
     const SPECIAL: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
     match path::last_slash(path) {
         Some(slash) if !path.contains('\0') && !SPECIAL.contains(&path) => Ok(&path[..slash]),

@@ -35,7 +35,7 @@ impl Server {
     ) -> i64 {
         let session = self.conns.get(requester.slot).map_or(0, |c| c.session);
         let xid = requester.xid;
-        self.prepare(session, xid, write, Writer::Client(requester), out)
+        self.prepare_and_log(session, xid, write, Writer::Client(requester), out)
     }
 
     /// A write of the server itself: an expired session, a container without children.
@@ -45,7 +45,7 @@ impl Server {
         write: &Write<'_>,
         out: &mut Vec<Output>,
     ) {
-        self.prepare(session, 0, write, Writer::Server, out);
+        self.prepare_and_log(session, 0, write, Writer::Server, out);
     }
 
     /// A write of a learner's client: the answer is its transaction.
@@ -57,7 +57,7 @@ impl Server {
         allowed: Allowed,
         out: &mut Vec<Output>,
     ) {
-        self.prepare(session, xid, write, Writer::Learner { ids, allowed }, out);
+        self.prepare_and_log(session, xid, write, Writer::Learner { ids, allowed }, out);
     }
 
     /// Closes a session without a request of its client.
@@ -65,7 +65,7 @@ impl Server {
         self.propose_internal(session, &Write::CloseSession, out);
     }
 
-    fn prepare(
+    fn prepare_and_log(
         &mut self,
         session: i64,
         xid: i32,
@@ -108,13 +108,15 @@ impl Server {
             reconfig_refused: None,
             reserved: 0,
         };
-        let record = self.records.make(|out| prep.record(xid, write, out));
+        let record = self
+            .records
+            .build_record(|out| prep.record(xid, write, out));
         let (next_view, refused) = (prep.next_view, prep.reconfig_refused);
         if let Some(view) = next_view {
             self.propose_view(zxid, view, out);
         }
         if let Some(why) = refused {
-            self.event(crate::core::Event::ReconfigRefused { why });
+            self.push_event(crate::core::Event::ReconfigRefused { why });
         }
         self.stats.proposed += 1;
         let op = write.op();
@@ -126,7 +128,7 @@ impl Server {
             zxid: Zxid(zxid),
             record: record.clone(),
         });
-        if self.snapshots.appended(zxid, record.len()) {
+        if self.snapshots.on_appended(zxid, record.len()) {
             out.push(Output::RollLog);
         }
         self.proposals.push(Proposal {
@@ -153,7 +155,7 @@ impl Server {
     fn zxids_are_used_up(&mut self, out: &mut Vec<Output>) -> bool {
         let used_up = self.last_assigned as u32 >= self.settings.zxids_per_epoch;
         if used_up {
-            self.abandon(
+            self.abandon_role(
                 "zxid lower 32 bits have rolled over, forcing re-election, and therefore new epoch start",
                 out,
             );
@@ -162,7 +164,7 @@ impl Server {
     }
 
     /// The role cannot go on.
-    pub(crate) fn abandon(&mut self, reason: &str, out: &mut Vec<Output>) {
+    pub(crate) fn abandon_role(&mut self, reason: &str, out: &mut Vec<Output>) {
         if !self.abandoned {
             self.abandoned = true;
             let reason = reason.to_owned();
@@ -172,7 +174,11 @@ impl Server {
 
     /// Whether the leader lets a learner's client write (Java: `LeaderSessionTracker.checkSession`,
     /// `checkGlobalSession`).
-    pub(crate) fn allowed(&mut self, session: i64, owner: crate::session::Owner) -> Allowed {
+    pub(crate) fn session_permissions(
+        &mut self,
+        session: i64,
+        owner: crate::session::Owner,
+    ) -> Allowed {
         let expired = Err(ErrorCode::SessionExpired);
         let checked = self.tracker.check(session, owner);
         match checked {

@@ -77,7 +77,7 @@ pub(super) struct Read<'a> {
 
 impl Server {
     /// Answers a request that is no write.
-    pub(crate) fn answer(
+    pub(crate) fn answer_read(
         &mut self,
         slot: u32,
         header: RequestHeader,
@@ -87,7 +87,7 @@ impl Server {
     ) {
         let zxid = self.db.last_zxid().0;
         let now = self.now.mono_us;
-        let Some(conn) = self.conns.writer(slot) else {
+        let Some(conn) = self.conns.get_for_write(slot) else {
             return;
         };
         let op = match OpCode::from_code(header.op) {
@@ -95,7 +95,7 @@ impl Server {
                 if op == OpCode::CloseSession && self.tracker.is_local(conn.session) {
                     return self.close_local_session(slot, header.xid, out);
                 }
-                return self.refuse(slot, header.xid, ErrorCode::NotReadOnly);
+                return self.reply_error(slot, header.xid, ErrorCode::NotReadOnly);
             }
             Some(OpCode::CloseSession) if self.tracker.is_local(conn.session) => {
                 return self.close_local_session(slot, header.xid, out);
@@ -103,11 +103,11 @@ impl Server {
             Some(op) if is_read(op) => op,
             _ => {
                 let client = conn.peer;
-                reply::error(&mut conn.out, header.xid, -1, ErrorCode::Unimplemented);
+                reply::write_error(&mut conn.out, header.xid, -1, ErrorCode::Unimplemented);
                 self.stats.packets_sent += 1;
                 self.stats.unknown_requests += 1;
                 let op = header.op;
-                self.event(Event::UnknownRequest { client, op });
+                self.push_event(Event::UnknownRequest { client, op });
                 return self.close(slot, out);
             }
         };
@@ -144,23 +144,23 @@ impl Server {
         let mut full = false;
         if let Err(Failed(code)) = done {
             conn.out.truncate(start);
-            reply::error(&mut conn.out, xid, zxid, code);
+            reply::write_error(&mut conn.out, xid, zxid, code);
             full = code == ErrorCode::SystemError;
         }
         let looked_at = u32::try_from(looked_at).unwrap_or(u32::MAX);
         conn.looked_at = conn.looked_at.saturating_add(looked_at);
         let client = conn.peer;
         conn.stats
-            .answered(header.xid, zxid, short_name(op), at_us, now);
+            .record_reply(header.xid, zxid, short_name(op), at_us, now);
         conn.stats.sent += events;
         self.stats.packets_sent += 1 + events;
         let bytes = conn.out.len() - start - 4;
-        self.stats.response(bytes);
+        self.stats.record_response_size(bytes);
         let latency = now.saturating_sub(at_us);
         self.stats.latency.add(latency);
         self.stats.read_latency.add(latency);
         if bytes > self.settings.max_buffer {
-            self.long_reply(client, op, bytes);
+            self.report_long_reply(client, op, bytes);
         }
         if !failed {
             // All that are counted begin with their path.
@@ -168,7 +168,7 @@ impl Server {
         }
         if full {
             let what = "watches";
-            self.event(Event::LimitReached { client, what });
+            self.push_event(Event::LimitReached { client, what });
             // Clients ignore this request's error, and would wait for events that never arrive.
             if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
                 self.close(slot, out);
@@ -178,11 +178,11 @@ impl Server {
 
     /// Sent all the same, as in Java: the client may have a larger `jute.maxbuffer` than we have. Reported at
     /// the first, second, fourth and so on: a client in a loop must not fill the log.
-    fn long_reply(&mut self, client: SocketAddr, op: OpCode, bytes: usize) {
+    fn report_long_reply(&mut self, client: SocketAddr, op: OpCode, bytes: usize) {
         self.stats.long_replies += 1;
         if self.stats.long_replies.is_power_of_two() {
             let op = op.java_name();
-            self.event(Event::LongReply { client, op, bytes });
+            self.push_event(Event::LongReply { client, op, bytes });
         }
     }
 
@@ -191,7 +191,7 @@ impl Server {
         let session = self.conns.get(slot).map_or(0, |conn| conn.session);
         self.tracker.remove(session);
         self.stats.ops.add(OpCode::CloseSession);
-        self.refuse(slot, xid, ErrorCode::Ok);
+        self.reply_error(slot, xid, ErrorCode::Ok);
         self.close(slot, out);
     }
 }
@@ -230,21 +230,21 @@ impl Read<'_> {
             OpCode::GetChildren2 => self.get_children(Jute::read(r)?, true)?,
             OpCode::GetAllChildrenNumber => {
                 let PathRequest { path } = Jute::read(r)?;
-                let (id, _) = self.readable(path)?;
-                let number = self.tree.descendants(path, id);
-                self.looks_at(number as usize * NODE);
-                self.ok(|out| number.write(out));
+                let (id, _) = self.find_readable(path)?;
+                let number = self.tree.descendant_count(path, id);
+                self.count_scanned_bytes(number as usize * NODE);
+                self.reply_ok(|out| number.write(out));
             }
             OpCode::GetEphemerals => self.get_ephemerals(Jute::read(r)?),
             OpCode::Sync => {
                 let PathRequest { path } = Jute::read(r)?;
-                self.ok(|out| path.write(out));
+                self.reply_ok(|out| path.write(out));
             }
             OpCode::MultiRead => multi_read(self, r)?,
             OpCode::SetWatches | OpCode::SetWatches2 => {
                 let asked = read_set_watches(op, r)?;
                 self.events = set_watches(self, &asked)?;
-                self.ok(|_| {});
+                self.reply_ok(|_| {});
             }
             OpCode::AddWatch => {
                 let AddWatchRequest { path, mode } = Jute::read(r)?;
@@ -254,49 +254,49 @@ impl Read<'_> {
                     _ => return Err(ErrorCode::MarshallingError.into()),
                 };
                 self.watches.add(path, self.watcher, mode)?;
-                self.ok(|out| 0i32.write(out));
+                self.reply_ok(|out| 0i32.write(out));
             }
             OpCode::CheckWatches => {
                 let (path, mode) = read_watcher_type(r)?;
                 if !self.watches.contains(path, self.watcher, mode) {
                     return Err(ErrorCode::NoWatcher.into());
                 }
-                self.ok(|_| {});
+                self.reply_ok(|_| {});
             }
             OpCode::RemoveWatches => {
                 let (path, mode) = read_watcher_type(r)?;
                 if !self.watches.remove(path, self.watcher, mode) {
                     return Err(ErrorCode::NoWatcher.into());
                 }
-                self.ok(|_| {});
+                self.reply_ok(|_| {});
             }
             OpCode::WhoAmI => self.who_am_i(),
-            _ => self.ok(|_| {}),
+            _ => self.reply_ok(|_| {}),
         }
         Ok(())
     }
 
-    pub(super) fn ok(&mut self, body: impl FnOnce(&mut Vec<u8>)) {
-        reply::frame(self.out, self.header, body);
+    pub(super) fn reply_ok(&mut self, body: impl FnOnce(&mut Vec<u8>)) {
+        reply::write_frame(self.out, self.header, body);
     }
 
-    fn looks_at(&self, bytes: usize) {
+    fn count_scanned_bytes(&self, bytes: usize) {
         self.looked_at.set(self.looked_at.get() + bytes);
     }
 
-    pub(super) fn allow(&self, node: Node<'_>, perm: i32) -> Result<(), ErrorCode> {
+    pub(super) fn check_acl(&self, node: Node<'_>, perm: i32) -> Result<(), ErrorCode> {
         let list = self.tree.acls().get_ref(node.acl);
         if list.world_perms() & perm == 0 {
-            self.looks_at(list.bytes().len());
+            self.count_scanned_bytes(list.bytes().len());
         }
         acl::check(&self.settings.providers, list, perm, self.ids)
     }
 
     /// A node that the client may read.
-    pub(super) fn readable(&self, path: &str) -> Result<(NodeId, Node<'_>), ErrorCode> {
+    pub(super) fn find_readable(&self, path: &str) -> Result<(NodeId, Node<'_>), ErrorCode> {
         let id = self.tree.find(path).ok_or(ErrorCode::NoNode)?;
         let node = self.tree.node(id);
-        self.allow(node, perms::READ)?;
+        self.check_acl(node, perms::READ)?;
         Ok((id, node))
     }
 
@@ -306,28 +306,28 @@ impl Read<'_> {
         }
         let id = self.tree.find(request.path);
         if let Some(id) = id {
-            self.allow(self.tree.node(id), perms::READ)?;
+            self.check_acl(self.tree.node(id), perms::READ)?;
         }
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::DATA)?;
         }
         let stat = self.tree.stat(self.tree.node(id.ok_or(ErrorCode::NoNode)?));
-        self.namespaces.read(request.path, 0);
-        self.ok(|out| stat.write(out));
+        self.namespaces.record_read(request.path, 0);
+        self.reply_ok(|out| stat.write(out));
         Ok(())
     }
 
     fn get_data(&mut self, request: PathWatchRequest<'_>) -> Result<(), Failed> {
-        let (id, _) = self.readable(request.path)?;
+        let (id, _) = self.find_readable(request.path)?;
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::DATA)?;
         }
         let node = self.tree.node(id);
         let stat = self.tree.stat(node);
-        self.namespaces.read(request.path, node.data_len());
+        self.namespaces.record_read(request.path, node.data_len());
         let header = self.header;
         self.out.reserve(node.data_len() + 92);
-        reply::frame(self.out, header, |out| {
+        reply::write_frame(self.out, header, |out| {
             node.data().write(out);
             stat.write(out);
         });
@@ -339,32 +339,32 @@ impl Read<'_> {
         request: PathWatchRequest<'_>,
         with_stat: bool,
     ) -> Result<(), Failed> {
-        let (id, _) = self.readable(request.path)?;
+        let (id, _) = self.find_readable(request.path)?;
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::CHILD)?;
         }
         let tree = self.tree;
         let header = self.header;
         let mut names = 0;
-        reply::frame(self.out, header, |out| {
+        reply::write_frame(self.out, header, |out| {
             names = write_children(tree, id, out);
             if with_stat {
                 tree.stat(tree.node(id)).write(out);
             }
         });
-        self.namespaces.read(request.path, names);
+        self.namespaces.record_read(request.path, names);
         Ok(())
     }
 
     fn get_acl(&mut self, request: PathRequest<'_>) -> Result<(), Failed> {
         let id = self.tree.find(request.path).ok_or(ErrorCode::NoNode)?;
         let node = self.tree.node(id);
-        self.allow(node, perms::READ | perms::ADMIN)?;
-        let admin = self.allow(node, perms::ADMIN).is_ok();
+        self.check_acl(node, perms::READ | perms::ADMIN)?;
+        let admin = self.check_acl(node, perms::ADMIN).is_ok();
         let list = self.tree.acls().get_ref(node.acl);
         let stat = self.tree.stat(node);
         let header = self.header;
-        reply::frame(self.out, header, |out| {
+        reply::write_frame(self.out, header, |out| {
             if admin {
                 out.extend_from_slice(list.bytes());
             } else {
@@ -385,9 +385,9 @@ impl Read<'_> {
             _ => request.path,
         };
         let mut paths = self.tree.ephemerals_of(self.session);
-        self.looks_at(paths.len() * NODE);
+        self.count_scanned_bytes(paths.len() * NODE);
         paths.retain(|path| path.starts_with(prefix));
-        self.ok(|out| {
+        self.reply_ok(|out| {
             (paths.len() as i32).write(out);
             for path in &paths {
                 path.as_str().write(out);
@@ -397,7 +397,7 @@ impl Read<'_> {
 
     fn who_am_i(&mut self) {
         let (ids, providers) = (self.ids, &self.settings.providers);
-        self.ok(|out| {
+        self.reply_ok(|out| {
             (ids.len() as i32).write(out);
             for id in ids {
                 (&*id.scheme).write(out);

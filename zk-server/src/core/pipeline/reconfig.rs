@@ -10,7 +10,7 @@ use proto::zk::acl::perms;
 use proto::zk::request::ReconfigRequest;
 use proto::zk::stat::StatPersisted;
 
-use crate::config::{QuorumConfig, QuorumServer, addresses_twice};
+use crate::config::{QuorumConfig, QuorumServer, find_shared_addresses};
 use crate::core::settings::Settings;
 use crate::core::views::Views;
 use crate::quorum::View;
@@ -26,7 +26,7 @@ const MOST_SERVERS: usize = 255;
 impl Views {
     /// The configuration that the request leads to, should it be committed as `zxid`. `why` is the reason for
     /// the operator, where the code alone does not give it.
-    fn next(
+    fn next_config(
         &self,
         request: &ReconfigRequest<'_>,
         settings: &Settings,
@@ -56,10 +56,10 @@ impl Views {
             return Err(ErrorCode::BadArguments);
         }
         let mut next = match request.new_members {
-            Some(members) => whole(members, settings)?,
-            None => self.changed(request, settings.multi_address, why)?,
+            Some(members) => parse_members(members, settings)?,
+            None => self.apply_incremental(request, settings.multi_address, why)?,
         };
-        if let Some(twice) = address_twice(&next, self.seen.config()) {
+        if let Some(twice) = find_shared_address(&next, self.seen.config()) {
             *why = Some(twice);
             return Err(ErrorCode::BadArguments);
         }
@@ -78,7 +78,7 @@ impl Views {
     }
 
     /// The last configuration, without the leaving servers and with the joining ones.
-    fn changed(
+    fn apply_incremental(
         &self,
         request: &ReconfigRequest<'_>,
         multi_address: bool,
@@ -128,7 +128,7 @@ impl Views {
 }
 
 /// A list of all members, one a line or with commas between them.
-fn whole(members: &str, settings: &Settings) -> Checked<QuorumConfig> {
+fn parse_members(members: &str, settings: &Settings) -> Checked<QuorumConfig> {
     let lines = members.replace(',', "\n");
     let config = QuorumConfig::from_text("reconfig", lines.as_bytes(), settings.multi_address)
         .map_err(|_| ErrorCode::BadArguments)?;
@@ -152,9 +152,9 @@ fn list(text: Option<&str>) -> impl Iterator<Item = &str> {
 /// Beyond what Java checks: loopback addresses, and lists of all members. Both of such servers are on one
 /// machine, and one of the two would never get its port. What the last configuration has so already may
 /// stay: servers are taken out one after the other.
-fn address_twice(next: &QuorumConfig, last: &QuorumConfig) -> Option<String> {
+fn find_shared_address(next: &QuorumConfig, last: &QuorumConfig) -> Option<String> {
     let known = |server: &QuorumServer| last.server(server.id).is_some_and(|old| old == server);
-    let mut all = addresses_twice(next).into_iter();
+    let mut all = find_shared_addresses(next).into_iter();
     let twice = all.find(|twice| !known(twice.server) || !known(twice.other))?;
     Some(format!(
         "server.{} and server.{} would both have {}:{}: two servers cannot listen at one address",
@@ -165,15 +165,15 @@ fn address_twice(next: &QuorumConfig, last: &QuorumConfig) -> Option<String> {
 /// Java's check of servers that join. Names are compared as they stand; loopback and wildcard addresses
 /// mean another machine each.
 fn share_an_address(one: &QuorumServer, other: &QuorumServer) -> bool {
-    let theirs: Vec<_> = sockets(other).collect();
-    sockets(one).any(|(host, port)| {
+    let theirs: Vec<_> = host_ports(other).collect();
+    host_ports(one).any(|(host, port)| {
         theirs
             .iter()
             .any(|&(their, at)| at == port && their.eq_ignore_ascii_case(host))
     })
 }
 
-fn sockets(server: &QuorumServer) -> impl Iterator<Item = (&str, u16)> {
+fn host_ports(server: &QuorumServer) -> impl Iterator<Item = (&str, u16)> {
     let quorum = server
         .addresses
         .iter()
@@ -201,24 +201,24 @@ impl Prep<'_> {
         // A server alone has none.
         let views = self.views.ok_or(ErrorCode::Unimplemented)?;
         let why = &mut self.reconfig_refused;
-        let next = views.next(request, self.settings, self.at.zxid, why)?;
+        let next = views.next_config(request, self.settings, self.at.zxid, why)?;
         let mut node = self.find(CONFIG)?;
-        self.allow(&node, perms::WRITE)?;
+        self.check_acl(&node, perms::WRITE)?;
         let text = next.to_string();
         let data = Some(text.as_bytes());
         CONFIG.write(out);
         data.write(out);
         (-1i32).write(out);
-        self.fits(out)?;
+        self.check_record_size(out)?;
         node.stat = StatPersisted {
             version: -1,
             mtime: self.at.time,
             mzxid: self.at.zxid,
             ..node.stat
         };
-        node.crc.prefix = self.tree.prefix(CONFIG, data);
+        node.crc.prefix = self.tree.prefix_crc(CONFIG, data);
         node.data_len = text.len();
-        self.put(CONFIG, node);
+        self.record_change(CONFIG, node);
         self.next_view = Some(View::new(next));
         Ok(())
     }
@@ -253,7 +253,7 @@ mod tests {
                 cur_config_id: -1,
             };
             let mut why = None;
-            let next = views.next(&request, &settings, 9, &mut why);
+            let next = views.next_config(&request, &settings, 9, &mut why);
             (next.map(|config| config.servers.len()), why)
         };
         let good = views(&[line(1, 10), line(2, 20), line(3, 30)]);

@@ -7,7 +7,7 @@ use proto::zk::response::ReplyHeader;
 use proto::zk::watch::{EventType, state};
 
 /// Writes one frame: header, then what `body` writes.
-pub(super) fn frame(out: &mut Vec<u8>, header: ReplyHeader, body: impl FnOnce(&mut Vec<u8>)) {
+pub(super) fn write_frame(out: &mut Vec<u8>, header: ReplyHeader, body: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
     out.extend_from_slice(&[0; 4]);
     header.write(out);
@@ -16,23 +16,23 @@ pub(super) fn frame(out: &mut Vec<u8>, header: ReplyHeader, body: impl FnOnce(&m
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());
 }
 
-pub(super) fn ok(out: &mut Vec<u8>, xid: i32, zxid: i64, body: impl FnOnce(&mut Vec<u8>)) {
-    frame(out, ReplyHeader { xid, zxid, err: 0 }, body);
+pub(super) fn write_ok(out: &mut Vec<u8>, xid: i32, zxid: i64, body: impl FnOnce(&mut Vec<u8>)) {
+    write_frame(out, ReplyHeader { xid, zxid, err: 0 }, body);
 }
 
-pub(super) fn error(out: &mut Vec<u8>, xid: i32, zxid: i64, err: ErrorCode) {
+pub(super) fn write_error(out: &mut Vec<u8>, xid: i32, zxid: i64, err: ErrorCode) {
     let err = err.code();
-    frame(out, ReplyHeader { xid, zxid, err }, |_| {});
+    write_frame(out, ReplyHeader { xid, zxid, err }, |_| {});
 }
 
 /// A watch event; `zxid` is -1 when no transaction caused it.
-pub(super) fn event(out: &mut Vec<u8>, kind: EventType, path: &str, zxid: i64) {
+pub(super) fn write_event(out: &mut Vec<u8>, kind: EventType, path: &str, zxid: i64) {
     let header = ReplyHeader {
         xid: xid::NOTIFICATION,
         zxid,
         err: 0,
     };
-    frame(out, header, |out| {
+    write_frame(out, header, |out| {
         (kind as i32).write(out);
         state::SYNC_CONNECTED.write(out);
         path.write(out);

@@ -72,14 +72,14 @@ impl<'a> Write<'a> {
     ) -> Result<Self, ReadError> {
         let r = &mut Reader::with_utf8_repair(body, mended);
         Ok(match op {
-            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer => create(op, r)?,
-            OpCode::CreateTtl => create_ttl(r)?,
+            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer => read_create(op, r)?,
+            OpCode::CreateTtl => read_create_ttl(r)?,
             OpCode::Delete => Self::Delete(Jute::read(r)?),
             OpCode::DeleteContainer => Self::DeleteContainer(Jute::read(r)?),
             OpCode::SetData => Self::SetData(Jute::read(r)?),
             OpCode::SetAcl => Self::SetAcl(Jute::read(r)?),
             OpCode::Reconfig => Self::Reconfig(Jute::read(r)?),
-            OpCode::Multi => multi(r).map_or(Self::BadMulti, Self::Multi),
+            OpCode::Multi => read_multi(r).map_or(Self::BadMulti, Self::Multi),
             OpCode::CloseSession => Self::CloseSession,
             _ => return Err(ReadError::Invalid("write request")),
         })
@@ -103,7 +103,7 @@ impl<'a> Write<'a> {
     }
 }
 
-fn create<'a>(op: OpCode, r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
+fn read_create<'a>(op: OpCode, r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
     let CreateRequest {
         path,
         data,
@@ -120,7 +120,7 @@ fn create<'a>(op: OpCode, r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
     }))
 }
 
-fn create_ttl<'a>(r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
+fn read_create_ttl<'a>(r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
     let CreateTtlRequest {
         path,
         data,
@@ -139,13 +139,13 @@ fn create_ttl<'a>(r: &mut Reader<'a>) -> Result<Write<'a>, ReadError> {
 }
 
 /// All operations of a multi. In a multi the mode of a creation decides its code (Java: `Op`).
-fn multi<'a>(r: &mut Reader<'a>) -> Result<Vec<Write<'a>>, ReadError> {
+fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<Write<'a>>, ReadError> {
     let mut ops = Vec::new();
     while let Some(header) = next_header(r)? {
         let op = OpCode::from_code(header.op);
         ops.push(match op {
             Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::CreateContainer)) => {
-                let mut write = create(op, r)?;
+                let mut write = read_create(op, r)?;
                 if let Write::Create(create) = &mut write {
                     match CreateMode::from_flag(create.flags) {
                         None => return Err(ReadError::Invalid("create mode")),
@@ -157,7 +157,7 @@ fn multi<'a>(r: &mut Reader<'a>) -> Result<Vec<Write<'a>>, ReadError> {
                 write
             }
             Some(OpCode::CreateTtl) => {
-                let mut write = create_ttl(r)?;
+                let mut write = read_create_ttl(r)?;
                 if let Write::Create(create) = &mut write {
                     match CreateMode::from_flag(create.flags) {
                         Some(mode) if mode.is_ttl() => {}

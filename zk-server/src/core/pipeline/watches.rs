@@ -28,13 +28,13 @@ pub(crate) struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
-    fn data(&mut self, path: &str) -> Vec<u32> {
+    fn trigger_data_watches(&mut self, path: &str) -> Vec<u32> {
         let mut watchers = Vec::new();
         self.watches.trigger_data(path, &mut watchers);
         watchers
     }
 
-    fn child(&mut self, path: &str) -> Vec<u32> {
+    fn trigger_child_watches(&mut self, path: &str) -> Vec<u32> {
         let mut watchers = Vec::new();
         self.watches.trigger_child(path, &mut watchers);
         watchers
@@ -47,21 +47,21 @@ impl Delivery<'_> {
                 continue;
             };
             if acl::check(self.providers, acl, perms::READ, &conn.ids).is_err()
-                || mutants::is(Mutant::LoseWatchEvents)
+                || mutants::is_active(Mutant::LoseWatchEvents)
             {
                 continue;
             }
-            if let Some(conn) = self.conns.writer(slot) {
+            if let Some(conn) = self.conns.get_for_write(slot) {
                 let start = conn.out.len() + 4;
-                reply::event(&mut conn.out, kind, path, zxid);
+                reply::write_event(&mut conn.out, kind, path, zxid);
                 self.stats.watch_bytes += (conn.out.len() - start) as u64;
                 self.stats.packets_sent += 1;
             }
         }
     }
 
-    fn children_changed(&mut self, parent: &str, acl: &AclList, zxid: i64) {
-        let watchers = self.child(parent);
+    fn notify_children_changed(&mut self, parent: &str, acl: &AclList, zxid: i64) {
+        let watchers = self.trigger_child_watches(parent);
         self.stats.node_children_watches += watchers.len() as u64;
         self.send(&watchers, EventType::NodeChildrenChanged, parent, acl, zxid);
     }
@@ -73,11 +73,11 @@ impl Observer for Delivery<'_> {
             path, acl, bytes, ..
         } = node;
         self.stats.ttl_nodes_created += u64::from(node.has_ttl);
-        self.stats.namespaces.written(path, bytes);
-        let watchers = self.data(path);
+        self.stats.namespaces.record_write(path, bytes);
+        let watchers = self.trigger_data_watches(path);
         self.stats.node_created_watches += watchers.len() as u64;
         self.send(&watchers, EventType::NodeCreated, path, acl, zxid);
-        self.children_changed(parent, parent_acl, zxid);
+        self.notify_children_changed(parent, parent_acl, zxid);
     }
 
     fn deleted(&mut self, node: Changed<'_>, parent: &str, parent_acl: &AclList, zxid: i64) {
@@ -85,23 +85,23 @@ impl Observer for Delivery<'_> {
             path, acl, bytes, ..
         } = node;
         self.stats.ttl_nodes_deleted += u64::from(node.has_ttl);
-        self.stats.namespaces.written(path, bytes);
-        let data = self.data(path);
-        let mut child = self.child(path);
+        self.stats.namespaces.record_write(path, bytes);
+        let data = self.trigger_data_watches(path);
+        let mut child = self.trigger_child_watches(path);
         self.stats.node_deleted_watches += (data.len() + child.len()) as u64;
         self.send(&data, EventType::NodeDeleted, path, acl, zxid);
         // A watcher of both gets one event.
         child.retain(|watcher| !data.contains(watcher));
         self.send(&child, EventType::NodeDeleted, path, acl, zxid);
-        self.children_changed(parent, parent_acl, zxid);
+        self.notify_children_changed(parent, parent_acl, zxid);
     }
 
     fn data_changed(&mut self, node: Changed<'_>, zxid: i64) {
         let Changed {
             path, acl, bytes, ..
         } = node;
-        self.stats.namespaces.written(path, bytes);
-        let watchers = self.data(path);
+        self.stats.namespaces.record_write(path, bytes);
+        let watchers = self.trigger_data_watches(path);
         self.stats.node_changed_watches += watchers.len() as u64;
         self.send(&watchers, EventType::NodeDataChanged, path, acl, zxid);
     }
@@ -114,8 +114,8 @@ pub(super) fn set_watches(read: &mut Read<'_>, asked: &SetWatches2<'_>) -> Resul
     let tree = read.tree;
     let find = |path: &str| tree.find(path).map(|id| tree.node(id));
     let mut send = |read: &mut Read<'_>, kind, path: &str, node: Option<Node<'_>>| {
-        if node.is_none_or(|node| read.allow(node, perms::READ).is_ok()) {
-            reply::event(read.out, kind, path, -1);
+        if node.is_none_or(|node| read.check_acl(node, perms::READ).is_ok()) {
+            reply::write_event(read.out, kind, path, -1);
             sent += 1;
         }
     };

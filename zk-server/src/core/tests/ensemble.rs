@@ -99,7 +99,7 @@ impl Ensemble {
                 _ => Mode::Observing,
             };
             let mut db = db();
-            db.committed_mut().keep(500);
+            db.committed_mut().set_limit(500);
             Node::new(Server::serve(settings, mode, db, epoch, now), id < voters)
         };
         Self {

@@ -34,7 +34,7 @@ fn reads_are_served_and_writes_refused() {
     let image = before.server.image();
     let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
     super::sessions::image_into(&image, &mut db);
-    assert!(db.loaded(image.0.zxid()));
+    assert!(db.finish_load(image.0.zxid()));
     let mut w = cut_off(db);
     let (conn, got) = connect(&mut w, 0, false);
     assert!(

@@ -134,7 +134,7 @@ fn nothing_is_written_behind_the_end_of_a_session() {
     w.auto_sync = true;
     let mut c = w.client();
     assert_eq!(w.children(&mut c, "/", false).unwrap(), ["a", "zookeeper"]);
-    assert_eq!(w.server.database().orphans(), [0i64; 0]);
+    assert_eq!(w.server.database().orphaned_sessions(), [0i64; 0]);
     w.check_log();
 }
 
@@ -146,7 +146,7 @@ fn a_restart_keeps_sessions_and_forgets_orphans() {
     let image = w.server.image();
     let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
     image_into(&image, &mut db);
-    assert!(db.loaded(image.0.zxid()), "the digest is the tree's");
+    assert!(db.finish_load(image.0.zxid()), "the digest is the tree's");
     assert_eq!(db.tree().digest(), w.server.database().tree().digest());
     let mut again = World::on(Settings::default(), db);
     let mut c = again
@@ -161,7 +161,7 @@ fn a_restart_keeps_sessions_and_forgets_orphans() {
     image
         .0
         .nodes(&mut |n| crate::image::ImageSink::node(&mut db, n).unwrap());
-    db.loaded(image.0.zxid());
+    db.finish_load(image.0.zxid());
     let mut again = World::on(Settings::default(), db);
     let mut c = again.client();
     assert_eq!(again.exists(&mut c, "/e", false), Err(ErrorCode::NoNode));
@@ -178,7 +178,7 @@ fn replacement_of_an_orphan_survives_restart() {
         let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
         image.0.acls(&mut |key, acl| db.acl(key, acl.to_vec()));
         image.0.nodes(&mut |n| db.node(n).unwrap());
-        db.loaded(image.0.zxid());
+        db.finish_load(image.0.zxid());
         db
     };
     let mut w = World::on(Settings::default(), orphaned());

@@ -36,14 +36,14 @@ pub(super) fn check(request: &Request, net: &Net) -> Result<(), Refused> {
     let Some(header) = &request.authorization else {
         return Err(MISSING);
     };
-    let (scheme, auth) = parts(header).ok_or(NOT_AUTHENTICATED)?;
+    let (scheme, auth) = split_auth_header(header).ok_or(NOT_AUTHENTICATED)?;
     let address = client_address(request, net);
-    let checked = net.core.with(|server| {
+    let checked = net.core.with_server(|server| {
         let providers = &server.settings().providers;
         // The scheme of ensembles proves nobody.
         let proof = match &request.subject {
             Some(subject) if scheme == "x509" && providers.x509 => {
-                Proof::Proved(providers.of_certificate(subject))
+                Proof::Proved(providers.certificate_identities(subject))
             }
             _ => providers.authenticate(scheme, auth, &address),
         };
@@ -68,7 +68,7 @@ pub(super) fn check(request: &Request, net: &Net) -> Result<(), Refused> {
 }
 
 /// Scheme and data, as Java splits them at spaces: empty parts at the end do not count.
-fn parts(header: &str) -> Option<(&str, Option<&[u8]>)> {
+fn split_auth_header(header: &str) -> Option<(&str, Option<&[u8]>)> {
     let mut parts = header.trim_end_matches(' ').split(' ');
     let scheme = parts.next()?;
     let auth = parts.next().map(str::as_bytes);
@@ -96,10 +96,13 @@ mod tests {
 
     #[test]
     fn headers_are_split_as_java_does() {
-        assert_eq!(parts("digest a:b"), Some(("digest", Some(&b"a:b"[..]))));
-        assert_eq!(parts("ip"), Some(("ip", None)));
-        assert_eq!(parts("ip  "), Some(("ip", None)));
-        assert_eq!(parts("digest  a:b"), None);
-        assert_eq!(parts("digest a:b c"), None);
+        assert_eq!(
+            split_auth_header("digest a:b"),
+            Some(("digest", Some(&b"a:b"[..])))
+        );
+        assert_eq!(split_auth_header("ip"), Some(("ip", None)));
+        assert_eq!(split_auth_header("ip  "), Some(("ip", None)));
+        assert_eq!(split_auth_header("digest  a:b"), None);
+        assert_eq!(split_auth_header("digest a:b c"), None);
     }
 }

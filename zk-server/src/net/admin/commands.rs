@@ -54,7 +54,7 @@ const fn command(
 pub(super) const ALL: &[Command] = &[
     command("configuration", &["conf", "config"], configuration),
     command("connection_stat_reset", &["crst"], |_, net| {
-        net.core.with(Server::reset_connection_stats);
+        net.core.with_server(Server::reset_connection_stats);
         Body::new()
     }),
     command("connections", &["cons"], |_, net| connections(net, false)),
@@ -62,18 +62,18 @@ pub(super) const ALL: &[Command] = &[
     command("dump", &[], dump),
     command("environment", &["env", "envi"], environment),
     command("get_trace_mask", &["gtmk"], |_, net| {
-        one("tracemask", trace_mask(net))
+        single_field_body("tracemask", trace_mask(net))
     }),
     command("hash", &[], hash),
     command("initial_configuration", &["icfg"], |_, net| {
         // Java's members of an ensemble keep none.
         let alone = net.core.ensemble().is_none();
         let text = alone.then(|| without_secrets(&net.initial_config));
-        one("initial_configuration", json!(text))
+        single_field_body("initial_configuration", json!(text))
     }),
     command("is_read_only", &["isro"], |_, net| {
-        let mode = net.core.with(|server| server.mode());
-        one("read_only", json!(mode == Some(Mode::ReadOnly)))
+        let mode = net.core.with_server(|server| server.mode());
+        single_field_body("read_only", json!(mode == Some(Mode::ReadOnly)))
     }),
     command("last_snapshot", &["lsnp"], last_snapshot),
     command("leader", &["lead"], |_, net| member::leader(net)),
@@ -123,14 +123,14 @@ pub(super) fn find(name: &str) -> Option<&'static Command> {
         .find(|command| command.name == name || command.also.contains(&name))
 }
 
-fn one(key: &str, value: Value) -> Body {
+fn single_field_body(key: &str, value: Value) -> Body {
     let mut body = Body::new();
     body.insert(key.to_owned(), value);
     body
 }
 
 /// A JSON object literal as the body it stands for.
-pub(super) fn body(value: Value) -> Body {
+pub(super) fn to_body(value: Value) -> Body {
     match value {
         Value::Object(body) => body,
         _ => Body::new(),
@@ -138,8 +138,8 @@ pub(super) fn body(value: Value) -> Body {
 }
 
 fn configuration(_: &Request, net: &Net) -> Body {
-    let conf = monitor::Conf::of(net);
-    body(json!({
+    let conf = monitor::Conf::collect(net);
+    to_body(json!({
         "client_port": conf.client_port,
         "data_dir": conf.data_dir,
         "data_log_dir": conf.data_log_dir,
@@ -155,19 +155,19 @@ fn configuration(_: &Request, net: &Net) -> Body {
 fn connections(net: &Net, brief: bool) -> Body {
     let all: Vec<Value> = net
         .core
-        .with(|server| {
+        .with_server(|server| {
             server
                 .connections()
-                .map(|conn| connection(&conn, brief))
+                .map(|conn| connection_json(&conn, brief))
                 .collect()
         })
         .unwrap_or_default();
-    body(json!({ "connections": all, "secure_connections": [] }))
+    to_body(json!({ "connections": all, "secure_connections": [] }))
 }
 
-fn connection(conn: &ConnInfo<'_>, brief: bool) -> Value {
+fn connection_json(conn: &ConnInfo<'_>, brief: bool) -> Value {
     let stats = conn.stats;
-    let mut info = body(json!({
+    let mut info = to_body(json!({
         "remote_socket_address": conn.peer.to_string(),
         "interest_ops": 1,
         "outstanding_requests": conn.outstanding,
@@ -175,8 +175,8 @@ fn connection(conn: &ConnInfo<'_>, brief: bool) -> Value {
         "packets_sent": stats.sent,
     }));
     if !brief {
-        let latency = monitor::ConnLatency::of(stats);
-        info.extend(body(json!({
+        let latency = monitor::ConnLatency::from_stats(stats);
+        info.extend(to_body(json!({
             "session_id": conn.session,
             "last_operation": stats.last_op,
             "established": stats.established_ms,
@@ -195,13 +195,13 @@ fn connection(conn: &ConnInfo<'_>, brief: bool) -> Value {
 
 fn dirs(_: &Request, net: &Net) -> Body {
     let (data, log) = monitor::dir_sizes(net);
-    body(json!({ "datadir_size": data, "logdir_size": log }))
+    to_body(json!({ "datadir_size": data, "logdir_size": log }))
 }
 
 fn dump(_: &Request, net: &Net) -> Body {
     let (expiry, ephemerals) = net
         .core
-        .with(|server| {
+        .with_server(|server| {
             // learners do not know it of global sessions
             let expiry = match server.mode() {
                 Mode::Following | Mode::Observing => Default::default(),
@@ -218,7 +218,7 @@ fn dump(_: &Request, net: &Net) -> Body {
         .into_iter()
         .map(|(session, paths)| (session.to_string(), json!(paths)))
         .collect();
-    body(json!({
+    to_body(json!({
         "expiry_time_to_session_ids": expiry,
         "session_id_to_ephemeral_paths": ephemerals,
     }))
@@ -238,7 +238,7 @@ fn trace_mask(net: &Net) -> Value {
 fn set_trace_mask(request: &Request, net: &Net) -> Body {
     let mask = request.query.iter().find(|(name, _)| name == "traceMask");
     let Some((_, text)) = mask else {
-        return one(
+        return single_field_body(
             "error",
             json!("setTraceMask requires long traceMask argument"),
         );
@@ -246,9 +246,9 @@ fn set_trace_mask(request: &Request, net: &Net) -> Body {
     match text.parse::<i64>() {
         Ok(mask) => {
             net.trace_mask.store(mask, Ordering::Relaxed);
-            one("tracemask", json!(mask))
+            single_field_body("tracemask", json!(mask))
         }
-        Err(_) => one(
+        Err(_) => single_field_body(
             "error",
             json!(format!(
                 "setTraceMask requires long traceMask argument, got {text}"
@@ -262,17 +262,17 @@ fn hash(_: &Request, net: &Net) -> Body {
         .into_iter()
         .map(|(zxid, digest)| json!({ "zxid": zxid, "digest": digest, "digest_version": 2 }))
         .collect();
-    one("digests", json!(digests))
+    single_field_body("digests", json!(digests))
 }
 
 fn last_snapshot(_: &Request, net: &Net) -> Body {
-    let last = net.log.figures().last_snapshot.or(net.startup.snapshot);
+    let last = net.log.metrics().last_snapshot.or(net.startup.snapshot);
     let (zxid, at) = last.map_or((-1, -1), |(zxid, at)| (zxid.0, at));
-    body(json!({ "zxid": format!("{zxid:x}"), "timestamp": at }))
+    to_body(json!({ "zxid": format!("{zxid:x}"), "timestamp": at }))
 }
 
 fn monitor(_: &Request, net: &Net) -> Body {
-    let values = monitor::values(net).into_iter();
+    let values = monitor::mntr_values(net).into_iter();
     values
         .map(|(name, value)| {
             let value = match value {
@@ -286,20 +286,20 @@ fn monitor(_: &Request, net: &Net) -> Body {
 }
 
 fn server_stats(net: &Net) -> Body {
-    let stats = monitor::ServerStats::of(net);
+    let stats = monitor::ServerStats::collect(net);
     let (data, log) = monitor::dir_sizes(net);
     let responses = json!({
         "last_buffer_size": stats.last_response,
         "min_buffer_size": stats.min_response,
         "max_buffer_size": stats.max_response,
     });
-    let mut body = body(json!({
+    let mut body = to_body(json!({
         "version": environment::full_version(),
         "read_only": stats.mode == Mode::ReadOnly,
         "server_stats": {
             "packets_sent": stats.sent,
             "packets_received": stats.received,
-            "fsync_threshold_exceed_count": net.log.figures().slow_syncs,
+            "fsync_threshold_exceed_count": net.log.metrics().slow_syncs,
             "client_response_stats": responses,
             "data_dir_size": data,
             "log_dir_size": log,
@@ -376,9 +376,9 @@ fn system_properties(_: &Request, net: &Net) -> Body {
 fn watch_summary(_: &Request, net: &Net) -> Body {
     let summary = net
         .core
-        .with(|server| server.watches_summary())
+        .with_server(|server| server.watches_summary())
         .unwrap_or_default();
-    body(json!({
+    to_body(json!({
         "num_connections": summary.connections,
         "num_paths": summary.paths,
         "num_total_watches": summary.total,
@@ -386,21 +386,21 @@ fn watch_summary(_: &Request, net: &Net) -> Body {
 }
 
 fn watches(_: &Request, net: &Net) -> Body {
-    let by_session = net.core.with(|server| server.watches_by_session());
+    let by_session = net.core.with_server(|server| server.watches_by_session());
     let map: Body = by_session
         .unwrap_or_default()
         .into_iter()
         .map(|(session, paths)| (session.to_string(), json!(paths)))
         .collect();
-    one("session_id_to_watched_paths", Value::Object(map))
+    single_field_body("session_id_to_watched_paths", Value::Object(map))
 }
 
 fn watches_by_path(_: &Request, net: &Net) -> Body {
-    let by_path = net.core.with(|server| server.watches_by_path());
+    let by_path = net.core.with_server(|server| server.watches_by_path());
     let map: Body = by_path
         .unwrap_or_default()
         .into_iter()
         .map(|(path, sessions)| (path, json!(sessions)))
         .collect();
-    one("path_to_session_ids", Value::Object(map))
+    single_field_body("path_to_session_ids", Value::Object(map))
 }

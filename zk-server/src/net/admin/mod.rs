@@ -109,13 +109,13 @@ async fn answer(mut request: Request, net: &Net) -> Response {
         return Response::new(405, "text/plain", hint);
     }
     if name.is_empty() {
-        return Response::new(200, "text/html;charset=utf-8", links(base));
+        return Response::new(200, "text/html;charset=utf-8", command_index_page(base));
     }
     let Some(command) = commands::find(&name) else {
-        return failed(200, &name, &format!("Unknown command: {name}"));
+        return error_response(200, &name, &format!("Unknown command: {name}"));
     };
     // Between two roles in an ensemble (Java: `Command.isServerRequired`).
-    let serving = net.core.with(|_| ()).is_some();
+    let serving = net.core.with_server(|_| ()).is_some();
     if !serving && !WITHOUT_SERVER.contains(&command.name) {
         let error = "This ZooKeeper instance is not currently serving requests";
         // Java answers with 200 here too, and a script would take the restore for done.
@@ -124,31 +124,33 @@ async fn answer(mut request: Request, net: &Net) -> Response {
         } else {
             200
         };
-        return failed(status, command.name, error);
+        return error_response(status, command.name, error);
     }
     if !matches!(command.run, Run::Get(_)) {
         if let Err(access::Refused { status, why }) = access::check(&request, net) {
             tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
-            return failed(status, command.name, why);
+            return error_response(status, command.name, why);
         }
     }
     match command.run {
-        Run::Get(run) if gets => render(200, command.name, run(&request, net)),
+        Run::Get(run) if gets => json_response(200, command.name, run(&request, net)),
         Run::Snapshot if gets => snapshots::snapshot(&request, net).await,
         Run::Restore if request.method == Method::POST => {
             snapshots::restore(&mut request, net).await
         }
         Run::ShedConnections if request.method == Method::POST => {
-            shed::shed(&mut request, net).await
+            shed::shed_connections(&mut request, net).await
         }
         // Java answers these with status 500 and where it failed.
-        run if run.is_posted() => failed(405, command.name, "This command does not support GET"),
-        _ => failed(405, command.name, "This command does not support POST"),
+        run if run.is_posted() => {
+            error_response(405, command.name, "This command does not support GET")
+        }
+        _ => error_response(405, command.name, "This command does not support POST"),
     }
 }
 
 /// The page that lists all commands.
-fn links(base: &str) -> String {
+fn command_index_page(base: &str) -> String {
     let mut page = String::new();
     for command in commands::ALL {
         let name = command.name;
@@ -157,22 +159,30 @@ fn links(base: &str) -> String {
     page
 }
 
-fn failed(status: u16, command: &str, error: &str) -> Response {
+fn error_response(status: u16, command: &str, error: &str) -> Response {
     let mut body = Map::new();
     body.insert("command".to_owned(), json!(command));
     body.insert("error".to_owned(), json!(error));
-    Response::new(status, "application/json", pretty(&Value::Object(body)))
+    Response::new(
+        status,
+        "application/json",
+        pretty_json(&Value::Object(body)),
+    )
 }
 
 /// Puts `command` and `error` behind the fields of a command's answer, as Java does.
-fn render(status: u16, command: &str, mut body: Map<String, Value>) -> Response {
+fn json_response(status: u16, command: &str, mut body: Map<String, Value>) -> Response {
     body.insert("command".to_owned(), json!(command));
     body.entry("error").or_insert(Value::Null);
-    Response::new(status, "application/json", pretty(&Value::Object(body)))
+    Response::new(
+        status,
+        "application/json",
+        pretty_json(&Value::Object(body)),
+    )
 }
 
 /// Indented as Jackson does it: `"key" : value`, arrays on one line.
-fn pretty(value: &Value) -> String {
+fn pretty_json(value: &Value) -> String {
     let mut out = String::new();
     write(value, 0, &mut out);
     out
@@ -214,7 +224,7 @@ mod tests {
     fn json_is_laid_out_as_jackson_does() {
         let value = json!({"a": [1, {"b": "c"}], "d": [], "e": {}, "f": null, "g": 1.0});
         assert_eq!(
-            pretty(&value),
+            pretty_json(&value),
             "{\n  \"a\" : [ 1, {\n    \"b\" : \"c\"\n  } ],\n  \"d\" : [ ],\n  \"e\" : { },\n  \
              \"f\" : null,\n  \"g\" : 1.0\n}"
         );
@@ -222,7 +232,7 @@ mod tests {
 
     #[test]
     fn every_command_is_listed_in_the_order_of_java() {
-        let page = links("/commands");
+        let page = command_index_page("/commands");
         assert!(page.starts_with("<a href=\"/commands/configuration\">configuration</a>\n<br/>\n"));
         assert_eq!(page.lines().count(), 2 * 29);
         let names: Vec<&str> = commands::ALL.iter().map(|c| c.name).collect();

@@ -6,8 +6,8 @@ use std::fmt::Display;
 use serde_json::{Value, json};
 use service_common::http::{Request, Response};
 
-use super::commands::body;
-use super::render;
+use super::commands::to_body;
+use super::json_response;
 use crate::net::Net;
 
 const NAME: &str = "shed_connections";
@@ -15,44 +15,44 @@ const NAME: &str = "shed_connections";
 /// Bytes that a request may have: its one field takes twenty.
 const MAX_REQUEST_BYTES: usize = 4096;
 
-pub(super) async fn shed(request: &mut Request, net: &Net) -> Response {
-    let percentage = match percentage(request).await {
+pub(super) async fn shed_connections(request: &mut Request, net: &Net) -> Response {
+    let percentage = match read_percentage(request).await {
         Ok(percentage) => percentage,
-        Err(why) => return render(400, NAME, body(json!({ "error": why }))),
+        Err(why) => return json_response(400, NAME, to_body(json!({ "error": why }))),
     };
-    let count = net.core.shed(percentage);
+    let count = net.core.shed_connections(percentage);
     tracing::info!(
         "Shed {count} connections ({percentage}%) for {}",
         request.peer
     );
     let answer = json!({ "connections_shed": count, "percentage_requested": percentage });
-    render(200, NAME, body(answer))
+    json_response(200, NAME, to_body(answer))
 }
 
-async fn percentage(request: &mut Request) -> Result<usize, String> {
+async fn read_percentage(request: &mut Request) -> Result<usize, String> {
     let mut text = Vec::new();
-    while let Some(piece) = request.body.next_chunk().await.map_err(unreadable)? {
+    while let Some(piece) = request.body.next_chunk().await.map_err(bad_body_message)? {
         if text.len() + piece.len() > MAX_REQUEST_BYTES {
-            return Err(unreadable(format!(
+            return Err(bad_body_message(format!(
                 "it has more than {MAX_REQUEST_BYTES} bytes"
             )));
         }
         text.extend_from_slice(&piece);
     }
-    of(&text)
+    parse_percentage(&text)
 }
 
-fn unreadable(why: impl Display) -> String {
+fn bad_body_message(why: impl Display) -> String {
     format!("Invalid JSON or failed to read request body: {why}")
 }
 
 /// The field `percentage`, which Java takes as a text too.
-fn of(text: &[u8]) -> Result<usize, String> {
+fn parse_percentage(text: &[u8]) -> Result<usize, String> {
     let missing = || "Missing required field: percentage".to_owned();
     if text.trim_ascii().is_empty() {
         return Err(missing());
     }
-    let value: Value = serde_json::from_slice(text).map_err(unreadable)?;
+    let value: Value = serde_json::from_slice(text).map_err(bad_body_message)?;
     let number = match value.get("percentage").ok_or_else(missing)? {
         Value::String(text) => text.trim().parse().ok(),
         value => value.as_f64(),
@@ -74,7 +74,7 @@ mod tests {
             (r#"{"percentage": "7", "more": 1}"#, 7),
             (r#"{"percentage": 99.9}"#, 99),
         ] {
-            assert_eq!(of(text.as_bytes()).unwrap(), percentage);
+            assert_eq!(parse_percentage(text.as_bytes()).unwrap(), percentage);
         }
         for (text, why) in [
             ("", "Missing"),
@@ -83,7 +83,10 @@ mod tests {
             (r#"{"percentage": null}"#, "between"),
             ("{", "Invalid JSON"),
         ] {
-            assert!(of(text.as_bytes()).unwrap_err().contains(why), "{text}");
+            assert!(
+                parse_percentage(text.as_bytes()).unwrap_err().contains(why),
+                "{text}"
+            );
         }
     }
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use service_common::http::{Content, Request, Response};
 
 use super::commands::Body;
-use super::{failed, render};
+use super::{error_response, json_response};
 use crate::net::Net;
 use crate::store::DiskFile;
 use crate::store::snapshot_upload::{Incoming, Received, SnapshotUploadError};
@@ -17,36 +17,36 @@ use crate::threads::log::Taken;
 
 pub(super) async fn snapshot(request: &Request, net: &Net) -> Response {
     const NAME: &str = "snapshot";
-    if let Some(refusal) = closed(NAME, net.config.admin.snapshot, net) {
+    if let Some(refusal) = disabled_response(NAME, net.config.admin.snapshot, net) {
         return refusal;
     }
-    if !net.snapshot_rate_limit.snapshots.allow() {
+    if !net.snapshot_rate_limit.snapshots.try_acquire() {
         net.snapshot_rate_limit.lock().snapshots_limited += 1;
-        return limited(NAME);
+        return rate_limited_response(NAME);
     }
     let streaming = request.query.iter().find(|(name, _)| name == "streaming");
     let streaming = streaming.is_none_or(|(_, value)| value.eq_ignore_ascii_case("true"));
-    let Some(image) = net.core.with(|server| server.image()) else {
+    let Some(image) = net.core.with_server(|server| server.image()) else {
         let error = "This ZooKeeper instance is not currently serving requests";
-        return failed(200, NAME, error);
+        return error_response(200, NAME, error);
     };
     let why = match net.log.take_snapshot(image).await {
-        Ok(Ok(taken)) => return give(taken, streaming),
+        Ok(Ok(taken)) => return snapshot_response(taken, streaming),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "the server is stopping".to_owned(),
     };
     net.snapshot_rate_limit.lock().snapshot_errors += 1;
     tracing::warn!("The snapshot that {} wants failed: {why}", request.peer);
-    failed(500, NAME, &why)
+    error_response(500, NAME, &why)
 }
 
-fn give(taken: Taken, streaming: bool) -> Response {
+fn snapshot_response(taken: Taken, streaming: bool) -> Response {
     let headers = vec![
         ("last_zxid", format!("0x{:x}", taken.zxid.0)),
         ("snapshot_size", taken.bytes.to_string()),
     ];
     if !streaming {
-        let mut response = render(200, "snapshot", Body::new());
+        let mut response = json_response(200, "snapshot", Body::new());
         response.headers.extend(headers);
         return response;
     }
@@ -79,16 +79,16 @@ impl Read for FromFile {
 
 pub(super) async fn restore(request: &mut Request, net: &Net) -> Response {
     const NAME: &str = "restore";
-    if let Some(refusal) = closed(NAME, net.config.admin.restore, net) {
+    if let Some(refusal) = disabled_response(NAME, net.config.admin.restore, net) {
         return refusal;
     }
     // Which does not count as one.
-    if let Some(Some(why)) = net.core.with_peer(|peer| peer.cannot_restore()) {
-        return not_restored(503, &why, request, net);
+    if let Some(Some(why)) = net.core.with_peer(|peer| peer.restore_obstacle()) {
+        return restore_failure(503, &why, request, net);
     }
-    if !net.snapshot_rate_limit.restores.allow() {
+    if !net.snapshot_rate_limit.restores.try_acquire() {
         net.snapshot_rate_limit.lock().restores_limited += 1;
-        return limited(NAME);
+        return rate_limited_response(NAME);
     }
     let begun = Instant::now();
     let (status, why) = match try_restore(request, net).await {
@@ -98,28 +98,31 @@ pub(super) async fn restore(request: &mut Request, net: &Net) -> Response {
             net.snapshot_rate_limit.lock().restore_ms.record(ms);
             let mut body = Body::new();
             body.insert("last_zxid".to_owned(), json!(zxid));
-            return render(200, NAME, body);
+            return json_response(200, NAME, body);
         }
         Err(refused) => refused,
     };
-    not_restored(status, &why, request, net)
+    restore_failure(status, &why, request, net)
 }
 
-fn not_restored(status: u16, why: &str, request: &Request, net: &Net) -> Response {
+fn restore_failure(status: u16, why: &str, request: &Request, net: &Net) -> Response {
     net.snapshot_rate_limit.lock().restore_errors += 1;
     tracing::warn!("The snapshot from {} is not restored: {why}", request.peer);
-    failed(status, "restore", why)
+    error_response(status, "restore", why)
 }
 
 /// The zxid of the snapshot that is the state of this server, or its ensemble, from here on; or the
 /// status and why it is not.
 async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, String)> {
-    let mut incoming = net.intake.begin(request.body.length()).map_err(text)?;
+    let mut incoming = net
+        .intake
+        .begin(request.body.length())
+        .map_err(internal_error)?;
     loop {
         let piece = request.body.next_chunk().await;
         let piece = piece.map_err(|error| (500, format!("the request breaks off: {error}")))?;
         let Some(piece) = piece else { break };
-        deferred_flush::block(|| incoming.write(&piece)).map_err(text)?;
+        deferred_flush::flush_and_block(|| incoming.write(&piece)).map_err(internal_error)?;
     }
     let bytes = incoming.len();
     let reading = tokio::task::spawn_blocking(move || Incoming::read(incoming)).await;
@@ -131,9 +134,9 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
         same_digest,
     } = reading
         .map_err(|error| (500, error.to_string()))?
-        .map_err(text)?;
+        .map_err(internal_error)?;
     if net.core.ensemble().is_some() {
-        fits(longest, net).map_err(|why| (503, why))?;
+        check_node_size(longest, net).map_err(|why| (503, why))?;
     }
     let sessions = database.sessions().len();
     tracing::info!(
@@ -153,7 +156,7 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
 }
 
 /// Whether the other members can read it from this one, Java's too.
-fn fits(longest: usize, net: &Net) -> Result<(), String> {
+fn check_node_size(longest: usize, net: &Net) -> Result<(), String> {
     let most = net.limits.longest_record;
     if longest <= most {
         return Ok(());
@@ -164,27 +167,27 @@ fn fits(longest: usize, net: &Net) -> Result<(), String> {
     ))
 }
 
-fn text(error: SnapshotUploadError) -> (u16, String) {
+fn internal_error(error: SnapshotUploadError) -> (u16, String) {
     (500, error.to_string())
 }
 
 /// Switched off, or impossible with this configuration.
-fn closed(name: &'static str, enabled: bool, net: &Net) -> Option<Response> {
+fn disabled_response(name: &'static str, enabled: bool, net: &Net) -> Option<Response> {
     if !enabled {
         tracing::warn!("The {name} command is disabled");
         let why = format!("admin.{name}.enabled is false");
-        return Some(failed(503, name, &why));
+        return Some(error_response(503, name, &why));
     }
     if !net.config.files.last_processed_zxid {
         let why = "serializeLastProcessedZxid.enabled must not be false for this command";
-        return Some(failed(500, name, why));
+        return Some(error_response(500, name, why));
     }
     None
 }
 
-fn limited(name: &'static str) -> Response {
+fn rate_limited_response(name: &'static str) -> Response {
     tracing::warn!("A {name} request was rate limited");
-    failed(
+    error_response(
         429,
         name,
         "too soon after the one before (admin.rateLimiterIntervalInMS)",

@@ -27,7 +27,7 @@ const TRIES_BETWEEN_LINES: u32 = 60;
 pub(super) async fn bind(net: &Arc<ElectionNet>) -> Result<Vec<TcpListener>, String> {
     let mut tries = 0;
     loop {
-        let own = net.own(&net.lock().active);
+        let own = net.own_addresses(&net.lock().active);
         let error = match try_bind(net, &own).await {
             Ok(listeners) => return Ok(listeners),
             Err(error) => error,
@@ -59,7 +59,7 @@ pub(super) async fn probe_own_address(net: Arc<ElectionNet>) {
     /// probe.
     const PROBES: usize = 5;
     for _ in 0..PROBES {
-        if probe(&net, PROBE_TIMEOUT).await {
+        if try_probe(&net, PROBE_TIMEOUT).await {
             return;
         }
         tokio::time::sleep(RETRY_AFTER).await;
@@ -67,8 +67,8 @@ pub(super) async fn probe_own_address(net: Arc<ElectionNet>) {
 }
 
 /// Whether it is certain now who listens there.
-async fn probe(net: &ElectionNet, limit: Duration) -> bool {
-    let own = net.own(&net.lock().active);
+async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
+    let own = net.own_addresses(&net.lock().active);
     let mut certain = true;
     for address in &own {
         let tls = net.settings.tls.as_deref();
@@ -142,10 +142,10 @@ async fn accept(
         };
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let crowded = net.descriptors.is_crowded(&stream);
-        let place = pending_handshakes.enter(remote.ip(), crowded);
+        let place = pending_handshakes.acquire(remote.ip(), crowded);
         let task = net.clone();
         net.runtime.spawn(async move {
-            let identified = identify(&task, stream, remote, place).await;
+            let identified = read_initial_message(&task, stream, remote, place).await;
             let Some((stream, read, initial)) = identified else {
                 return;
             };
@@ -154,24 +154,24 @@ async fn accept(
                 initial.server
             );
             let (wire, slot) = task.add();
-            task.accepted(wire, remote, initial);
+            task.on_accepted(wire, remote, initial);
             task.run(wire, &slot, stream, read).await;
         });
         // When it can go itself: it may be the one that another acceptor has evicted.
         if crowded {
-            pending_handshakes.without_evicted().await;
+            pending_handshakes.wait_for_evictions().await;
         }
     }
 }
 
 /// The first message, and what was read behind it.
-async fn identify(
+async fn read_initial_message(
     net: &ElectionNet,
     stream: TcpStream,
     remote: SocketAddr,
     place: Place,
 ) -> Option<(Duplex, BytesMut, InitialMessage)> {
-    dial::prepare(&stream, &net.settings);
+    dial::set_socket_options(&stream, &net.settings);
     let hello_timeout = net.settings.hello_timeout;
     let mut read = BytesMut::with_capacity(256);
     let received = tokio::select! {
@@ -181,7 +181,7 @@ async fn identify(
             let ms = hello_timeout.as_millis();
             Err(format!("it has not said who it is in {ms} ms (quorumCnxnTimeoutMs)"))
         }
-        () = place.evicted() => {
+        () = place.wait_for_eviction() => {
             Err("it has not said who it is, and its place is needed".to_owned())
         }
     };
@@ -201,7 +201,8 @@ async fn first_message(
     remote: SocketAddr,
     read: &mut BytesMut,
 ) -> Result<Option<(Duplex, InitialMessage)>, String> {
-    let Some(mut stream) = peer_tls::accepted(net.settings.tls.as_deref(), stream).await? else {
+    let Some(mut stream) = peer_tls::secure_incoming(net.settings.tls.as_deref(), stream).await?
+    else {
         return Ok(None);
     };
     loop {
@@ -213,7 +214,7 @@ async fn first_message(
                 let state = net.lock();
                 peer_auth::hosts_of(&state.active, state.proposed.as_ref())
             };
-            peer_auth::admit(net.settings.auth.as_deref(), hosts, &mut stream, read).await?;
+            peer_auth::accept_login(net.settings.auth.as_deref(), hosts, &mut stream, read).await?;
             return Ok(Some((stream, initial)));
         }
         match stream.read_buf(read).await {
@@ -254,7 +255,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
         };
         let bound = service_common::listen::bind_host(host, address.port).await;
         let listener = bound.map_err(|error| {
-            bind::explained(
+            bind::explain_bind_error(
                 "election",
                 &address.host,
                 address.port,

@@ -35,12 +35,12 @@ pub(super) async fn run(
     let (mut stream, remote) = match connect(addresses, connect_timeout, tls).await {
         Ok(connected) => connected,
         Err(failed) => {
-            return net.drive_and_forward(|links, now, out| {
-                links.dial_failed(server, failed.refused, &failed.reason, now, out);
+            return net.update_and_forward(|links, now, out| {
+                links.on_dial_failed(server, failed.refused, &failed.reason, now, out);
             });
         }
     };
-    prepare(stream.socket(), &net.settings);
+    set_socket_options(stream.socket(), &net.settings);
     let mut hello = Vec::new();
     initial.encode(net.settings.multi_address, &mut hello);
     let greeting = async {
@@ -56,17 +56,17 @@ pub(super) async fn run(
     };
     if let Err(why) = greeting.await {
         let reason = format!("{remote}: {why}");
-        return net.drive_and_forward(|links, now, out| {
-            links.dial_failed(server, false, &reason, now, out);
+        return net.update_and_forward(|links, now, out| {
+            links.on_dial_failed(server, false, &reason, now, out);
         });
     }
     let (wire, slot) = net.add();
-    net.drive_and_forward(|links, now, out| links.dialled(server, wire, remote, now, out));
+    net.update_and_forward(|links, now, out| links.on_dialled(server, wire, remote, now, out));
     net.run(wire, &slot, stream, BytesMut::new()).await;
 }
 
 /// Options of any connection of the election port.
-pub(super) fn prepare(stream: &TcpStream, settings: &ElectionNetSettings) {
+pub(super) fn set_socket_options(stream: &TcpStream, settings: &ElectionNetSettings) {
     let _ = stream.set_nodelay(true);
     if settings.keep_alive {
         let _ = SockRef::from(stream).set_keepalive(true);
@@ -76,7 +76,7 @@ pub(super) fn prepare(stream: &TcpStream, settings: &ElectionNetSettings) {
 /// Limits how long sent bytes may stay unacknowledged by the other host: a vote must not wait for a network
 /// that is gone, while another address of that server would answer. Java checks that a server can be reached
 /// before it sends a vote.
-pub(super) fn limit(stream: &TcpStream, timeout: Duration) {
+pub(super) fn set_user_timeout(stream: &TcpStream, timeout: Duration) {
     #[cfg(target_os = "linux")]
     let _ = SockRef::from(stream).set_tcp_user_timeout(Some(timeout));
     #[cfg(not(target_os = "linux"))]

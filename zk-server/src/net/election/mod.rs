@@ -78,7 +78,7 @@ pub enum FromServer {
         from: i64,
         notification: Notification,
     },
-    /// see `Election::out_of_reach`
+    /// see `Election::set_unreachable`
     Reach { server: i64, gone: bool },
 }
 
@@ -122,7 +122,7 @@ impl ElectionNet {
         descriptors: Arc<Descriptors>,
     ) -> Arc<Self> {
         let mut links = Links::new(settings.me);
-        links.configure(addresses(view, None));
+        links.configure(election_addresses(view, None));
         Arc::new(Self {
             settings,
             runtime,
@@ -152,7 +152,7 @@ impl ElectionNet {
         sink: impl Fn(FromServer) + Send + Sync + 'static,
     ) -> Result<(), String> {
         let _ = self.sink.set(Box::new(sink));
-        self.runtime.spawn(timer(self.clone()));
+        self.runtime.spawn(run_timer(self.clone()));
         let (net, (done, bound)) = (self.clone(), oneshot::channel());
         self.accept(async move {
             let (result, listeners) = match accept::bind(&net).await {
@@ -181,7 +181,7 @@ impl ElectionNet {
         let length = (message.len() - 4) as u32;
         message[..4].copy_from_slice(&length.to_be_bytes());
         let looking = notification.state == PeerState::Looking;
-        self.drive(|links, now, out| links.send(to, message.into(), looking, now, out));
+        self.update_links(|links, now, out| links.send(to, message.into(), looking, now, out));
     }
 
     /// Sends a message, and ends the connection if the other machine does not acknowledge it soon.
@@ -197,14 +197,14 @@ impl ElectionNet {
     pub fn configure(self: &Arc<Self>, view: &View) {
         let moved = {
             let mut state = self.lock();
-            let old = self.own(&state.active);
+            let old = self.own_addresses(&state.active);
             state.active = view.clone();
             let newer = |proposed: &View| proposed.version() > view.version();
             state.proposed = state.proposed.take().filter(newer);
-            let all = addresses(&state.active, state.proposed.as_ref());
+            let all = election_addresses(&state.active, state.proposed.as_ref());
             state.links.configure(all);
-            let own = self.own(view);
-            !own.is_empty() && !self.listens_alike(&own, &old)
+            let own = self.own_addresses(view);
+            !own.is_empty() && !self.has_same_sockets(&own, &old)
         };
         if moved && self.sink.get().is_some() {
             self.accept(accept::rebind(self.clone()));
@@ -212,16 +212,16 @@ impl ElectionNet {
     }
 
     /// Adds members of a proposed configuration: they can be reached too.
-    pub fn propose(&self, view: &View) {
+    pub fn add_proposed_view(&self, view: &View) {
         let mut state = self.lock();
         state.proposed = Some(view.clone());
-        let all = addresses(&state.active, state.proposed.as_ref());
+        let all = election_addresses(&state.active, state.proposed.as_ref());
         state.links.configure(all);
     }
 
     /// Servers with which there is a connection.
-    pub fn connected(&self) -> Vec<i64> {
-        self.lock().links.connected()
+    pub fn connected_servers(&self) -> Vec<i64> {
+        self.lock().links.connected_servers()
     }
 
     /// State of the connections to the other servers.
@@ -244,13 +244,13 @@ impl ElectionNet {
     }
 
     /// Whether the same sockets serve both lists of own addresses.
-    fn listens_alike(&self, one: &[Address], other: &[Address]) -> bool {
+    fn has_same_sockets(&self, one: &[Address], other: &[Address]) -> bool {
         let ports = |all: &[Address]| all.iter().map(|a| a.port).collect::<Vec<_>>();
         one == other || (self.settings.listen_on_all && ports(one) == ports(other))
     }
 
-    fn own(&self, view: &View) -> Vec<Address> {
-        let mut all = addresses(view, None);
+    fn own_addresses(&self, view: &View) -> Vec<Address> {
+        let mut all = election_addresses(view, None);
         all.remove(&self.settings.me).unwrap_or_default()
     }
 
@@ -267,7 +267,7 @@ impl ElectionNet {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn forward(&self, event: FromServer) {
+    fn forward_event(&self, event: FromServer) {
         if let Some(sink) = self.sink.get() {
             sink(event);
         }
@@ -275,7 +275,7 @@ impl ElectionNet {
 
     /// Calls the rules and carries out their orders. Returns the events for the election, which are forwarded
     /// without the lock.
-    fn drive(
+    fn update_links(
         self: &Arc<Self>,
         f: impl FnOnce(&mut Links, Now, &mut Vec<Order>),
     ) -> Vec<FromServer> {
@@ -287,7 +287,7 @@ impl ElectionNet {
         for order in orders {
             match order {
                 Order::Dial { server, addresses } => {
-                    let initial = state.links.initial();
+                    let initial = state.links.initial_message();
                     let task = dial::run(self.clone(), server, addresses, initial);
                     self.runtime.spawn(task);
                 }
@@ -303,7 +303,7 @@ impl ElectionNet {
                 }
                 Order::Keep { wire, server } => {
                     if let Some(slot) = state.wires.get(&wire) {
-                        slot.keep(server);
+                        slot.set_server(server);
                     }
                 }
                 Order::Reach { server, gone } => events.push(FromServer::Reach { server, gone }),
@@ -317,9 +317,9 @@ impl ElectionNet {
         events
     }
 
-    fn drive_and_forward(self: &Arc<Self>, f: impl FnOnce(&mut Links, Now, &mut Vec<Order>)) {
-        for event in self.drive(f) {
-            self.forward(event);
+    fn update_and_forward(self: &Arc<Self>, f: impl FnOnce(&mut Links, Now, &mut Vec<Order>)) {
+        for event in self.update_links(f) {
+            self.forward_event(event);
         }
     }
 
@@ -336,7 +336,7 @@ impl ElectionNet {
         if let Some(server) = slot.server() {
             let several = |view: &View| view.server(server).is_some_and(|s| s.addresses.len() > 1);
             let several = several(&self.lock().active);
-            dial::limit(stream.socket(), self.settings.tcp_user_timeout(several));
+            dial::set_user_timeout(stream.socket(), self.settings.tcp_user_timeout(several));
             let end = wire::run(self, (server, wire), slot, stream, read).await;
             tracing::debug!(
                 "Connection broken for id {server}, my id = {}: {}",
@@ -344,9 +344,9 @@ impl ElectionNet {
                 end.why
             );
             self.lock().wires.remove(&wire);
-            self.drive_and_forward(|links, now, out| match end.is_unanswered {
-                true => links.unanswered(wire, now, out),
-                false => links.closed(wire, now, out),
+            self.update_and_forward(|links, now, out| match end.is_unanswered {
+                true => links.on_unanswered(wire, now, out),
+                false => links.on_closed(wire, now, out),
             });
         }
         self.lock().wires.remove(&wire);
@@ -363,9 +363,9 @@ impl ElectionNet {
         self.host_warnings.warn(remote, now, line, why);
     }
 
-    fn accepted(self: &Arc<Self>, wire: Wire, remote: SocketAddr, initial: InitialMessage) {
-        self.drive_and_forward(|links, now, out| {
-            links.accepted(wire, remote.ip(), initial, now, out);
+    fn on_accepted(self: &Arc<Self>, wire: Wire, remote: SocketAddr, initial: InitialMessage) {
+        self.update_and_forward(|links, now, out| {
+            links.on_accepted(wire, remote.ip(), initial, now, out);
         });
     }
 }
@@ -379,7 +379,7 @@ impl fmt::Debug for ElectionNet {
 }
 
 /// Tries again when it is time.
-async fn timer(net: Arc<ElectionNet>) {
+async fn run_timer(net: Arc<ElectionNet>) {
     loop {
         let deadline = net.lock().links.next_deadline();
         match deadline {
@@ -392,12 +392,12 @@ async fn timer(net: Arc<ElectionNet>) {
             }
             None => net.wake.notified().await,
         }
-        net.drive_and_forward(Links::tick);
+        net.update_and_forward(Links::tick);
     }
 }
 
 /// Where the servers of both configurations listen for elections.
-fn addresses(active: &View, proposed: Option<&View>) -> BTreeMap<i64, Vec<Address>> {
+fn election_addresses(active: &View, proposed: Option<&View>) -> BTreeMap<i64, Vec<Address>> {
     let mut all: BTreeMap<i64, Vec<Address>> = BTreeMap::new();
     for view in [Some(active), proposed].into_iter().flatten() {
         for server in &view.config().servers {

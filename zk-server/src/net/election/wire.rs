@@ -13,7 +13,7 @@ use service_common::tls::{self, Duplex};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Notify;
 
-use super::dial::limit;
+use super::dial::set_user_timeout;
 use super::{ElectionNet, FromServer};
 use crate::election::links::Wire;
 use crate::net::pending_handshakes::SASL;
@@ -76,7 +76,7 @@ impl Slot {
         self.expects_answer.store(true, Ordering::Release);
     }
 
-    pub(super) fn keep(&self, server: i64) {
+    pub(super) fn set_server(&self, server: i64) {
         let _ = self.server.set(server);
     }
 
@@ -85,7 +85,7 @@ impl Slot {
         self.server.get().copied()
     }
 
-    fn take(&self) -> Option<Bytes> {
+    fn take_message(&self) -> Option<Bytes> {
         let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         newest.take()
     }
@@ -113,9 +113,9 @@ pub(super) async fn run(
 
 async fn send(slot: &Slot, writer: &tls::Wire) -> io::Result<()> {
     loop {
-        while let Some(message) = slot.take() {
+        while let Some(message) = slot.take_message() {
             if slot.expects_answer.swap(false, Ordering::AcqRel) {
-                limit(writer.socket().as_ref(), UNACKNOWLEDGED);
+                set_user_timeout(writer.socket().as_ref(), UNACKNOWLEDGED);
             }
             tls::write_all(writer, &message).await?;
         }
@@ -163,8 +163,8 @@ async fn receive(
 fn on_message(net: &Arc<ElectionNet>, (from, wire): (i64, Wire), remote: IpAddr, message: &Bytes) {
     match Notification::decode(message) {
         Ok(notification) => {
-            net.drive_and_forward(|links, now, out| links.received(from, wire, now, out));
-            net.forward(FromServer::Notification { from, notification });
+            net.update_and_forward(|links, now, out| links.on_received(from, wire, now, out));
+            net.forward_event(FromServer::Notification { from, notification });
         }
         // as Java does: the next one may be all right
         Err(error) => {

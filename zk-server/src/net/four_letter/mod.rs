@@ -17,7 +17,8 @@ pub async fn answer(
     net: &Arc<Net>,
 ) -> String {
     if !net.config.four_letter.allows(word) {
-        net.core.with(|server| server.stats.packets_received += 1);
+        net.core
+            .with_server(|server| server.stats.packets_received += 1);
         let (line, is_new) = net.refused_words.add(word, &net.config.four_letter.enabled);
         let refusal = format!("{word} is not executed because it is not in the whitelist.\n");
         if is_new {
@@ -29,9 +30,11 @@ pub async fn answer(
         return format!("{refusal}Write {line} in zoo.cfg and restart to allow it.\n");
     }
     tracing::info!("Processing {word} command from /{peer}");
-    net.core.with(|server| server.stats.packets_received += 1);
+    net.core
+        .with_server(|server| server.stats.packets_received += 1);
     let text = run(word, arguments, peer, net);
-    net.core.with(|server| server.stats.packets_sent += 1);
+    net.core
+        .with_server(|server| server.stats.packets_sent += 1);
     text
 }
 
@@ -65,7 +68,7 @@ const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requ
 
 fn run(word: &str, arguments: &[u8], peer: SocketAddr, net: &Net) -> String {
     let serves = |mode: &Mode| *mode != Mode::Leading || net.config.ensemble.leader_serves;
-    let mode = net.core.with(|server| server.mode()).filter(serves);
+    let mode = net.core.with_server(|server| server.mode()).filter(serves);
     if mode.is_none() && !["envi", "gtmk", "isro", "ruok", "stmk"].contains(&word) {
         return NOT_SERVING.to_owned();
     }
@@ -73,7 +76,8 @@ fn run(word: &str, arguments: &[u8], peer: SocketAddr, net: &Net) -> String {
         "conf" => text::conf(net),
         "cons" => text::cons(net, peer),
         "crst" => {
-            net.core.with(crate::core::Server::reset_connection_stats);
+            net.core
+                .with_server(crate::core::Server::reset_connection_stats);
             "Connection stats reset.\n".to_owned()
         }
         "dirs" => text::dirs(net),

@@ -20,7 +20,7 @@ macro_rules! put {
 }
 
 pub(super) fn conf(net: &Net) -> String {
-    let conf = monitor::Conf::of(net);
+    let conf = monitor::Conf::collect(net);
     let (data, log) = monitor::dir_sizes(net);
     let mut out = format!(
         "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={data}\ndataLogDir={}\n\
@@ -40,9 +40,9 @@ pub(super) fn conf(net: &Net) -> String {
     let status = net.core.with_peer(|peer| peer.status());
     if let Some(status) = status {
         let quorum = status.active.config();
-        membership(quorum, status.id, net, &mut out);
+        write_membership(quorum, status.id, net, &mut out);
         // Java ends it without a line end, and knows nothing of the others when it serves only reads.
-        if Member::of(net).is_some() {
+        if Member::collect(net).is_some() {
             put!(out, "membership: \n{quorum}");
         }
     }
@@ -50,7 +50,7 @@ pub(super) fn conf(net: &Net) -> String {
 }
 
 /// Adds a member's own lines to the answer to `conf`.
-fn membership(quorum: &QuorumConfig, id: i64, net: &Net, out: &mut String) {
+fn write_membership(quorum: &QuorumConfig, id: i64, net: &Net, out: &mut String) {
     let own = quorum.server(id);
     let ports = |port: fn(&(String, u16, u16)) -> u16| {
         let all = own.map_or(&[][..], |server| &server.addresses);
@@ -70,9 +70,9 @@ fn membership(quorum: &QuorumConfig, id: i64, net: &Net, out: &mut String) {
 
 pub(super) fn cons(net: &Net, asker: SocketAddr) -> String {
     let mut out = String::new();
-    net.core.with(|server| {
+    net.core.with_server(|server| {
         for conn in server.connections() {
-            connection(&conn, asker, false, &mut out);
+            write_connection(&conn, asker, false, &mut out);
         }
     });
     out.push('\n');
@@ -80,7 +80,7 @@ pub(super) fn cons(net: &Net, asker: SocketAddr) -> String {
 }
 
 /// One line of `cons` (all of it) or `stat` (brief).
-fn connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &mut String) {
+fn write_connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &mut String) {
     // The asking connection has sent one packet, the word, and is no longer read from.
     let asks = conn.peer == asker;
     let received = conn.stats.received + u64::from(asks);
@@ -105,7 +105,7 @@ fn connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &mut Str
         if stats.last_cxid >= 0 {
             put!(out, ",lcxid=0x{:x}", stats.last_cxid);
         }
-        let latency = monitor::ConnLatency::of(stats);
+        let latency = monitor::ConnLatency::from_stats(stats);
         put!(
             out,
             ",lzxid=0x{:x},lresp={},llat={},minlat={},avglat={},maxlat={}",
@@ -128,8 +128,8 @@ pub(super) fn dirs(net: &Net) -> String {
 pub(super) fn dump(net: &Net) -> String {
     let now = net.core.now();
     let mut out = "SessionTracker dump:\n".to_owned();
-    net.core.with(|server| {
-        sessions(server, now, &mut out);
+    net.core.with_server(|server| {
+        write_sessions(server, now, &mut out);
         let ephemerals = server.ephemerals();
         put!(
             out,
@@ -142,13 +142,13 @@ pub(super) fn dump(net: &Net) -> String {
                 put!(out, "\t{path}\n");
             }
         }
-        connections(server, now, net, &mut out);
+        write_connection_expiry(server, now, net, &mut out);
     });
     out
 }
 
 /// A learner knows when its local sessions expire; of the others only what is in the database.
-fn sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
+fn write_sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
     let global = server.database().sessions();
     let learner = !matches!(server.mode(), Mode::Standalone | Mode::Leading);
     let mut sets = server.sessions_by_expiry();
@@ -163,13 +163,13 @@ fn sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
         }
         sets.retain(|_, sessions| !sessions.is_empty());
         out.push_str("Local ");
-        session_sets(local, now, out);
+        write_session_sets(local, now, out);
         if !learner {
             out.push_str("Global ");
         }
     }
     if !learner {
-        return session_sets(sets, now, out);
+        return write_session_sets(sets, now, out);
     }
     put!(out, "Global Sessions({}):\n", global.len());
     for (session, timeout) in global {
@@ -177,7 +177,7 @@ fn sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
     }
 }
 
-fn session_sets(
+fn write_session_sets(
     sets: std::collections::BTreeMap<u64, Vec<i64>>,
     now: crate::ids::Now,
     out: &mut String,
@@ -185,14 +185,14 @@ fn session_sets(
     let count: usize = sets.values().map(Vec::len).sum();
     put!(out, "Session Sets ({})/({count}):\n", sets.len());
     for (at_ms, sessions) in sets {
-        expiry_line(sessions.len(), at_ms, now, out);
+        write_expiry_line(sessions.len(), at_ms, now, out);
         for session in sessions {
             put!(out, "\t0x{session:x}\n");
         }
     }
 }
 
-fn expiry_line(count: usize, at_ms: u64, now: crate::ids::Now, out: &mut String) {
+fn write_expiry_line(count: usize, at_ms: u64, now: crate::ids::Now, out: &mut String) {
     let left = i64::try_from(at_ms).unwrap_or(i64::MAX)
         - i64::try_from(now.mono_us / 1000).unwrap_or(i64::MAX);
     let at = LocalTime::from_millis(now.wall_ms.saturating_add(left));
@@ -200,7 +200,7 @@ fn expiry_line(count: usize, at_ms: u64, now: crate::ids::Now, out: &mut String)
 }
 
 /// Connections by the moment at which they would be closed if nothing more came from them.
-fn connections(server: &Server, now: crate::ids::Now, net: &Net, out: &mut String) {
+fn write_connection_expiry(server: &Server, now: crate::ids::Now, net: &Net, out: &mut String) {
     let mut sets: std::collections::BTreeMap<u64, Vec<String>> = std::collections::BTreeMap::new();
     let interval = 10_000;
     for conn in server.connections() {
@@ -220,7 +220,7 @@ fn connections(server: &Server, now: crate::ids::Now, net: &Net, out: &mut Strin
         sets.len()
     );
     for (at_ms, lines) in sets {
-        expiry_line(lines.len(), at_ms, now, out);
+        write_expiry_line(lines.len(), at_ms, now, out);
         for line in lines {
             out.push_str(&line);
         }
@@ -245,13 +245,13 @@ pub(super) fn hash(net: &Net) -> String {
 
 pub(super) fn mntr(net: &Net) -> String {
     let mut out = String::new();
-    for (name, value) in monitor::values(net) {
+    for (name, value) in monitor::mntr_values(net) {
         match value {
             Value::Int(value) => {
                 put!(out, "zk_{name}\t{value}\n");
             }
             Value::Real(value) => {
-                put!(out, "zk_{name}\t{}\n", monitor::java_double(value));
+                put!(out, "zk_{name}\t{}\n", monitor::format_java_double(value));
             }
             Value::Text(value) => {
                 put!(out, "zk_{name}\t{value}\n");
@@ -266,7 +266,9 @@ pub(super) fn srvr(net: &Net) -> String {
 }
 
 fn version(net: &Net) -> String {
-    let read_only = net.core.with(|server| server.mode() == Mode::ReadOnly);
+    let read_only = net
+        .core
+        .with_server(|server| server.mode() == Mode::ReadOnly);
     let read_only = match read_only {
         Some(true) => "READ-ONLY mode; serving only read-only clients\n",
         _ => "",
@@ -277,9 +279,9 @@ fn version(net: &Net) -> String {
 
 pub(super) fn stat(net: &Net, asker: SocketAddr) -> String {
     let mut out = format!("{}Clients:\n", version(net));
-    net.core.with(|server| {
+    net.core.with_server(|server| {
         for conn in server.connections() {
-            connection(&conn, asker, true, &mut out);
+            write_connection(&conn, asker, true, &mut out);
         }
     });
     out.push('\n');
@@ -288,12 +290,12 @@ pub(super) fn stat(net: &Net, asker: SocketAddr) -> String {
 }
 
 fn server_stats(net: &Net) -> String {
-    let stats = monitor::ServerStats::of(net);
+    let stats = monitor::ServerStats::collect(net);
     let mut out = format!(
         "Latency min/avg/max: {}/{}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: {}\n\
          Zxid: 0x{:x}\nMode: {}\nNode count: {}\n",
         stats.min_latency,
-        monitor::java_double(stats.avg_latency),
+        monitor::format_java_double(stats.avg_latency),
         stats.max_latency,
         stats.received,
         stats.sent,
@@ -312,7 +314,7 @@ fn server_stats(net: &Net) -> String {
 
 pub(super) fn watches_by_session(net: &Net) -> String {
     let mut out = String::new();
-    let watches = net.core.with(|server| server.watches_by_session());
+    let watches = net.core.with_server(|server| server.watches_by_session());
     for (session, paths) in watches.unwrap_or_default() {
         put!(out, "0x{session:x}\n");
         for path in paths {
@@ -325,7 +327,7 @@ pub(super) fn watches_by_session(net: &Net) -> String {
 
 pub(super) fn watches_by_path(net: &Net) -> String {
     let mut out = String::new();
-    let watches = net.core.with(|server| server.watches_by_path());
+    let watches = net.core.with_server(|server| server.watches_by_path());
     for (path, sessions) in watches.unwrap_or_default() {
         put!(out, "{path}\n");
         for session in sessions {
@@ -337,7 +339,7 @@ pub(super) fn watches_by_path(net: &Net) -> String {
 }
 
 pub(super) fn watches_summary(net: &Net) -> String {
-    let summary = net.core.with(|server| server.watches_summary());
+    let summary = net.core.with_server(|server| server.watches_summary());
     let summary = summary.unwrap_or_default();
     format!(
         "{} connections watching {} paths\nTotal watches:{}\n",

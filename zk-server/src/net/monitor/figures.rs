@@ -16,7 +16,7 @@ use crate::zab::Leader;
 use super::member::Member;
 use super::names::{ADVANCED, BASIC, BY_SERVER, COUNTERS, GAUGES};
 use super::namespaces::NamespaceFigures;
-use super::{ServerStats, Value, four_digits};
+use super::{ServerStats, Value, round_to_four_digits};
 
 /// Count, sum, least and largest; percentiles where they are kept.
 #[derive(Debug, Clone, Copy, Default)]
@@ -43,7 +43,7 @@ const ADVANCED_RANKS: &[(usize, f64)] = &[(0, 0.5), (4, 0.9), (2, 0.99)];
 
 /// Number of queued packets for each learner, and their waiting time.
 fn packets(net: &Net) -> [Vec<(String, Sum)>; 2] {
-    let links = Member::of(net).into_iter().flat_map(|member| {
+    let links = Member::collect(net).into_iter().flat_map(|member| {
         let followers = member.leading.map(|leading| leading.learners);
         followers.into_iter().flatten().chain(member.observers)
     });
@@ -52,24 +52,24 @@ fn packets(net: &Net) -> [Vec<(String, Sum)>; 2] {
     };
     let figures = links.filter_map(|learner| {
         let link = ensemble.quorum.link(learner.link)?;
-        Some((learner.server?.to_string(), link.figures()))
+        Some((learner.server?.to_string(), link.metrics()))
     });
     let of_each = figures.map(|(server, figures)| {
-        let [waiting, ms] = [&figures.waiting, &figures.ms].map(Sum::of);
+        let [waiting, ms] = [&figures.waiting, &figures.ms].map(Sum::from_summary);
         ((server.clone(), waiting), (server, ms))
     });
     let (waiting, ms) = of_each.unzip();
     [waiting, ms]
 }
 
-fn acks(peer: &Peer) -> Vec<(String, Sum)> {
+fn ack_latencies(peer: &Peer) -> Vec<(String, Sum)> {
     let all = peer.leader().map(Leader::ack_ms).into_iter().flatten();
-    all.map(|(server, ms)| (server.to_string(), Sum::of(ms)))
+    all.map(|(server, ms)| (server.to_string(), Sum::from_summary(ms)))
         .collect()
 }
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn by_key((server, sum): &(String, Sum), ranks: &[(usize, f64)]) -> Metric {
+fn keyed_summary((server, sum): &(String, Sum), ranks: &[(usize, f64)]) -> Metric {
     let ranks = sum.quantiles(ranks);
     Metric::summary(sum.count, sum.sum as f64, &ranks).with_label("key", server)
 }
@@ -118,8 +118,8 @@ pub struct Figures {
 }
 
 impl Figures {
-    pub fn of(net: &Net) -> Self {
-        let core = net.core.with(|server| {
+    pub fn collect(net: &Net) -> Self {
+        let core = net.core.with_server(|server| {
             let tree = server.database().tree();
             CoreFigures {
                 stats: server.stats().clone(),
@@ -131,19 +131,19 @@ impl Figures {
                 digest_mismatches: server.database().digest_mismatches(),
                 proposals: server.outstanding_proposals(),
                 drop_chance: server.connection_drop_chance(),
-                namespaces: NamespaceFigures::of(server),
+                namespaces: NamespaceFigures::collect(server),
             }
         });
-        let mut member = Member::of(net).map_or_else(Vec::new, |member| member.gauges(net));
+        let mut member = Member::collect(net).map_or_else(Vec::new, |member| member.gauges(net));
         let for_clients = net.secure.as_ref().and_then(Secure::days_left);
         let ensemble = net.core.ensemble();
         let for_servers = ensemble.and_then(|ensemble| ensemble.quorum.certificate_days_left());
         let days_left = for_clients.into_iter().chain(for_servers).min();
         member.extend(days_left.map(|days| ("tls_certificate_days_left", Value::Int(days))));
         Self {
-            server: ServerStats::of(net),
+            server: ServerStats::collect(net),
             core: core.unwrap_or_default(),
-            log: net.log.figures().clone(),
+            log: net.log.metrics().clone(),
             disk_space: net.log.disk_space(),
             rejected: net.admission.rejected.get(),
             sessionless_expired: net.counters.sessionless_expired.get(),
@@ -156,19 +156,22 @@ impl Figures {
             open_files: environment::open_file_count(),
             max_files: net.open_files.soft,
             startup: net.startup,
-            snapshot_rate_limit: net.snapshot_rate_limit.figures(),
+            snapshot_rate_limit: net.snapshot_rate_limit.metrics(),
             packets: packets(net),
-            ack_ms: net.core.with_peer(|peer| acks(peer)).unwrap_or_default(),
+            ack_ms: net
+                .core
+                .with_peer(|peer| ack_latencies(peer))
+                .unwrap_or_default(),
             member,
             elections: match net.core.ensemble() {
-                Some(ensemble) => ensemble.figures().clone(),
+                Some(ensemble) => ensemble.metrics().clone(),
                 None => ElectionFigures::default(),
             },
             observer_masters: net.config.ensemble.observer_port.is_some(),
         }
     }
 
-    pub(super) fn values(&self, out: &mut Vec<(String, Value)>) {
+    pub(super) fn append_values(&self, out: &mut Vec<(String, Value)>) {
         for name in GAUGES {
             out.push((name.to_owned(), self.gauge(name)));
         }
@@ -178,18 +181,18 @@ impl Figures {
             out.push((name.to_owned(), int(self.counter(name))));
         }
         for name in BASIC {
-            self.sum(name).values(name, false, out);
+            self.sum(name).append_values(name, false, out);
         }
         for name in ADVANCED {
-            self.sum(name).values(name, true, out);
+            self.sum(name).append_values(name, true, out);
         }
         for name in BY_SERVER {
             for (server, sum) in self.by_server(name) {
                 let ranks = name != "learner_handler_qp_size";
-                sum.values(&format!("{server}_{name}"), ranks, out);
+                sum.append_values(&format!("{server}_{name}"), ranks, out);
             }
         }
-        self.core.namespaces.values(out);
+        self.core.namespaces.append_values(out);
     }
 
     #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
@@ -219,7 +222,7 @@ impl Figures {
                 _ => ADVANCED_RANKS,
             };
             let all = self.by_server(name).iter();
-            let all = all.map(|of| by_key(of, ranks)).collect();
+            let all = all.map(|of| keyed_summary(of, ranks)).collect();
             MetricFamily::with_metrics(name, name, MetricType::Summary, all)
         });
         gauges
@@ -271,11 +274,11 @@ impl Figures {
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.server.mode == Mode::Leading
     }
 
-    fn learns(&self) -> bool {
+    fn is_learner(&self) -> bool {
         matches!(self.server.mode, Mode::Following | Mode::Observing)
     }
 
@@ -321,11 +324,11 @@ impl Figures {
             "restore_error_count" => self.snapshot_rate_limit.restore_errors,
             "restore_rate_limited_count" => self.snapshot_rate_limit.restores_limited,
             "connection_request_count" => stats.connection_requests,
-            "proposal_count" if self.leads() => stats.proposed,
-            "commit_count" if self.leads() => stats.committed,
+            "proposal_count" if self.is_leader() => stats.proposed,
+            "commit_count" if self.is_leader() => stats.committed,
             "request_commit_queued" => stats.committed,
             "learner_proposal_received_count" => stats.proposals_received,
-            "learner_commit_received_count" if !self.leads() => stats.committed,
+            "learner_commit_received_count" if !self.is_leader() => stats.committed,
             "revalidate_count" => stats.revalidations,
             "snap_count" => stats.snapshots + self.elections.snaps,
             "stale_sessions_expired" => stats.sessions_expired,
@@ -333,7 +336,7 @@ impl Figures {
             "diff_count" => self.elections.diffs,
             "quit_leading_due_to_disloyal_voter" => self.elections.disloyal_voters,
             _ => match name.strip_prefix("op_count_") {
-                Some(kind) => stats.ops.of(kind),
+                Some(kind) => stats.ops.count_of(kind),
                 None => 0,
             },
         }
@@ -342,57 +345,63 @@ impl Figures {
     fn sum(&self, name: &str) -> Sum {
         let stats = &self.core.stats;
         match name {
-            "fsynctime" | "sync_process_time" => Sum::of(&self.log.fsync_ms),
-            "sync_processor_batch_size" => Sum::of(&self.log.batch_size),
-            "sync_processor_queue_flush_time_ms" => Sum::of(&self.log.fsync_ms),
-            "sync_processor_queue_time_ms" => Sum::of(&self.log.queue_ms),
-            "sync_processor_queue_and_flush_time_ms" => Sum::of(&self.log.queue_and_flush_ms),
-            "prep_process_time" | "proposal_process_time" => Sum::of_us(&stats.work.prepared),
-            "close_session_prep_time" => Sum::of_us(&stats.work.closings),
-            "request_throttle_queue_time_ms" => Sum::of_us(&stats.work.throttled),
-            "restore_time" => Sum::of(&self.snapshot_rate_limit.restore_ms),
-            "proposal_latency" => Sum::of(&stats.proposal_ms),
-            "proposal_ack_creation_latency" => Sum::of(&stats.logged_ms),
+            "fsynctime" | "sync_process_time" => Sum::from_summary(&self.log.fsync_ms),
+            "sync_processor_batch_size" => Sum::from_summary(&self.log.batch_size),
+            "sync_processor_queue_flush_time_ms" => Sum::from_summary(&self.log.fsync_ms),
+            "sync_processor_queue_time_ms" => Sum::from_summary(&self.log.queue_ms),
+            "sync_processor_queue_and_flush_time_ms" => {
+                Sum::from_summary(&self.log.queue_and_flush_ms)
+            }
+            "prep_process_time" | "proposal_process_time" => Sum::from_micros(&stats.work.prepared),
+            "close_session_prep_time" => Sum::from_micros(&stats.work.closings),
+            "request_throttle_queue_time_ms" => Sum::from_micros(&stats.work.throttled),
+            "restore_time" => Sum::from_summary(&self.snapshot_rate_limit.restore_ms),
+            "proposal_latency" => Sum::from_summary(&stats.proposal_ms),
+            "proposal_ack_creation_latency" => Sum::from_summary(&stats.logged_ms),
             // A transaction is applied when its quorum, or its commit, is there.
-            "propagation_latency" => Sum::of(&stats.applied_ms),
-            "quorum_ack_latency" if self.leads() => Sum::of(&stats.applied_ms),
-            "commit_propagation_latency" if self.learns() => Sum::of(&stats.applied_ms),
-            "learner_request_processor_queue_size" => Sum::of_sums(&stats.forwards_waiting),
+            "propagation_latency" => Sum::from_summary(&stats.applied_ms),
+            "quorum_ack_latency" if self.is_leader() => Sum::from_summary(&stats.applied_ms),
+            "commit_propagation_latency" if self.is_learner() => {
+                Sum::from_summary(&stats.applied_ms)
+            }
+            "learner_request_processor_queue_size" => Sum::from_sums(&stats.forwards_waiting),
             // What waits is taken as one batch.
-            "sync_processor_queue_size" => Sum::of(&self.log.batch_size),
-            "follower_sync_time" => Sum::of(&self.elections.follower_sync_ms),
-            "observer_sync_time" => Sum::of(&self.elections.observer_sync_ms),
-            "inflight_diff_count" => Sum::of_sums(&self.elections.diffs_in_flight),
-            "inflight_snap_count" => Sum::of_sums(&self.elections.snaps_in_flight),
-            "snapshottime" => Sum::of(&self.log.snapshot_ms),
+            "sync_processor_queue_size" => Sum::from_summary(&self.log.batch_size),
+            "follower_sync_time" => Sum::from_summary(&self.elections.follower_sync_ms),
+            "observer_sync_time" => Sum::from_summary(&self.elections.observer_sync_ms),
+            "inflight_diff_count" => Sum::from_sums(&self.elections.diffs_in_flight),
+            "inflight_snap_count" => Sum::from_sums(&self.elections.snaps_in_flight),
+            "snapshottime" => Sum::from_summary(&self.log.snapshot_ms),
             // The call that brings a proposal or a commit also sends it to the observers: nothing is waited
             // for.
             "om_proposal_process_time_ms" if self.may_serve_observers() => {
-                Sum::of_nothing(stats.proposals_received)
+                Sum::zeros(stats.proposals_received)
             }
             "om_commit_process_time_ms" if self.may_serve_observers() => {
-                Sum::of_nothing(stats.committed)
+                Sum::zeros(stats.committed)
             }
-            "readlatency" => Sum::of_latency(&stats.read_latency),
-            "updatelatency" => Sum::of_latency(&stats.update_latency),
-            "socket_closing_time" => Sum::of(&self.elections.closing_ms),
-            "election_time" => Sum::of(&self.elections.election_ms),
-            "unavailable_time" => Sum::of(&self.elections.unavailable_ms),
-            "leader_unavailable_time" => Sum::of(&self.elections.leader_unavailable_ms),
-            "dbinittime" => Sum::once(self.startup.load_ms),
-            "startup_snap_load_time" => Sum::once(self.startup.snapshot_ms),
-            "startup_txns_loaded" if self.startup.replayed > 0 => Sum::once(self.startup.replayed),
+            "readlatency" => Sum::from_latency(&stats.read_latency),
+            "updatelatency" => Sum::from_latency(&stats.update_latency),
+            "socket_closing_time" => Sum::from_summary(&self.elections.closing_ms),
+            "election_time" => Sum::from_summary(&self.elections.election_ms),
+            "unavailable_time" => Sum::from_summary(&self.elections.unavailable_ms),
+            "leader_unavailable_time" => Sum::from_summary(&self.elections.leader_unavailable_ms),
+            "dbinittime" => Sum::single(self.startup.load_ms),
+            "startup_snap_load_time" => Sum::single(self.startup.snapshot_ms),
+            "startup_txns_loaded" if self.startup.replayed > 0 => {
+                Sum::single(self.startup.replayed)
+            }
             "startup_txns_load_time" if self.startup.replayed > 0 => {
-                Sum::once(self.startup.replay_ms)
+                Sum::single(self.startup.replay_ms)
             }
-            "connection_token_deficit" => Sum::of_sums(&stats.token_deficit),
-            "node_created_watch_count" => Sum::total(stats.node_created_watches),
-            "node_deleted_watch_count" => Sum::total(stats.node_deleted_watches),
-            "node_changed_watch_count" => Sum::total(stats.node_changed_watches),
-            "node_children_watch_count" => Sum::total(stats.node_children_watches),
+            "connection_token_deficit" => Sum::from_sums(&stats.token_deficit),
+            "node_created_watch_count" => Sum::from_count(stats.node_created_watches),
+            "node_deleted_watch_count" => Sum::from_count(stats.node_deleted_watches),
+            "node_changed_watch_count" => Sum::from_count(stats.node_changed_watches),
+            "node_children_watch_count" => Sum::from_count(stats.node_children_watches),
             // A request is prepared by the call that brings it: it waits in no queue.
-            "prep_processor_queue_time_ms" | "prep_processor_queue_size" if !self.learns() => {
-                Sum::of_nothing(stats.work.prepared.count())
+            "prep_processor_queue_time_ms" | "prep_processor_queue_size" if !self.is_learner() => {
+                Sum::zeros(stats.work.prepared.count())
             }
             name if self.server.mode != Mode::Standalone => self.commit_processor(name),
             _ => Sum::default(),
@@ -407,33 +416,33 @@ impl Figures {
         match name {
             // A commit is carried out by the call that brings it.
             // To a leader all are its own, those of learners' clients too.
-            "local_write_committed_time_ms" if self.leads() => Sum::of_nothing(stats.committed),
-            "local_write_committed_time_ms" => Sum::of_nothing(own),
-            "server_write_committed_time_ms" if self.learns() => {
-                Sum::of_nothing(stats.committed.saturating_sub(own))
+            "local_write_committed_time_ms" if self.is_leader() => Sum::zeros(stats.committed),
+            "local_write_committed_time_ms" => Sum::zeros(own),
+            "server_write_committed_time_ms" if self.is_learner() => {
+                Sum::zeros(stats.committed.saturating_sub(own))
             }
-            "commit_process_time" => Sum::of_us(&stats.work.batches),
-            "read_final_proc_time_ms" => Sum::of_us(&stats.work.reads),
+            "commit_process_time" => Sum::from_micros(&stats.work.batches),
+            "read_final_proc_time_ms" => Sum::from_micros(&stats.work.reads),
             // In Java a batch is one transaction by default.
             "write_final_proc_time_ms" | "write_batch_time_in_commit_processor" => {
-                Sum::of_us(&stats.work.writes)
+                Sum::from_micros(&stats.work.writes)
             }
             // Nobody else works while a transaction is applied.
             "time_waiting_empty_pool_in_commit_processor_read_ms" => {
-                Sum::of_nothing(stats.work.writes.count())
+                Sum::zeros(stats.work.writes.count())
             }
-            "write_commitproc_time_ms" => Sum::of_latency(&stats.update_latency),
-            "read_commitproc_time_ms" => Sum::of_latency(&stats.read_latency),
-            "requests_in_session_queue" => Sum::of_sums(&turns.queued),
-            "pending_session_queue_size" => Sum::of_sums(&turns.connections),
-            "reads_after_write_in_session_queue" => Sum::of_sums(&turns.reads_behind_write),
-            "session_queues_drained" => Sum::of_sums(&turns.released),
-            "reads_issued_from_session_queue" => Sum::of_sums(&turns.reads_released),
-            "read_commit_proc_req_queued" => Sum::of_sums(&turns.reads_waiting),
-            "write_commit_proc_req_queued" => Sum::of_sums(&turns.writes_waiting),
-            "read_commit_proc_issued" => Sum::of_sums(&turns.reads),
+            "write_commitproc_time_ms" => Sum::from_latency(&stats.update_latency),
+            "read_commitproc_time_ms" => Sum::from_latency(&stats.read_latency),
+            "requests_in_session_queue" => Sum::from_sums(&turns.queued),
+            "pending_session_queue_size" => Sum::from_sums(&turns.connections),
+            "reads_after_write_in_session_queue" => Sum::from_sums(&turns.reads_behind_write),
+            "session_queues_drained" => Sum::from_sums(&turns.released),
+            "reads_issued_from_session_queue" => Sum::from_sums(&turns.reads_released),
+            "read_commit_proc_req_queued" => Sum::from_sums(&turns.reads_waiting),
+            "write_commit_proc_req_queued" => Sum::from_sums(&turns.writes_waiting),
+            "read_commit_proc_issued" => Sum::from_sums(&turns.reads),
             "commit_commit_proc_req_queued" | "write_commit_proc_issued" => {
-                Sum::of_sums(&turns.commits)
+                Sum::from_sums(&turns.commits)
             }
             _ => Sum::default(),
         }
@@ -451,7 +460,7 @@ impl Sum {
         ranks.iter().map(|(at, rank)| (*rank, value(*at))).collect()
     }
 
-    pub(super) fn of(summary: &Summary) -> Self {
+    pub(super) fn from_summary(summary: &Summary) -> Self {
         Self {
             count: summary.count(),
             sum: summary.sum(),
@@ -461,7 +470,7 @@ impl Sum {
         }
     }
 
-    fn of_sums(sums: &Sums) -> Self {
+    fn from_sums(sums: &Sums) -> Self {
         Self {
             count: sums.count,
             sum: sums.sum,
@@ -471,12 +480,12 @@ impl Sum {
         }
     }
 
-    fn of_latency(latency: &Latency) -> Self {
-        Self::of_us(latency.summary())
+    fn from_latency(latency: &Latency) -> Self {
+        Self::from_micros(latency.summary())
     }
 
     /// Microseconds, shown as milliseconds.
-    fn of_us(us: &Summary) -> Self {
+    fn from_micros(us: &Summary) -> Self {
         Self {
             count: us.count(),
             sum: us.sum() / 1000,
@@ -487,7 +496,7 @@ impl Sum {
     }
 
     /// So many zeros.
-    fn of_nothing(count: u64) -> Self {
+    fn zeros(count: u64) -> Self {
         Self {
             count,
             ..Self::default()
@@ -495,7 +504,7 @@ impl Sum {
     }
 
     /// One event with this value.
-    fn once(value: u64) -> Self {
+    fn single(value: u64) -> Self {
         Self {
             count: 1,
             sum: value,
@@ -506,7 +515,7 @@ impl Sum {
     }
 
     /// Events of which only their number is known.
-    fn total(count: u64) -> Self {
+    fn from_count(count: u64) -> Self {
         Self {
             count,
             sum: count,
@@ -516,11 +525,11 @@ impl Sum {
         }
     }
 
-    pub(super) fn values(&self, name: &str, ranks: bool, out: &mut Vec<(String, Value)>) {
+    pub(super) fn append_values(&self, name: &str, ranks: bool, out: &mut Vec<(String, Value)>) {
         #[allow(clippy::cast_precision_loss, reason = "an average is a fraction")]
         let avg = match self.count {
             0 => 0.0,
-            count => four_digits(self.sum as f64 / count as f64),
+            count => round_to_four_digits(self.sum as f64 / count as f64),
         };
         out.push((format!("avg_{name}"), Value::Real(avg)));
         for (what, value) in [

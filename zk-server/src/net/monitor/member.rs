@@ -26,8 +26,8 @@ pub struct Member {
 impl Member {
     /// `None` for a server that is alone, and for one that is cut off and serves read-only clients
     /// (Java: `ReadOnlyZooKeeperServer` knows nothing of its ensemble).
-    pub fn of(net: &Net) -> Option<Self> {
-        if net.core.with(|server| server.mode()) == Some(Mode::ReadOnly) {
+    pub fn collect(net: &Net) -> Option<Self> {
+        if net.core.with_server(|server| server.mode()) == Some(Mode::ReadOnly) {
             return None;
         }
         net.core.with_peer(|peer| Self {

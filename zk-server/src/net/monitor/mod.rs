@@ -33,7 +33,7 @@ pub enum Value {
 }
 
 /// Names and values as `mntr` prints them, without its `zk_`.
-pub fn values(net: &Net) -> Vec<(String, Value)> {
+pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
     let mut values = vec![
         (
             "version".to_owned(),
@@ -44,7 +44,7 @@ pub fn values(net: &Net) -> Vec<(String, Value)> {
             Value::Text(mode(net).name().to_owned()),
         ),
     ];
-    if let Some(member) = Member::of(net) {
+    if let Some(member) = Member::collect(net) {
         let state = Value::Text(member.state());
         values.push(("peer_state".to_owned(), state));
         if member.status.state == PeerState::Observing {
@@ -55,20 +55,22 @@ pub fn values(net: &Net) -> Vec<(String, Value)> {
     if net.config.metrics.prometheus {
         // Java's mntr shows what the provider keeps, as that names it.
         for family in families(net) {
-            samples(&family, &mut values);
+            append_samples(&family, &mut values);
         }
     } else if !net.config.metrics.off {
-        Figures::of(net).values(&mut values);
+        Figures::collect(net).append_values(&mut values);
     }
     values
 }
 
 fn mode(net: &Net) -> Mode {
-    net.core.with(|server| server.mode()).unwrap_or_default()
+    net.core
+        .with_server(|server| server.mode())
+        .unwrap_or_default()
 }
 
 /// Returns the metrics for Prometheus, with counters under their names of 3.9 and 3.10.
-pub fn exported(net: &Net) -> Vec<MetricFamily> {
+pub fn prometheus_families(net: &Net) -> Vec<MetricFamily> {
     let mut all = families(net);
     let counters = all
         .iter()
@@ -88,7 +90,7 @@ fn with_name_of_3_10(counter: &MetricFamily) -> MetricFamily {
 }
 
 fn families(net: &Net) -> Vec<MetricFamily> {
-    let mut families = Figures::of(net).families();
+    let mut families = Figures::collect(net).families();
     if net.config.metrics.export_process {
         service_common::process::export_metrics(&mut families);
     }
@@ -98,7 +100,7 @@ fn families(net: &Net) -> Vec<MetricFamily> {
 /// Every sample of a family under its name with labels (Java:
 /// `PrometheusMetricsProvider.buildKeyForDump`).
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
+fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
     let name = family.name.as_deref().unwrap_or_default();
     for metric in &family.metric {
         let labels: Vec<String> = metric
@@ -115,7 +117,7 @@ fn samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
             .collect();
         let mut put = |suffix: &str, rank: Option<f64>, value: f64| {
             let mut labels = labels.clone();
-            labels.extend(rank.map(|rank| format!("quantile=\"{}\"", java_double(rank))));
+            labels.extend(rank.map(|rank| format!("quantile=\"{}\"", format_java_double(rank))));
             let labels = match labels.is_empty() {
                 true => String::new(),
                 false => format!("{{{}}}", labels.join(",")),
@@ -143,16 +145,16 @@ fn samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
 
 /// `srst`
 pub fn reset(net: &Net) {
-    net.core.with(Server::reset_stats);
+    net.core.with_server(Server::reset_stats);
     net.counters.reset();
     if let Some(secure) = &net.secure {
         secure.reset();
     }
     net.admission.rejected.reset();
     net.snapshot_rate_limit.reset();
-    net.log.figures().reset();
+    net.log.metrics().reset();
     if let Some(ensemble) = net.core.ensemble() {
-        ensemble.figures().reset();
+        ensemble.metrics().reset();
     }
 }
 
@@ -179,14 +181,15 @@ pub struct ServerStats {
 }
 
 impl ServerStats {
-    pub fn of(net: &Net) -> Self {
+    pub fn collect(net: &Net) -> Self {
         let now = net.core.now();
         let connections = net.core.connection_count();
-        let proposal_sizes = Member::of(net).and_then(|member| member.proposal_sizes());
+        let proposal_sizes = Member::collect(net).and_then(|member| member.proposal_sizes());
         net.core
-            .with(|server| {
+            .with_server(|server| {
                 let stats = server.stats();
-                let (min_latency, avg_latency, max_latency) = latencies(stats.latency.summary());
+                let (min_latency, avg_latency, max_latency) =
+                    min_avg_max_ms(stats.latency.summary());
                 Self {
                     mode: server.mode(),
                     proposal_sizes,
@@ -229,7 +232,7 @@ pub struct ConnLatency {
 }
 
 impl ConnLatency {
-    pub fn of(stats: &ConnStats) -> Self {
+    pub fn from_stats(stats: &ConnStats) -> Self {
         Self {
             last: stats.last_latency_us / 1000,
             min: stats.min_latency_us / 1000,
@@ -255,7 +258,7 @@ pub struct Conf {
 }
 
 impl Conf {
-    pub fn of(net: &Net) -> Self {
+    pub fn collect(net: &Net) -> Self {
         let config = &net.config;
         let client = config.client.as_ref();
         Self {
@@ -284,7 +287,7 @@ fn version_dir(dir: &Path) -> String {
 /// Bytes in the folders of snapshots and of the log. A disk that hangs must not stop who serves clients.
 pub fn dir_sizes(net: &Net) -> (u64, u64) {
     let size = |dir: &Path| size_of(&dir.join(crate::store::facade::VERSION_DIR), 0);
-    deferred_flush::block(|| (size(&net.config.data_dir), size(&net.config.data_log_dir)))
+    deferred_flush::flush_and_block(|| (size(&net.config.data_dir), size(&net.config.data_log_dir)))
 }
 
 fn size_of(dir: &Path, depth: u32) -> u64 {
@@ -302,31 +305,29 @@ fn size_of(dir: &Path, depth: u32) -> u64 {
 /// zxid and digest, oldest first (Java: `DataTree.getDigestLog`). Java notes one at every 128th
 /// transaction.
 pub fn digest_log(net: &Net) -> Vec<(i64, i64)> {
-    let digests = net.core.with(|server| server.database().digest_log());
+    let digests = net
+        .core
+        .with_server(|server| server.database().digest_log());
     digests.unwrap_or_default()
 }
 
 /// Least, average and largest of microseconds, in milliseconds. Only the average has a fraction, as in Java: the largest is
 /// rounded up, for it is not below the average.
-fn latencies(us: &Summary) -> (u64, f64, u64) {
-    (
-        us.min() / 1000,
-        milliseconds(us.avg()),
-        us.max().div_ceil(1000),
-    )
+fn min_avg_max_ms(us: &Summary) -> (u64, f64, u64) {
+    (us.min() / 1000, us_to_ms(us.avg()), us.max().div_ceil(1000))
 }
 
 /// Microseconds as milliseconds with four digits, as Java rounds its averages.
-fn milliseconds(us: f64) -> f64 {
-    four_digits(us / 1000.0)
+fn us_to_ms(us: f64) -> f64 {
+    round_to_four_digits(us / 1000.0)
 }
 
-fn four_digits(value: f64) -> f64 {
+fn round_to_four_digits(value: f64) -> f64 {
     (value * 10_000.0).round() / 10_000.0
 }
 
 /// `Double.toString` for the numbers that occur here.
-pub fn java_double(value: f64) -> String {
+pub fn format_java_double(value: f64) -> String {
     if value.abs() < 1e7 {
         return format!("{value:?}");
     }
@@ -351,18 +352,18 @@ mod tests {
             (12_345_678.0, "1.2345678E7"),
             (10_000_000.0, "1.0E7"),
         ] {
-            assert_eq!(java_double(value), text);
+            assert_eq!(format_java_double(value), text);
         }
-        assert!((four_digits(1.234_56) - 1.2346).abs() < 1e-9);
+        assert!((round_to_four_digits(1.234_56) - 1.2346).abs() < 1e-9);
     }
 
     #[test]
     fn no_average_is_above_the_maximum() {
         let mut us = Summary::default();
-        assert_eq!(latencies(&us), (0, 0.0, 0));
+        assert_eq!(min_avg_max_ms(&us), (0, 0.0, 0));
         us.record(400);
-        assert_eq!(latencies(&us), (0, 0.4, 1));
+        assert_eq!(min_avg_max_ms(&us), (0, 0.4, 1));
         us.record(2000);
-        assert_eq!(latencies(&us), (0, 1.2, 2));
+        assert_eq!(min_avg_max_ms(&us), (0, 1.2, 2));
     }
 }

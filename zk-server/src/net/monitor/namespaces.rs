@@ -7,7 +7,7 @@ use proto::telemetry::{Metric, MetricFamily, MetricType};
 use service_common::metrics::Summary;
 
 use crate::core::Server;
-use crate::core::namespaces::top;
+use crate::core::namespaces::first_segment;
 
 use super::Value;
 use super::figures::{Sum, int};
@@ -51,10 +51,12 @@ const SUMS: [Named<Traffic, Option<Sum>>; 2] = [
 ];
 
 impl NamespaceFigures {
-    pub(super) fn of(server: &Server) -> Self {
+    pub(super) fn collect(server: &Server) -> Self {
         let mut quotas: BTreeMap<String, Quota> = BTreeMap::new();
         for (path, limits, usage) in server.database().tree().all_quotas() {
-            let Some(name) = top(path) else { continue };
+            let Some(name) = first_segment(path) else {
+                continue;
+            };
             let hard_or = |hard: i64, soft: i64| if hard > -1 { hard } else { soft };
             let quota = quotas.entry(name.to_owned()).or_default();
             let add = |sum: &mut i64, more| *sum = sum.wrapping_add(more);
@@ -65,7 +67,7 @@ impl NamespaceFigures {
             add(&mut quota.bytes_usage, usage.bytes());
         }
         let traffic = server.stats().namespaces.sorted().into_iter();
-        let sum = |summary: &Option<Summary>| summary.as_ref().map(Sum::of);
+        let sum = |summary: &Option<Summary>| summary.as_ref().map(Sum::from_summary);
         let traffic = traffic.map(|(name, namespace)| Traffic {
             name: name.to_owned(),
             writes: sum(&namespace.writes),
@@ -78,24 +80,24 @@ impl NamespaceFigures {
         }
     }
 
-    fn exceeded(&self) -> impl Iterator<Item = (&str, u64)> {
+    fn quota_exceeded_counts(&self) -> impl Iterator<Item = (&str, u64)> {
         let all = self.traffic.iter();
         all.filter_map(|t| Some((&*t.name, t.quota_exceeded?)))
     }
 
-    pub(super) fn values(&self, out: &mut Vec<(String, Value)>) {
+    pub(super) fn append_values(&self, out: &mut Vec<(String, Value)>) {
         for (metric, value) in GAUGES {
             for (name, quota) in &self.quotas {
                 out.push((format!("{name}_{metric}"), Value::Int(value(quota))));
             }
         }
-        for (name, times) in self.exceeded() {
+        for (name, times) in self.quota_exceeded_counts() {
             out.push((format!("{name}_{EXCEEDED}"), int(times)));
         }
         for (metric, sum) in SUMS {
             for traffic in &self.traffic {
                 if let Some(sum) = sum(traffic) {
-                    sum.values(&format!("{}_{metric}", traffic.name), false, out);
+                    sum.append_values(&format!("{}_{metric}", traffic.name), false, out);
                 }
             }
         }
@@ -110,7 +112,7 @@ impl NamespaceFigures {
             let all = all.map(|(name, q)| Metric::gauge(value(q) as f64).with_label("key", name));
             families.push(family(metric, MetricType::Gauge, all.collect()));
         }
-        let all = self.exceeded();
+        let all = self.quota_exceeded_counts();
         let all = all.map(|(name, times)| Metric::counter(times as f64).with_label("key", name));
         families.push(family(EXCEEDED, MetricType::Counter, all.collect()));
         for (metric, sum) in SUMS {

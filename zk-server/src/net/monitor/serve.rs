@@ -70,7 +70,7 @@ async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Http
             let net = net.clone();
             async move {
                 match request.path.as_str() {
-                    "/metrics" => Response::metrics(&request, super::exported(&net)),
+                    "/metrics" => Response::metrics(&request, super::prometheus_families(&net)),
                     _ => Response::not_found(),
                 }
             }

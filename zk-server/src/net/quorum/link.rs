@@ -118,12 +118,12 @@ impl Link {
     }
 
     /// Puts a packet behind those that wait. [`Self::flush`] writes it.
-    pub fn queue(&self, packet: &QuorumPacket) {
+    pub fn queue_packet(&self, packet: &QuorumPacket) {
         let mut out = self.out();
         if out.broken.is_some() || out.closing {
             return;
         }
-        out.came();
+        out.record_queued();
         let before = out.tail.len();
         match &packet.data {
             Some(data) if data.len() >= SHARED => {
@@ -141,7 +141,7 @@ impl Link {
         }
         if out.bytes > GIVE_UP {
             let why = format!("it does not read, {} bytes wait for it", out.bytes);
-            out.break_off(why);
+            out.abort(why);
             self.wake.notify_one();
         }
     }
@@ -159,7 +159,7 @@ impl Link {
         self.wake.notify_one();
     }
 
-    pub fn take_receive(&self) -> Option<i64> {
+    pub fn take_snapshot_request(&self) -> Option<i64> {
         self.out().receive.take()
     }
 
@@ -180,12 +180,12 @@ impl Link {
         out.closing || out.broken.is_some()
     }
 
-    pub fn figures(&self) -> LinkFigures {
+    pub fn metrics(&self) -> LinkFigures {
         self.out().figures.clone()
     }
 
     /// Bytes that wait to be written.
-    pub fn waiting(&self) -> usize {
+    pub fn queued_bytes(&self) -> usize {
         self.out().bytes
     }
 
@@ -193,7 +193,7 @@ impl Link {
     pub fn flush(&self) {
         let mut out = self.out();
         if !out.blocked {
-            self.write_out(&mut out);
+            self.write_queued(&mut out);
         }
     }
 
@@ -201,10 +201,10 @@ impl Link {
     pub fn flush_more(&self) {
         let mut out = self.out();
         out.blocked = false;
-        self.write_out(&mut out);
+        self.write_queued(&mut out);
     }
 
-    pub fn todo(&self) -> Todo {
+    pub fn next_action(&self) -> Todo {
         let mut out = self.out();
         if let Some(why) = &out.broken {
             return Todo::Close(Some(why.clone()));
@@ -224,7 +224,7 @@ impl Link {
         }
     }
 
-    fn write_out(&self, out: &mut Outbox) {
+    fn write_queued(&self, out: &mut Outbox) {
         let Some(socket) = self.write.get() else {
             out.blocked = true;
             return;
@@ -252,11 +252,11 @@ impl Link {
                     out.blocked = true;
                     self.wake.notify_one();
                 }
-                out.left();
+                out.record_drained();
                 return;
             }
             match socket.try_write_vectored(&slices[..count]) {
-                Ok(n) => out.advance(n),
+                Ok(n) => out.consume_written(n),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     out.blocked = true;
                     self.wake.notify_one();
@@ -264,7 +264,7 @@ impl Link {
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => {
-                    out.break_off(format!("cannot write: {error}"));
+                    out.abort(format!("cannot write: {error}"));
                     self.wake.notify_one();
                     return;
                 }
@@ -274,7 +274,7 @@ impl Link {
 }
 
 impl Outbox {
-    fn came(&mut self) {
+    fn record_queued(&mut self) {
         self.figures.waiting.record(self.packets);
         self.packets += 1;
         if self.since.is_none() {
@@ -283,7 +283,7 @@ impl Outbox {
     }
 
     /// All that waited is written, or waits behind a snapshot.
-    fn left(&mut self) {
+    fn record_drained(&mut self) {
         if let (true, Some(since)) = (self.items.is_empty(), self.since) {
             let ms = since.elapsed().as_millis();
             self.figures
@@ -315,7 +315,7 @@ impl Outbox {
         }
     }
 
-    fn advance(&mut self, mut written: usize) {
+    fn consume_written(&mut self, mut written: usize) {
         self.bytes = self.bytes.saturating_sub(written);
         while let Some(Item::Bytes(first)) = self.items.front_mut() {
             if written < first.len() {
@@ -327,7 +327,7 @@ impl Outbox {
         }
     }
 
-    fn break_off(&mut self, why: String) {
+    fn abort(&mut self, why: String) {
         self.broken = Some(why);
         self.items.clear();
         self.tail.clear();

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::link::{Link, Todo};
-use super::{QuorumNet, QuorumNetSettings, dial, prepare};
+use super::{QuorumNet, QuorumNetSettings, dial, set_socket_options};
 use crate::ids::Zxid;
 use crate::image::Image;
 use crate::net::pending_handshakes::Place;
@@ -42,7 +42,7 @@ const PIECES: usize = 4;
 type End = Result<(), String>;
 
 /// A link that this server opens.
-pub(super) async fn dialled(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, port: Port) {
+pub(super) async fn run_outgoing(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, port: Port) {
     let Some(core) = net.core() else { return };
     let addresses = net.server(server);
     let addresses = addresses.map_or_else(Vec::new, |server| net.addresses(&server, port));
@@ -53,7 +53,7 @@ pub(super) async fn dialled(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, p
     let connecting = dial::connect(addresses, settings.connect_timeout, settings.tls.clone());
     let connected = tokio::select! {
         connected = connecting => connected,
-        () = closed(&link) => Err(String::new()),
+        () = wait_until_closed(&link) => Err(String::new()),
     };
     let end = match connected {
         Ok(mut stream) => {
@@ -63,11 +63,11 @@ pub(super) async fn dialled(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, p
             }
             let socket = stream.socket();
             let peer = socket.peer_addr().map_or(String::new(), |a| a.to_string());
-            prepare(socket, settings.dialled_nodelay, settings.keep_alive);
+            set_socket_options(socket, settings.dialled_nodelay, settings.keep_alive);
             let mut buf = BytesMut::new();
             let (read, write) = stream.into_halves(&mut buf);
             link.open(write);
-            core.peer(PeerInput::Connected { link: link.id });
+            core.handle_peer_input(PeerInput::Connected { link: link.id });
             let mut task = LinkTask::new(&net, &core, &link, read, peer, true);
             task.buf = buf;
             task.run().await
@@ -79,7 +79,7 @@ pub(super) async fn dialled(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, p
 
 /// A link that a learner has opened. The peer gets it with its first packet: until then it is anybody's
 /// connection, with a place among the pending handshakes.
-pub(super) async fn accepted(
+pub(super) async fn run_incoming(
     net: Arc<QuorumNet>,
     core: Arc<Core>,
     stream: TcpStream,
@@ -95,7 +95,7 @@ pub(super) async fn accepted(
         () = tokio::time::sleep(stall_timeout) => {
             Err(format!("it has not said who it is in {} ms (initLimit)", stall_timeout.as_millis()))
         }
-        () = place.evicted() => {
+        () = place.wait_for_eviction() => {
             Err("it has not said who it is, and its place is needed".to_owned())
         }
     };
@@ -105,7 +105,7 @@ pub(super) async fn accepted(
         Ok(None) => return,
         Err(why) => return core.warn_of_non_server(peer, &why),
     };
-    if crowded && !net.lists(&packet) {
+    if crowded && !net.is_from_member(&packet) {
         return core.warn_of_non_server(
             peer,
             "it stands in no configuration, and file descriptors are short",
@@ -114,14 +114,14 @@ pub(super) async fn accepted(
     let link = net.add(net.next_accepted());
     let (read, write) = stream.into_halves(&mut buf);
     link.open(write);
-    core.peer(PeerInput::Accepted {
+    core.handle_peer_input(PeerInput::Accepted {
         link: link.id,
         peer,
     });
-    core.packets(link.id, [packet]);
+    core.handle_packets(link.id, [packet]);
     let mut talk = LinkTask::new(&net, &core, &link, read, peer.to_string(), false);
     talk.buf = buf;
-    let end = match talk.packets() {
+    let end = match talk.deliver_packets() {
         Ok(()) => talk.run().await,
         end => end,
     };
@@ -135,10 +135,10 @@ async fn first_packet(
     stream: TcpStream,
     buf: &mut BytesMut,
 ) -> Result<Option<(Duplex, QuorumPacket)>, String> {
-    let Some(mut stream) = peer_tls::accepted(settings.tls.as_deref(), stream).await? else {
+    let Some(mut stream) = peer_tls::secure_incoming(settings.tls.as_deref(), stream).await? else {
         return Ok(None);
     };
-    peer_auth::admit(settings.auth.as_deref(), hosts, &mut stream, buf).await?;
+    peer_auth::accept_login(settings.auth.as_deref(), hosts, &mut stream, buf).await?;
     loop {
         match QuorumPacket::decode(buf, LONGEST_FIRST) {
             Ok(Some(packet)) => return Ok(Some((stream, packet))),
@@ -163,7 +163,7 @@ async fn first_packet(
     }
 }
 
-async fn closed(link: &Link) {
+async fn wait_until_closed(link: &Link) {
     while !link.is_ending() {
         link.wake.notified().await;
     }
@@ -171,17 +171,17 @@ async fn closed(link: &Link) {
 
 /// The peer has closed the link, or is notified that it is gone.
 fn finish(net: &QuorumNet, core: &Core, link: &Link, end: End) {
-    net.forget(link.id);
+    net.remove_link(link.id);
     if let Some(socket) = link.socket() {
         let begun = Instant::now();
         let _ = SockRef::from(socket.socket().as_ref()).shutdown(std::net::Shutdown::Both);
         if let Some(ensemble) = core.ensemble() {
             let ms = begun.elapsed().as_millis();
-            ensemble.figures().closing_ms.record(ms as u64);
+            ensemble.metrics().closing_ms.record(ms as u64);
         }
     }
     if let (Err(reason), false) = (end, link.is_closed()) {
-        core.peer(PeerInput::Gone {
+        core.handle_peer_input(PeerInput::Gone {
             link: link.id,
             reason,
         });
@@ -227,7 +227,7 @@ impl<'a> LinkTask<'a> {
 
     async fn run(mut self) -> End {
         loop {
-            let write = match self.link.todo() {
+            let write = match self.link.next_action() {
                 Todo::Close(None) => return Ok(()),
                 Todo::Close(Some(why)) => return Err(why),
                 Todo::Snapshot(image) => {
@@ -236,14 +236,14 @@ impl<'a> LinkTask<'a> {
                 }
                 Todo::Wait { write } => write,
             };
-            if let Some(zxid) = self.link.take_receive() {
+            if let Some(zxid) = self.link.take_snapshot_request() {
                 self.receive_snapshot(Zxid(zxid)).await?;
                 if self.link.is_ending() {
                     // What comes next may be the rest of the snapshot.
                     continue;
                 }
                 self.at_snapshot = false;
-                self.packets()?;
+                self.deliver_packets()?;
                 continue;
             }
             self.make_room();
@@ -251,10 +251,10 @@ impl<'a> LinkTask<'a> {
                 biased;
                 read = read_more(self.link, &mut self.read, &mut self.buf), if !self.at_snapshot => match read {
                     Ok(0) => return Err("the other side has closed the connection".to_owned()),
-                    Ok(_) => self.packets()?,
+                    Ok(_) => self.deliver_packets()?,
                     Err(error) => return Err(format!("cannot read: {error}")),
                 },
-                () = writable(self.link), if write => self.link.flush_more(),
+                () = wait_writable(self.link), if write => self.link.flush_more(),
                 () = self.link.wake.notified() => {}
             }
         }
@@ -270,7 +270,7 @@ impl<'a> LinkTask<'a> {
 
     /// Hands over the packets that are whole. What follows a leader's `Snap` is a snapshot: it is left
     /// where it is until the peer wants it.
-    fn packets(&mut self) -> End {
+    fn deliver_packets(&mut self) -> End {
         let packets = &mut self.packets;
         let result = loop {
             match QuorumPacket::decode(&mut self.buf, self.net.settings.max_packet) {
@@ -286,7 +286,7 @@ impl<'a> LinkTask<'a> {
             }
         };
         if !packets.is_empty() {
-            self.core.packets(self.link.id, packets.drain(..));
+            self.core.handle_packets(self.link.id, packets.drain(..));
         }
         // The peer logs it when it closes the link.
         result.map_err(|error| error.to_string())
@@ -322,7 +322,7 @@ impl<'a> LinkTask<'a> {
             self.peer
         );
         self.core
-            .peer(PeerInput::SnapshotSent { link: self.link.id });
+            .handle_peer_input(PeerInput::SnapshotSent { link: self.link.id });
         self.link.flush_more();
         Ok(())
     }
@@ -338,10 +338,10 @@ impl<'a> LinkTask<'a> {
                     tokio::select! {
                         ready = timeout(self.net.settings.stall_timeout, socket.writable()) => {
                             if ready.is_err() {
-                                return Err(stalled(self.net.settings.stall_timeout));
+                                return Err(stalled_message(self.net.settings.stall_timeout));
                             }
                         }
-                        () = closed(self.link) => return Ok(()),
+                        () = wait_until_closed(self.link) => return Ok(()),
                     }
                 }
                 Err(error) => return Err(format!("cannot write: {error}")),
@@ -356,7 +356,7 @@ impl<'a> LinkTask<'a> {
         loop {
             // A million znodes are built here: other tasks of this thread go elsewhere meanwhile.
             let buf = &mut self.buf;
-            let whole = deferred_flush::block(|| receiver.take(buf));
+            let whole = deferred_flush::flush_and_block(|| receiver.consume(buf));
             match whole {
                 Ok(true) => break,
                 Ok(false) => {}
@@ -371,10 +371,10 @@ impl<'a> LinkTask<'a> {
                     settings.stall_timeout,
                     read_more(self.link, &mut self.read, &mut self.buf),
                 ) => read,
-                () = closed(self.link) => return Ok(()),
+                () = wait_until_closed(self.link) => return Ok(()),
             };
             match read {
-                Err(_) => return Err(stalled(settings.stall_timeout)),
+                Err(_) => return Err(stalled_message(settings.stall_timeout)),
                 Ok(Ok(0)) => {
                     return Err("the other side has closed the connection within a snapshot".into());
                 }
@@ -388,8 +388,9 @@ impl<'a> LinkTask<'a> {
             zxid.0,
             self.peer
         );
-        let database = deferred_flush::block(|| receiver.finish(zxid, &self.net.settings.database));
-        self.core.peer(PeerInput::Snapshot {
+        let database =
+            deferred_flush::flush_and_block(|| receiver.finish(zxid, &self.net.settings.database));
+        self.core.handle_peer_input(PeerInput::Snapshot {
             link: self.link.id,
             database,
         });
@@ -404,14 +405,14 @@ async fn read_more(link: &Link, read: &mut OwnedReadHalf, buf: &mut BytesMut) ->
     }
 }
 
-async fn writable(link: &Link) {
+async fn wait_writable(link: &Link) {
     match link.socket() {
         Some(socket) => drop(socket.writable().await),
         None => std::future::pending().await,
     }
 }
 
-fn stalled(limit: Duration) -> String {
+fn stalled_message(limit: Duration) -> String {
     format!(
         "the snapshot stood still for {} ms (initLimit)",
         limit.as_millis()

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{QuorumNet, link_task, prepare};
+use super::{QuorumNet, link_task, set_socket_options};
 use crate::net::bind;
 use crate::peer::PeerInput;
 use crate::peer::io::Port;
@@ -27,8 +27,8 @@ pub(super) async fn accept(net: Arc<QuorumNet>, port: Port) {
         acceptors.spawn(accept_on(listener, net.clone()));
     }
     if let (Some(core), Port::Quorum) = (net.core(), port) {
-        net.could_lead();
-        core.peer(PeerInput::Listening);
+        net.report_can_lead();
+        core.handle_peer_input(PeerInput::Listening);
     }
     while acceptors.join_next().await.is_some() {}
 }
@@ -40,9 +40,9 @@ async fn accept_on(listener: TcpListener, net: Arc<QuorumNet>) {
                 let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
                 let Some(core) = net.core() else { return };
                 let crowded = net.descriptors.is_crowded(&stream);
-                take(stream, peer, &net, core);
+                start_link(stream, peer, &net, core);
                 if crowded {
-                    net.pending_handshakes.without_evicted().await;
+                    net.pending_handshakes.wait_for_evictions().await;
                 }
             }
             Err(error) => {
@@ -53,19 +53,24 @@ async fn accept_on(listener: TcpListener, net: Arc<QuorumNet>) {
     }
 }
 
-fn take(stream: TcpStream, peer: SocketAddr, net: &Arc<QuorumNet>, core: Arc<Core>) {
+fn start_link(stream: TcpStream, peer: SocketAddr, net: &Arc<QuorumNet>, core: Arc<Core>) {
     if net.link_count() >= MAX_LINKS {
         tracing::warn!("Closing the connection of {peer} to the quorum port: {MAX_LINKS} are open");
         return;
     }
     let settings = &net.settings;
-    prepare(&stream, settings.accepted_nodelay, settings.keep_alive);
+    set_socket_options(&stream, settings.accepted_nodelay, settings.keep_alive);
     let place = net
         .pending_handshakes
-        .enter(peer.ip(), net.descriptors.is_crowded(&stream));
+        .acquire(peer.ip(), net.descriptors.is_crowded(&stream));
     // A task of its own: it outlives the listener.
-    net.runtime
-        .spawn(link_task::accepted(net.clone(), core, stream, peer, place));
+    net.runtime.spawn(link_task::run_incoming(
+        net.clone(),
+        core,
+        stream,
+        peer,
+        place,
+    ));
 }
 
 /// A port that stays in use for longer is not held by the listener that was just closed.
@@ -100,7 +105,7 @@ async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
         }
         if port == Port::Quorum && !given_up && began.elapsed() > BIND_TIMEOUT {
             given_up = true;
-            net.cannot_lead("learners can't connect: the quorum port can't be bound");
+            net.report_cannot_lead("learners can't connect: the quorum port can't be bound");
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(2 * REPORT_AFTER);
@@ -108,7 +113,7 @@ async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
 }
 
 /// Waits until a port that could not be bound can be, without listening on it.
-pub(super) async fn watch(net: Weak<QuorumNet>) {
+pub(super) async fn wait_until_bindable(net: Weak<QuorumNet>) {
     loop {
         tokio::time::sleep(REPORT_AFTER * 5).await;
         let Some(net) = net.upgrade() else { return };
@@ -118,8 +123,8 @@ pub(super) async fn watch(net: Weak<QuorumNet>) {
             return;
         }
         match bound {
-            Ok(_) => return net.could_lead(),
-            Err(unbound) if net.votes() => log_unbound(&net, Port::Quorum, &unbound.why),
+            Ok(_) => return net.report_can_lead(),
+            Err(unbound) if net.is_voter() => log_unbound(&net, Port::Quorum, &unbound.why),
             Err(_) => {}
         }
     }
@@ -179,7 +184,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
                 Port::Observers => ("observer", "observerMasterPort".to_owned()),
             };
             Unbound {
-                why: bind::explained(what, &host, port, &line, &error),
+                why: bind::explain_bind_error(what, &host, port, &line, &error),
                 passing: error.kind() == ErrorKind::AddrInUse
                     && !service_common::port_holder::is_listened(port),
             }

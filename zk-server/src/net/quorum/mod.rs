@@ -91,7 +91,7 @@ struct Views {
 }
 
 impl QuorumNet {
-    /// On the current runtime. Nothing happens before [`Self::attach`].
+    /// On the current runtime. Nothing happens before [`Self::attach_core`].
     pub fn new(settings: QuorumNetSettings, view: View, descriptors: Arc<Descriptors>) -> Self {
         Self {
             settings,
@@ -111,7 +111,7 @@ impl QuorumNet {
         }
     }
 
-    pub fn attach(&self, core: &Arc<Core>) {
+    pub fn attach_core(&self, core: &Arc<Core>) {
         let _ = self.core.set(Arc::downgrade(core));
     }
 
@@ -134,8 +134,10 @@ impl QuorumNet {
     }
 
     /// Bytes that wait to be written on a link.
-    pub fn waiting(&self, link: LinkId) -> usize {
-        self.links().get(&link).map_or(0, |link| link.waiting())
+    pub fn queued_bytes(&self, link: LinkId) -> usize {
+        self.links()
+            .get(&link)
+            .map_or(0, |link| link.queued_bytes())
     }
 
     /// One that is only proposed adds to the one in use.
@@ -161,7 +163,7 @@ impl QuorumNet {
     }
 
     /// Whether a learner's first packet is one of a server that stands in a configuration.
-    fn lists(&self, first: &QuorumPacket) -> bool {
+    fn is_from_member(&self, first: &QuorumPacket) -> bool {
         let id = LearnerInfo::read(first).server;
         id.is_some_and(|id| self.server(id).is_some())
     }
@@ -172,14 +174,14 @@ impl QuorumNet {
         link
     }
 
-    fn forget(&self, id: LinkId) {
+    fn remove_link(&self, id: LinkId) {
         self.links().remove(&id);
     }
 
     /// Queues a packet; the caller flushes the link that comes back when it has let go of its lock.
     pub fn send(&self, id: LinkId, packet: &QuorumPacket) -> Option<Arc<Link>> {
         let link = self.links().get(&id)?.clone();
-        link.queue(packet);
+        link.queue_packet(packet);
         Some(link)
     }
 
@@ -202,7 +204,7 @@ impl QuorumNet {
     pub fn dial(self: &Arc<Self>, id: LinkId, server: i64, port: Port) {
         let link = self.add(id);
         self.runtime
-            .spawn(link_task::dialled(self.clone(), link, server, port));
+            .spawn(link_task::run_outgoing(self.clone(), link, server, port));
     }
 
     /// Where that port of a server is.
@@ -232,38 +234,39 @@ impl QuorumNet {
 
     /// Why this server could not lead, if its quorum port can't be bound: for the caller to log. Until it can
     /// be bound this server is no candidate in elections.
-    pub async fn cannot_listen(self: &Arc<Self>) -> Option<String> {
+    pub async fn bind_failure(self: &Arc<Self>) -> Option<String> {
         let unbound = listen::try_bind(self, Port::Quorum).await.err()?;
-        if !unbound.passing && self.votes() {
+        if !unbound.passing && self.is_voter() {
             listen::may_log_unbound(self);
-            self.cannot_lead(&unbound.why);
+            self.report_cannot_lead(&unbound.why);
         }
         Some(unbound.why)
     }
 
-    fn cannot_lead(self: &Arc<Self>, reason: &str) {
+    fn report_cannot_lead(self: &Arc<Self>, reason: &str) {
         if !self.watched.swap(true, Ordering::Relaxed) {
-            self.runtime.spawn(listen::watch(Arc::downgrade(self)));
+            self.runtime
+                .spawn(listen::wait_until_bindable(Arc::downgrade(self)));
         }
         if let Some(core) = self.core() {
             let reason = reason.to_owned();
-            core.peer(PeerInput::NotListening { reason });
+            core.handle_peer_input(PeerInput::NotListening { reason });
         }
     }
 
     /// The quorum port was bound just now.
-    fn could_lead(&self) {
+    fn report_can_lead(&self) {
         if !self.watched.swap(false, Ordering::Relaxed) {
             return;
         }
         tracing::info!("The quorum port could be bound: this server can lead");
         if let Some(core) = self.core() {
-            core.peer(PeerInput::CouldListen);
+            core.handle_peer_input(PeerInput::CouldListen);
         }
     }
 
     /// Whether this server votes, as only voters are elected.
-    fn votes(&self) -> bool {
+    fn is_voter(&self) -> bool {
         let server = self.server(self.settings.me);
         server.is_some_and(|server| server.role == Role::Participant)
     }
@@ -278,7 +281,7 @@ impl QuorumNet {
 }
 
 /// Options of the socket of a link.
-fn prepare(stream: &TcpStream, nodelay: bool, keep_alive: bool) {
+fn set_socket_options(stream: &TcpStream, nodelay: bool, keep_alive: bool) {
     let _ = stream.set_nodelay(nodelay);
     if keep_alive {
         let _ = SockRef::from(stream).set_keepalive(true);
@@ -296,7 +299,7 @@ mod tests {
         let connected = TcpStream::connect(listener.local_addr().unwrap());
         let stream = runtime.block_on(connected).unwrap();
         for (nodelay, keep_alive) in [(true, false), (false, false), (true, true)] {
-            prepare(&stream, nodelay, keep_alive);
+            set_socket_options(&stream, nodelay, keep_alive);
             assert_eq!(stream.nodelay().unwrap(), nodelay);
             assert_eq!(SockRef::from(&stream).keepalive().unwrap(), keep_alive);
         }

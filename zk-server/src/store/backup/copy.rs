@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use proto::zk::txn::TxnHeader;
 
-use super::transactions::{Transactions, neighbours};
+use super::transactions::{Transactions, find_boundary};
 use super::{BackupError, Folders};
 use crate::ids::Zxid;
 use crate::store::disk::Disk;
@@ -43,10 +43,10 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
     let (backup, _lock) = open(source, dir)?;
     let had = backup.snapshots()?;
     let had_newest = had.last().map(|file| file.zxid);
-    let tail = neighbours(&backup, &|_| true)?.last;
+    let tail = find_boundary(&backup, &|_| true)?.last;
 
     let resumed = match tail {
-        Some(tail) => resume(source, &snapshots, &backup, tail, &mut copied.notes)?,
+        Some(tail) => find_resume_zxid(source, &snapshots, &backup, tail, &mut copied.notes)?,
         None => None,
     };
     let after = match resumed {
@@ -85,14 +85,14 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
             )),
         }
     }
-    let newest = newest.ok_or_else(|| no_snapshot(source))?;
+    let newest = newest.ok_or_else(|| no_snapshot_error(source))?;
     copied.snapshots = staged.len();
     copied.end = newest.max(after);
 
     let mut logs = LogWriter::new(&backup.log_dir);
     let mut logged = Vec::new();
-    let mut transactions = Transactions::after(source, after)?;
-    while let Some(entry) = transactions.advance()? {
+    let mut transactions = Transactions::open_after(source, after)?;
+    while let Some(entry) = transactions.next_record()? {
         logs.append(&entry)?;
         copied.transactions += 1;
         copied.end = copied.end.max(entry.zxid());
@@ -135,7 +135,7 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, FolderLock), BackupErr
     if [real(&source.snapshot_dir)?, real(&source.log_dir)?].contains(&real(&inner)?) {
         return Err(refused("is the folder to back up. Name another one"));
     }
-    let lock = FolderLock::of_folder(&inner).map_err(|error| match error {
+    let lock = FolderLock::acquire_folder(&inner).map_err(|error| match error {
         StoreError::InUse { .. } => refused("is in use by a server or by another backup"),
         other => other.into(),
     })?;
@@ -150,24 +150,24 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, FolderLock), BackupErr
 }
 
 /// Returns the zxid after which the logs of `source` continue those of the backup, if they do.
-fn resume(
+fn find_resume_zxid(
     source: &Folders,
     snapshots: &[Named],
     backup: &Folders,
     tail: TxnHeader,
     notes: &mut Vec<String>,
 ) -> Result<Option<Zxid>, BackupError> {
-    let theirs = neighbours(source, &|header| header.zxid <= tail.zxid)?;
+    let theirs = find_boundary(source, &|header| header.zxid <= tail.zxid)?;
     let Some(common) = theirs.last else {
         return Ok(None);
     };
     if common == tail {
         return Ok(Some(Zxid(tail.zxid)));
     }
-    let ours = neighbours(backup, &|header| header.zxid <= common.zxid)?.last;
+    let ours = find_boundary(backup, &|header| header.zxid <= common.zxid)?.last;
     match ours.filter(|ours| ours.zxid == common.zxid) {
         Some(ours) if ours == common => {}
-        Some(_) => return Err(other_history(source, backup, Zxid(tail.zxid))),
+        Some(_) => return Err(other_history_error(source, backup, Zxid(tail.zxid))),
         None => return Ok(None),
     }
     // A log that passes the backup's end in a new epoch, without a snapshot between, has dropped proposals.
@@ -180,7 +180,7 @@ fn resume(
         return Ok(None);
     }
     if !backup.snapshots()?.iter().any(|file| file.zxid <= common) {
-        return Err(other_history(source, backup, Zxid(tail.zxid)));
+        return Err(other_history_error(source, backup, Zxid(tail.zxid)));
     }
     cut::truncate(&RealDisk, &backup.log_dir, &backup.snapshot_dir, common)?;
     notes.push(format!(
@@ -203,17 +203,17 @@ fn base_snapshot(
         Some(end) => snapshots.iter().filter(|f| f.zxid >= end).find(is_sound),
     };
     found.map(|file| file.zxid).ok_or_else(|| match end {
-        Some(end) if !snapshots.is_empty() => other_history(source, backup, end),
-        _ => no_snapshot(source),
+        Some(end) if !snapshots.is_empty() => other_history_error(source, backup, end),
+        _ => no_snapshot_error(source),
     })
 }
 
-fn no_snapshot(source: &Folders) -> BackupError {
+fn no_snapshot_error(source: &Folders) -> BackupError {
     let dir = source.snapshot_dir.display();
     BackupError::Refused(format!("{dir} has no snapshot that this user can load"))
 }
 
-fn other_history(source: &Folders, backup: &Folders, end: Zxid) -> BackupError {
+fn other_history_error(source: &Folders, backup: &Folders, end: Zxid) -> BackupError {
     BackupError::Refused(format!(
         "The backup in {} ends with the transaction {:#x}, which {} does not have: that server is behind, has lost \
          data, or belongs to another ensemble. The backup is unchanged. Keep it, and name a new folder",

@@ -19,7 +19,7 @@ use super::names::{self, LOG, Named, SNAPSHOT};
 use super::real::RealDisk;
 
 pub use copy::{Copied, back_up};
-pub use past::{Moment, Past, Scope, Znode, is_within, show_time};
+pub use past::{Moment, Past, Scope, Znode, format_time, is_within};
 pub use transactions::{Transactions, operations};
 
 #[derive(Debug, thiserror::Error)]
@@ -67,5 +67,5 @@ impl Folders {
 
 fn list(dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
     let entries = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
-    Ok(names::sorted(dir, &entries, prefix))
+    Ok(names::sorted_by_zxid(dir, &entries, prefix))
 }

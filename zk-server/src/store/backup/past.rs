@@ -8,7 +8,7 @@ use proto::zk::stat::StatPersisted;
 use proto::zk::txn::TxnHeader;
 use service_common::local_time::LocalTime;
 
-use super::transactions::{Transactions, neighbours, operations, unreadable};
+use super::transactions::{Transactions, find_boundary, operations, unreadable_error};
 use super::{BackupError, Folders};
 use crate::ids::Zxid;
 use crate::image::{ImageNode, ImageSink, ZxidDigest};
@@ -47,13 +47,13 @@ impl Moment {
 
     /// Returns the zxid after which the logs have the changes since this moment.
     pub fn last_logged(self, folders: &Folders) -> Result<Zxid, BackupError> {
-        let found = neighbours(folders, &|header| self.includes(header.zxid, header.time))?;
+        let found = find_boundary(folders, &|header| self.includes(header.zxid, header.time))?;
         Ok(Zxid(found.last.map_or(-1, |header| header.zxid)))
     }
 }
 
 /// Formats milliseconds since 1970 as local time, in a form that `--at` reads.
-pub fn show_time(time_ms: i64) -> String {
+pub fn format_time(time_ms: i64) -> String {
     LocalTime::from_millis(time_ms)
         .to_string()
         .replace(',', ".")
@@ -107,22 +107,22 @@ struct Point {
 }
 
 impl Point {
-    fn of_header(header: TxnHeader) -> Self {
+    fn from_header(header: TxnHeader) -> Self {
         Self {
             zxid: Zxid(header.zxid),
             time_ms: header.time,
         }
     }
 
-    fn of_snapshot(file: &Named) -> Self {
+    fn from_snapshot(file: &Named) -> Self {
         Self {
             zxid: file.zxid,
             time_ms: file.modified_ms,
         }
     }
 
-    fn show(self) -> String {
-        format!("{:#x} ({})", self.zxid.0, show_time(self.time_ms))
+    fn describe(self) -> String {
+        format!("{:#x} ({})", self.zxid.0, format_time(self.time_ms))
     }
 }
 
@@ -139,12 +139,12 @@ impl Past {
             let dir = folders.snapshot_dir.display();
             return Err(BackupError::Refused(format!("{dir} has no snapshot")));
         };
-        let point = locate(folders, &snapshots, moment)?.filter(|at| at.zxid >= oldest.zxid);
+        let point = locate_moment(folders, &snapshots, moment)?.filter(|at| at.zxid >= oldest.zxid);
         let Some(point) = point else {
             return Err(BackupError::Refused(format!(
                 "The files in {} do not reach back that far. They begin with {}",
                 folders.snapshot_dir.display(),
-                Point::of_snapshot(oldest).show()
+                Point::from_snapshot(oldest).describe()
             )));
         };
         let mut reasons = String::new();
@@ -157,7 +157,7 @@ impl Past {
                 Err(why) => reasons.push_str(&format!(". {}: {why}", file.path.display())),
             }
         }
-        let point = point.show();
+        let point = point.describe();
         Err(BackupError::Refused(format!(
             "No snapshot leads to {point}{reasons}"
         )))
@@ -165,7 +165,7 @@ impl Past {
 
     /// Names the last transaction and its time.
     pub fn describe(&self) -> String {
-        self.point.show()
+        self.point.describe()
     }
 
     pub fn get(&self, path: &str) -> Option<Znode<'_>> {
@@ -176,7 +176,7 @@ impl Past {
             data: node.data(),
             acl: tree.acls().get_ref(node.acl).iter().map(owned).collect(),
             stat: node.stat(),
-            kind: TYPES.of(node.stat().ephemeral_owner),
+            kind: TYPES.classify(node.stat().ephemeral_owner),
         })
     }
 
@@ -207,17 +207,17 @@ impl Past {
 }
 
 /// Finds the last change up to `moment`. Fails where the files miss the changes around it.
-fn locate(
+fn locate_moment(
     folders: &Folders,
     snapshots: &[Named],
     moment: Moment,
 ) -> Result<Option<Point>, BackupError> {
-    let found = neighbours(folders, &|header| moment.includes(header.zxid, header.time))?;
-    let mut last = found.last.map(Point::of_header);
-    let next = found.next.map(Point::of_header);
+    let found = find_boundary(folders, &|header| moment.includes(header.zxid, header.time))?;
+    let mut last = found.last.map(Point::from_header);
+    let next = found.next.map(Point::from_header);
     // A snapshot between two neighbours of the log replaces transactions that the log does not have.
     let mut skipped = None;
-    for snapshot in snapshots.iter().map(Point::of_snapshot) {
+    for snapshot in snapshots.iter().map(Point::from_snapshot) {
         let is_between = last.is_none_or(|last| snapshot.zxid > last.zxid)
             && next.is_none_or(|next| snapshot.zxid < next.zxid);
         if is_between && moment.includes(snapshot.zxid.0, snapshot.time_ms) {
@@ -240,12 +240,12 @@ fn locate(
         (Some(resumed), _) => Err(BackupError::Refused(format!(
             "The files do not have the transactions between {} and {}. Name one of these zxids, or use the files of \
              another member",
-            last.show(),
-            resumed.show()
+            last.describe(),
+            resumed.describe()
         ))),
         (None, Moment::Zxid(_)) if next.is_none() => Err(BackupError::Refused(format!(
             "The files end before that zxid, with {}",
-            last.show()
+            last.describe()
         ))),
         (None, _) => Ok(Some(last)),
     }
@@ -293,7 +293,7 @@ fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database
     if sink.newest > until.0 {
         return Err(format!("it has changes up to {:#x}", sink.newest));
     }
-    sink.database.loaded(file.zxid);
+    sink.database.finish_load(file.zxid);
     Ok(sink.database)
 }
 
@@ -305,7 +305,7 @@ fn replay(
     scope: Scope<'_>,
 ) -> Result<(), BackupError> {
     let mut last = database.last_zxid();
-    let mut transactions = Transactions::after(folders, last)?;
+    let mut transactions = Transactions::open_after(folders, last)?;
     while last < until {
         let missing = || {
             BackupError::Refused(format!(
@@ -314,7 +314,7 @@ fn replay(
                 folders.log_dir.display()
             ))
         };
-        let entry = transactions.advance()?.ok_or_else(missing)?;
+        let entry = transactions.next_record()?.ok_or_else(missing)?;
         let zxid = entry.zxid();
         let later = &snapshots[snapshots.partition_point(|file| file.zxid <= last)..];
         if zxid > until || later.first().is_some_and(|file| file.zxid < zxid) {
@@ -322,7 +322,7 @@ fn replay(
         }
         if operations(&entry)?.iter().any(|op| scope.is_changed_by(op)) {
             let applied = database.apply_logged(entry.bytes);
-            applied.map_err(|why| unreadable(&entry, &why))?;
+            applied.map_err(|why| unreadable_error(&entry, &why))?;
         }
         if !transactions.gaps().is_empty() {
             return Err(missing());

@@ -17,12 +17,12 @@ use crate::tree::txn::{Body, Record, TxnError};
 pub struct Transactions(LogScan<'static>);
 
 impl Transactions {
-    pub fn after(folders: &Folders, zxid: Zxid) -> Result<Self, BackupError> {
+    pub fn open_after(folders: &Folders, zxid: Zxid) -> Result<Self, BackupError> {
         Ok(Self(LogScan::new(&RealDisk, &folders.log_dir, zxid)?))
     }
 
     /// Returns the next record, or `None` after the last whole one.
-    pub fn advance(&mut self) -> Result<Option<Entry<'_>>, BackupError> {
+    pub fn next_record(&mut self) -> Result<Option<Entry<'_>>, BackupError> {
         match self.0.advance()? {
             ScanStep::Entry => Ok(self.0.entry().map(|(_, entry)| entry)),
             ScanStep::End => Ok(None),
@@ -49,7 +49,7 @@ fn is_unfinished(damaged: &DamagedFile) -> Result<bool, StoreError> {
     let Ok(mut reader) = open()? else {
         return Ok(damaged.damage.why != FOREIGN);
     };
-    let tail = reader.tail(damaged.damage, damaged.last_good)?;
+    let tail = reader.inspect_tail(damaged.damage, damaged.last_good)?;
     if tail.records_after == 0 || tail.hole {
         return Ok(true);
     }
@@ -74,7 +74,7 @@ pub(super) struct Neighbours {
 }
 
 /// Finds the point at which `is_before` turns false. Reads the first record of later files, and one file whole.
-pub(super) fn neighbours(
+pub(super) fn find_boundary(
     folders: &Folders,
     is_before: &dyn Fn(&TxnHeader) -> bool,
 ) -> Result<Neighbours, BackupError> {
@@ -83,8 +83,8 @@ pub(super) fn neighbours(
         match first_header(file)? {
             Some(first) if is_before(&first) => {
                 found.last = Some(first);
-                let mut transactions = Transactions::after(folders, Zxid(first.zxid))?;
-                while let Some(entry) = transactions.advance()? {
+                let mut transactions = Transactions::open_after(folders, Zxid(first.zxid))?;
+                while let Some(entry) = transactions.next_record()? {
                     if !is_before(&entry.header) {
                         found.next = Some(entry.header);
                         break;
@@ -121,10 +121,10 @@ pub fn operations<'a>(entry: &Entry<'a>) -> Result<Vec<Body<'a>>, BackupError> {
             body => Ok(vec![body]),
         }
     };
-    read().map_err(|why| unreadable(entry, &why))
+    read().map_err(|why| unreadable_error(entry, &why))
 }
 
-pub(super) fn unreadable(entry: &Entry<'_>, why: &TxnError) -> BackupError {
+pub(super) fn unreadable_error(entry: &Entry<'_>, why: &TxnError) -> BackupError {
     let zxid = entry.header.zxid;
     BackupError::Refused(format!("The transaction {zxid:#x} cannot be read: {why}"))
 }

@@ -63,7 +63,7 @@ impl Input {
 
     /// Drops what is consumed; doubles the buffer when all of it is still needed.
     fn make_room(&mut self) {
-        self.sum_up();
+        self.update_checksum();
         self.buf.copy_within(self.start..self.end, 0);
         self.end -= self.start;
         self.start = 0;
@@ -74,7 +74,7 @@ impl Input {
         }
     }
 
-    fn sum_up(&mut self) {
+    fn update_checksum(&mut self) {
         self.adler.write(&self.buf[self.summed..self.start]);
         self.summed = self.start;
     }
@@ -103,7 +103,7 @@ impl Input {
     pub(super) fn string(&mut self) -> io::Result<String> {
         let n = match self.i32()? {
             -1 => 0,
-            n => usize::try_from(n).map_err(|_| bad("a text's length is negative"))?,
+            n => usize::try_from(n).map_err(|_| invalid_data("a text's length is negative"))?,
         };
         let text = String::from_utf8_lossy(self.peek(n)?).into_owned();
         self.consume(n);
@@ -111,7 +111,7 @@ impl Input {
     }
 
     /// Bytes that are left, counted up to `limit`.
-    pub(super) fn left(&mut self, limit: usize) -> io::Result<usize> {
+    pub(super) fn remaining_up_to(&mut self, limit: usize) -> io::Result<usize> {
         match self.peek(limit) {
             Ok(_) => Ok(limit),
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(self.end - self.start),
@@ -121,11 +121,11 @@ impl Input {
 
     /// adler32 of everything consumed so far.
     pub(super) fn checksum(&mut self) -> i64 {
-        self.sum_up();
+        self.update_checksum();
         i64::from(self.adler.clone().finish())
     }
 }
 
-pub(super) fn bad(why: impl Into<String>) -> io::Error {
+pub(super) fn invalid_data(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }

@@ -8,7 +8,7 @@ use proto::jute::Jute;
 use proto::zk::acl::{Acl, Id};
 use proto::zk::stat::StatPersisted;
 
-use super::input::{Input, bad};
+use super::input::{Input, invalid_data};
 use super::{Compression, Disk, MAGIC, open_stream};
 use crate::ids::Zxid;
 use crate::image::{ImageNode, ImageSink, ZxidDigest};
@@ -48,7 +48,7 @@ pub fn load(disk: &dyn Disk, path: &Path, sink: &mut dyn ImageSink) -> Result<Lo
     // a tool may be given a renamed file
     let zxid = zxid_of(name.unwrap_or_default(), SNAPSHOT).unwrap_or(Zxid(-1));
     read(&mut input, zxid, sink).map_err(|why| {
-        let unpacked = match Compression::of_file(path) {
+        let unpacked = match Compression::from_path(path) {
             Compression::None => "",
             _ => " of what it unpacks to",
         };
@@ -74,16 +74,16 @@ impl ImageSink for Nothing {
 
 fn read(input: &mut Input, zxid: Zxid, sink: &mut dyn ImageSink) -> io::Result<Loaded> {
     if input.peek(4)? != MAGIC {
-        return Err(bad("this is not a snapshot"));
+        return Err(invalid_data("this is not a snapshot"));
     }
     // magic, version, database id
     input.peek(16)?;
     input.consume(16);
-    sessions(input, sink)?;
-    acls(input, sink)?;
-    let (nodes, longest) = nodes(input, sink)?;
-    seal(input)?;
-    let trailer = trailer(input)?;
+    read_sessions(input, sink)?;
+    read_acls(input, sink)?;
+    let (nodes, longest) = read_nodes(input, sink)?;
+    verify_seal(input)?;
+    let trailer = read_trailer(input)?;
     if let Some(digest) = trailer.digest.filter(|d| d.zxid > 0 && d.zxid >= zxid.0) {
         sink.digest(digest);
     }
@@ -95,7 +95,7 @@ fn read(input: &mut Input, zxid: Zxid, sink: &mut dyn ImageSink) -> io::Result<L
     })
 }
 
-fn sessions(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
+fn read_sessions(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
     for _ in 0..input.i32()? {
         let id = input.i64()?;
         sink.session(id, input.i32()?);
@@ -103,7 +103,7 @@ fn sessions(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
     Ok(())
 }
 
-fn acls(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
+fn read_acls(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
     for _ in 0..input.i32()? {
         let key = input.i64()?;
         let mut entries = Vec::new();
@@ -118,28 +118,28 @@ fn acls(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
     Ok(())
 }
 
-fn nodes(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<(u64, usize)> {
+fn read_nodes(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<(u64, usize)> {
     let (mut count, mut longest) = (0, 0);
     loop {
-        let path_len = length(input, 0)?.unwrap_or(0);
+        let path_len = peek_length(input, 0)?.unwrap_or(0);
         if path_len == 1 && input.peek(5)?[4] == b'/' {
             input.consume(5);
             return Ok((count, longest));
         }
-        let data_len = length(input, 4 + path_len)?;
+        let data_len = peek_length(input, 4 + path_len)?;
         let whole = 4 + path_len + 4 + data_len.unwrap_or(0) + NODE_END;
         let bytes = input.peek(whole)?;
         let path = std::str::from_utf8(&bytes[4..4 + path_len])
-            .map_err(|_| bad("a path is not valid UTF-8"))?;
+            .map_err(|_| invalid_data("a path is not valid UTF-8"))?;
         let mut r = Reader::new(&bytes[4 + path_len..]);
-        let bad_node = |_| bad("a node is not whole");
+        let bad_node = |_| invalid_data("a node is not whole");
         let node = ImageNode {
             path,
             data: Jute::read(&mut r).map_err(bad_node)?,
             acl: Jute::read(&mut r).map_err(bad_node)?,
             stat: StatPersisted::read(&mut r).map_err(bad_node)?,
         };
-        sink.node(node).map_err(bad)?;
+        sink.node(node).map_err(invalid_data)?;
         input.consume(whole);
         count += 1;
         longest = longest.max(data_len.unwrap_or(0));
@@ -147,59 +147,59 @@ fn nodes(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<(u64, usize)
 }
 
 /// The length that stands `at` bytes on; `None` for -1.
-fn length(input: &mut Input, at: usize) -> io::Result<Option<usize>> {
+fn peek_length(input: &mut Input, at: usize) -> io::Result<Option<usize>> {
     let mut bytes = [0; 4];
     bytes.copy_from_slice(&input.peek(at + 4)?[at..]);
     match i32::from_be_bytes(bytes) {
         -1 => Ok(None),
         n => usize::try_from(n)
             .map(Some)
-            .map_err(|_| bad("a length is negative")),
+            .map_err(|_| invalid_data("a length is negative")),
     }
 }
 
-fn seal(input: &mut Input) -> io::Result<()> {
+fn verify_seal(input: &mut Input) -> io::Result<()> {
     let actual = input.checksum();
     let mut sealed = [0; 8];
     sealed.copy_from_slice(input.peek(8)?);
     let sealed = i64::from_be_bytes(sealed);
     if sealed != actual {
-        return Err(bad(format!(
+        return Err(invalid_data(format!(
             "its checksum is {actual}, the seal says {sealed}"
         )));
     }
     input.consume(8);
     match input.string()?.as_str() {
         "/" => Ok(()),
-        _ => Err(bad("a seal does not end with /")),
+        _ => Err(invalid_data("a seal does not end with /")),
     }
 }
 
-fn trailer(input: &mut Input) -> io::Result<Trailer> {
+fn read_trailer(input: &mut Input) -> io::Result<Trailer> {
     let mut trailer = Trailer::default();
     // A server that keeps no digests writes the zxid alone.
     let zxid_alone = 8 + SEAL;
-    let left = input.left(zxid_alone + 1)?;
+    let left = input.remaining_up_to(zxid_alone + 1)?;
     if left == 0 {
         return Ok(trailer);
     }
     if left != zxid_alone {
-        trailer.digest = Some(digest(input)?);
-        seal(input)?;
+        trailer.digest = Some(read_digest(input)?);
+        verify_seal(input)?;
     }
-    if input.left(1)? > 0 {
+    if input.remaining_up_to(1)? > 0 {
         trailer.last_processed = Some(Zxid(input.i64()?));
-        seal(input)?;
+        verify_seal(input)?;
     }
     Ok(trailer)
 }
 
-fn digest(input: &mut Input) -> io::Result<ZxidDigest> {
+fn read_digest(input: &mut Input) -> io::Result<ZxidDigest> {
     let zxid = input.i64()?;
     let version = input.i32()?;
     let digest = if version < 2 {
         let hex = input.string()?;
-        i64::from_str_radix(&hex, 16).map_err(|_| bad("the digest is not a number"))?
+        i64::from_str_radix(&hex, 16).map_err(|_| invalid_data("the digest is not a number"))?
     } else {
         input.i64()?
     };

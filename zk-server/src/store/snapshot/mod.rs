@@ -50,7 +50,7 @@ impl Compression {
         }
     }
 
-    pub fn of_file(path: &Path) -> Self {
+    pub fn from_path(path: &Path) -> Self {
         path.extension()
             .and_then(|e| e.to_str())
             .map_or(Self::None, Self::from_name)
@@ -104,7 +104,7 @@ impl Snapshots {
             .disk
             .list(&self.dir)
             .map_err(StoreError::io("list", &self.dir))?;
-        Ok(names::sorted(&self.dir, &entries, SNAPSHOT))
+        Ok(names::sorted_by_zxid(&self.dir, &entries, SNAPSHOT))
     }
 
     /// Writes `snapshot.ZXID`. When this returns, it outlives a power cut; when it fails, nothing
@@ -127,7 +127,7 @@ impl Snapshots {
     }
 
     /// Why none is begun on a disk that is nearly full.
-    pub fn no_room(&self) -> StoreError {
+    pub fn disk_full_error(&self) -> StoreError {
         StoreError::io("write a snapshot into", &self.dir)(io::ErrorKind::StorageFull.into())
     }
 
@@ -186,7 +186,7 @@ impl Snapshots {
 pub fn looks_whole(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
     let file = disk.open(path, Access::Read)?;
     let mut bytes = [0; 8];
-    Ok(match Compression::of_file(path) {
+    Ok(match Compression::from_path(path) {
         Compression::Gzip => file.read_at(&mut bytes[..2], 0)? == 2 && bytes[..2] == [0x1f, 0x8b],
         Compression::Snappy => file.read_at(&mut bytes, 0)? == 8 && bytes == proto::xerial::MAGIC,
         Compression::None => {
@@ -204,7 +204,7 @@ fn open_stream(disk: &dyn Disk, path: &Path) -> io::Result<Box<dyn Read>> {
         file: disk.open(path, Access::Read)?,
         at: 0,
     };
-    Ok(match Compression::of_file(path) {
+    Ok(match Compression::from_path(path) {
         Compression::None => Box::new(file),
         Compression::Gzip => Box::new(MultiGzDecoder::new(io::BufReader::with_capacity(
             64 << 10,

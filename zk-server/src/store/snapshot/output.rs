@@ -36,30 +36,30 @@ pub(super) fn write(
         buf: Vec::with_capacity(CHUNK + 4096),
         adler: Adler32::new(),
     };
-    body(&mut out, image)?;
-    out.seal()?;
+    write_body(&mut out, image)?;
+    out.write_seal()?;
     // Without a digest the zxid would stand where a reader that knows digests expects one.
     if let Some(digest) = image.digest() {
         digest.zxid.write(&mut out.buf);
         digest.version.write(&mut out.buf);
         digest.digest.write(&mut out.buf);
-        out.seal()?;
+        out.write_seal()?;
         if last_zxid_trailer {
             image.zxid().0.write(&mut out.buf);
-            out.seal()?;
+            out.write_seal()?;
         }
     }
     out.finish()
 }
 
-fn body(out: &mut Output, image: &dyn ImageSource) -> io::Result<()> {
+fn write_body(out: &mut Output, image: &dyn ImageSource) -> io::Result<()> {
     let mut buf = std::mem::take(&mut out.buf);
     buf.extend_from_slice(MAGIC);
     VERSION.write(&mut buf);
     DB_ID.write(&mut buf);
-    let result = tree(&mut buf, image, &mut |buf| {
+    let result = write_tree(&mut buf, image, &mut |buf| {
         if buf.len() >= CHUNK {
-            out.take(buf)?;
+            out.write_bytes(buf)?;
             buf.clear();
         }
         Ok(())
@@ -70,7 +70,7 @@ fn body(out: &mut Output, image: &dyn ImageSource) -> io::Result<()> {
 
 /// Sessions, ACL table, nodes and the "/" that ends them (Java: `SerializeUtils.serializeSnapshot`).
 /// `drain` is offered the buffer after every entry; nothing more is written after its first error.
-pub(super) fn tree(
+pub(super) fn write_tree(
     buf: &mut Vec<u8>,
     image: &dyn ImageSource,
     drain: &mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
@@ -125,15 +125,15 @@ struct Output {
 }
 
 impl Output {
-    fn drain(&mut self) -> io::Result<()> {
+    fn flush_buffer(&mut self) -> io::Result<()> {
         let mut buf = std::mem::take(&mut self.buf);
-        self.take(&buf)?;
+        self.write_bytes(&buf)?;
         buf.clear();
         self.buf = buf;
         Ok(())
     }
 
-    fn take(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.adler.write(bytes);
         match &mut self.stream {
             Stream::Plain(w) => w.write_all(bytes),
@@ -142,15 +142,15 @@ impl Output {
         }
     }
 
-    fn seal(&mut self) -> io::Result<()> {
-        self.drain()?;
+    fn write_seal(&mut self) -> io::Result<()> {
+        self.flush_buffer()?;
         i64::from(self.adler.clone().finish()).write(&mut self.buf);
         "/".write(&mut self.buf);
         Ok(())
     }
 
     fn finish(mut self) -> io::Result<u64> {
-        self.drain()?;
+        self.flush_buffer()?;
         let mut file = match self.stream {
             Stream::Plain(file) => file,
             Stream::Gzip(gzip) => gzip.finish()?,

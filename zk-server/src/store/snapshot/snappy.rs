@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 
 use proto::xerial::{self, BLOCK_BYTES, BlockError, HEADER, MAGIC};
 
-use super::input::bad;
+use super::input::invalid_data;
 
 /// No block that Java writes comes near it.
 const MAX_BLOCK: usize = 64 << 20;
@@ -71,7 +71,7 @@ impl<R: Read> Reader<R> {
         let mut header = [0; HEADER.len()];
         inner.read_exact(&mut header)?;
         if !header.starts_with(MAGIC) {
-            return Err(bad("this is not a Snappy stream"));
+            return Err(invalid_data("this is not a Snappy stream"));
         }
         Ok(Self {
             inner,
@@ -88,25 +88,25 @@ impl<R: Read> Reader<R> {
             return if len.is_empty() {
                 Ok(false)
             } else {
-                Err(bad("the Snappy stream is cut off"))
+                Err(invalid_data("the Snappy stream is cut off"))
             };
         };
         let len = u32::from_be_bytes(len) as usize;
         let mut compressed = Vec::new();
         if len > MAX_BLOCK {
-            return Err(bad("a Snappy block's length is impossible"));
+            return Err(invalid_data("a Snappy block's length is impossible"));
         }
         (&mut self.inner)
             .take(len as u64)
             .read_to_end(&mut compressed)?;
         if compressed.len() < len {
-            return Err(bad("the Snappy stream is cut off"));
+            return Err(invalid_data("the Snappy stream is cut off"));
         }
         self.block.clear();
         self.at = 0;
         xerial::decompress(&compressed, MAX_BLOCK, &mut self.block).map_err(
             |error| match error {
-                BlockError::TooLarge => bad("a Snappy block's size is impossible"),
+                BlockError::TooLarge => invalid_data("a Snappy block's size is impossible"),
                 error => io::Error::other(error),
             },
         )?;

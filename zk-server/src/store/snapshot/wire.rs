@@ -34,7 +34,7 @@ pub fn send(
     mut write: impl FnMut(Bytes) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut buf = Vec::with_capacity(piece + 4096);
-    output::tree(&mut buf, image, &mut |buf| {
+    output::write_tree(&mut buf, image, &mut |buf| {
         if buf.len() < piece {
             return Ok(());
         }
@@ -96,9 +96,9 @@ impl Receiver {
     }
 
     /// Takes what it can off `buf`. True when the snapshot is whole: what is left are packets.
-    pub fn take(&mut self, buf: &mut BytesMut) -> Result<bool, WireError> {
+    pub fn consume(&mut self, buf: &mut BytesMut) -> Result<bool, WireError> {
         let mut at = 0;
-        while let Some(used) = self.step(&buf[at..])? {
+        while let Some(used) = self.read_item(&buf[at..])? {
             at += used;
             if matches!(self.part, Part::Done) {
                 break;
@@ -116,13 +116,13 @@ impl Receiver {
 
     /// The database at the zxid that the leader's SNAP packet named.
     pub fn finish(mut self, zxid: Zxid, settings: &DatabaseSettings) -> Box<Database> {
-        self.database.loaded(zxid);
-        self.database.committed_mut().keep(settings.commit_log);
+        self.database.finish_load(zxid);
+        self.database.committed_mut().set_limit(settings.commit_log);
         self.database
     }
 
     /// Takes one item; returns how many bytes it had, or nothing while it is not whole.
-    fn step(&mut self, bytes: &[u8]) -> Result<Option<usize>, WireError> {
+    fn read_item(&mut self, bytes: &[u8]) -> Result<Option<usize>, WireError> {
         let mut r = Reader::new(bytes);
         match self.part {
             Part::SessionCount => {
@@ -143,15 +143,15 @@ impl Receiver {
             }
             Part::Acls(0) => self.part = Part::Nodes,
             Part::Acls(left) => {
-                let Some(used) = self.acl(bytes)? else {
+                let Some(used) = self.read_acl(bytes)? else {
                     return Ok(None);
                 };
                 self.part = Part::Acls(left - 1);
                 return Ok(Some(used));
             }
-            Part::Nodes => return self.node(bytes),
+            Part::Nodes => return self.read_node(bytes),
             Part::Signature => {
-                let Some(len) = self.length("a signature", bytes, 0)? else {
+                let Some(len) = self.peek_length("a signature", bytes, 0)? else {
                     return Ok(None);
                 };
                 let Some(text) = bytes.get(4..4 + len.unwrap_or(0)) else {
@@ -169,7 +169,7 @@ impl Receiver {
         Ok(Some(r.position()))
     }
 
-    fn acl(&mut self, bytes: &[u8]) -> Result<Option<usize>, WireError> {
+    fn read_acl(&mut self, bytes: &[u8]) -> Result<Option<usize>, WireError> {
         let mut r = Reader::new(bytes);
         let (Ok(key), Ok(entries)) = (r.i64(), r.i32()) else {
             return Ok(None);
@@ -177,13 +177,13 @@ impl Receiver {
         let mut list = Vec::new();
         for _ in 0..entries {
             if r.position() > ENTRIES * self.limit {
-                return Err(self.too_long("an ACL", r.position() as i64));
+                return Err(self.too_long_error("an ACL", r.position() as i64));
             }
             let Ok(perms) = r.i32() else { return Ok(None) };
             let mut texts = [""; 2];
             for text in &mut texts {
                 let at = r.position();
-                let Some(len) = self.length("an identity", bytes, at)? else {
+                let Some(len) = self.peek_length("an identity", bytes, at)? else {
                     return Ok(None);
                 };
                 if bytes.len() < at + 4 + len.unwrap_or(0) {
@@ -199,8 +199,8 @@ impl Receiver {
         Ok(Some(used))
     }
 
-    fn node(&mut self, bytes: &[u8]) -> Result<Option<usize>, WireError> {
-        let Some(path_len) = self.length("a path", bytes, 0)? else {
+    fn read_node(&mut self, bytes: &[u8]) -> Result<Option<usize>, WireError> {
+        let Some(path_len) = self.peek_length("a path", bytes, 0)? else {
             return Ok(None);
         };
         let path_len = path_len.unwrap_or(0);
@@ -208,7 +208,7 @@ impl Receiver {
             self.part = Part::Signature;
             return Ok(Some(5));
         }
-        let Some(data_len) = self.length("a znode", bytes, 4 + path_len)? else {
+        let Some(data_len) = self.peek_length("a znode", bytes, 4 + path_len)? else {
             return Ok(None);
         };
         let whole = 4 + path_len + 4 + data_len.unwrap_or(0) + NODE_END;
@@ -231,7 +231,7 @@ impl Receiver {
     }
 
     /// The length that stands `at` bytes on: outer `None` while it has not come, inner for -1.
-    fn length(
+    fn peek_length(
         &self,
         what: &'static str,
         bytes: &[u8],
@@ -246,11 +246,11 @@ impl Receiver {
         }
         match usize::try_from(length) {
             Ok(length) if length <= self.limit => Ok(Some(Some(length))),
-            _ => Err(self.too_long(what, length.into())),
+            _ => Err(self.too_long_error(what, length.into())),
         }
     }
 
-    fn too_long(&self, what: &'static str, length: i64) -> WireError {
+    fn too_long_error(&self, what: &'static str, length: i64) -> WireError {
         WireError::TooLong {
             what,
             length,
@@ -293,7 +293,7 @@ mod tests {
             };
             database.node(node).unwrap();
         }
-        database.loaded(Zxid(9));
+        database.finish_load(Zxid(9));
         database
     }
 
@@ -318,7 +318,7 @@ mod tests {
             let (mut buf, mut whole) = (BytesMut::new(), false);
             for part in bytes.chunks(piece) {
                 buf.extend_from_slice(part);
-                whole = whole || receiver.take(&mut buf).unwrap();
+                whole = whole || receiver.consume(&mut buf).unwrap();
             }
             assert!(whole);
             assert_eq!(&buf[..], b"packets");
@@ -333,7 +333,7 @@ mod tests {
     #[test]
     fn a_stream_that_breaks_off_or_lies_is_refused() {
         let bytes = stream(&filled());
-        let take = |bytes: &[u8]| Receiver::new(&settings(), 1000).take(&mut bytes.into());
+        let take = |bytes: &[u8]| Receiver::new(&settings(), 1000).consume(&mut bytes.into());
         for len in 0..bytes.len() {
             assert!(!take(&bytes[..len]).unwrap());
         }
@@ -353,7 +353,7 @@ mod tests {
         fn no_bytes_make_a_receiver_panic(bytes in proptest::collection::vec(proptest::prelude::any::<u8>(), 0..300)) {
             let mut stream = vec![0; 8];
             stream.extend(bytes);
-            let _ = Receiver::new(&settings(), 200).take(&mut stream.as_slice().into());
+            let _ = Receiver::new(&settings(), 200).consume(&mut stream.as_slice().into());
         }
     }
 }

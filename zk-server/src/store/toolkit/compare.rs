@@ -177,7 +177,7 @@ pub fn run(
     run.right.print_summary(out)?;
     let depths = run.left.depths.len().max(run.right.depths.len());
     if asked.interactive {
-        run.ask(depths, input, out)?;
+        run.run_interactive(depths, input, out)?;
     } else {
         run.print_thresholds(out)?;
         for depth in 0..depths {
@@ -197,7 +197,12 @@ impl Run<'_> {
         )
     }
 
-    fn ask(&self, depths: usize, input: &mut dyn BufRead, out: &mut dyn Write) -> io::Result<()> {
+    fn run_interactive(
+        &self,
+        depths: usize,
+        input: &mut dyn BufRead,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
         let mut depth = 0;
         while depth < depths {
             writeln!(out, "Current depth is {depth}")?;

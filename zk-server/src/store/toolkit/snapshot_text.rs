@@ -10,7 +10,7 @@ use super::tree::{Node, Tree};
 use crate::ids::Zxid;
 
 /// `SnapshotFormatter` without and with `-d`.
-pub fn details(tree: &Tree, zxid: Zxid, data: bool, out: &mut dyn Write) -> io::Result<()> {
+pub fn print_details(tree: &Tree, zxid: Zxid, data: bool, out: &mut dyn Write) -> io::Result<()> {
     // Java keeps the root under two names.
     writeln!(out, "ZNode Details (count={}):", tree.len() + 1)?;
     let mut last = zxid.0;
@@ -19,7 +19,7 @@ pub fn details(tree: &Tree, zxid: Zxid, data: bool, out: &mut dyn Write) -> io::
         let node = tree.node(index);
         let shown = if path.is_empty() { "/" } else { &path };
         writeln!(out, "----\n{shown}")?;
-        stat(node, data, out)?;
+        print_stat(node, data, out)?;
         last = last.max(node.stat.mzxid).max(node.stat.pzxid);
         for child in node.children.iter().rev() {
             open.push((*child, format!("{path}/{}", tree.node(*child).name)));
@@ -27,12 +27,12 @@ pub fn details(tree: &Tree, zxid: Zxid, data: bool, out: &mut dyn Write) -> io::
     }
     writeln!(out, "----\nSession Details (sid, timeout, ephemeralCount):")?;
     for (id, timeout) in tree.sessions() {
-        writeln!(out, "{id:#016x}, {timeout}, {}", tree.ephemerals(*id))?;
+        writeln!(out, "{id:#016x}, {timeout}, {}", tree.ephemeral_count(*id))?;
     }
     writeln!(out, "----\nLast zxid: 0x{last:x}")
 }
 
-fn stat(node: &Node, data: bool, out: &mut dyn Write) -> io::Result<()> {
+fn print_stat(node: &Node, data: bool, out: &mut dyn Write) -> io::Result<()> {
     let s = &node.stat;
     let date = |millis| LocalTime::from_millis(millis).java_date().to_string();
     writeln!(out, "  cZxid = {:#016x}", s.czxid)?;
@@ -53,7 +53,7 @@ fn stat(node: &Node, data: bool, out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// `SnapshotFormatter -json`: the input of `ncdu`.
-pub fn json(tree: &Tree, now_ms: i64, out: &mut dyn Write) -> io::Result<()> {
+pub fn print_json(tree: &Tree, now_ms: i64, out: &mut dyn Write) -> io::Result<()> {
     enum Step {
         Open(usize),
         Close,
@@ -111,7 +111,7 @@ fn json_text(text: &str) -> String {
 }
 
 /// `SnapshotRecursiveSummary`: nodes and bytes below each inner node, down to a depth.
-pub fn summary(
+pub fn print_summary(
     tree: &Tree,
     start: usize,
     path: &str,
@@ -124,7 +124,7 @@ pub fn summary(
         if node.children.is_empty() || max_depth != 0 && level > max_depth {
             continue;
         }
-        let (count, bytes) = tree.sum(index);
+        let (count, bytes) = tree.subtree_totals(index);
         let tab = "--".repeat(level.max(0) as usize);
         writeln!(out, "{tab} {path}")?;
         writeln!(out, "{tab}   children: {}", count - 1)?;

@@ -41,9 +41,9 @@ impl Tree {
         for i in 0..tree.nodes.len() {
             let children = std::mem::take(&mut tree.nodes[i].children);
             tree.nodes[i].children =
-                hash_order(children, 8, |child| string_hash(&tree.nodes[*child].name));
+                sort_like_hash_map(children, 8, |child| string_hash(&tree.nodes[*child].name));
         }
-        tree.sessions = hash_order(std::mem::take(&mut tree.sessions), 16, |(id, _)| {
+        tree.sessions = sort_like_hash_map(std::mem::take(&mut tree.sessions), 16, |(id, _)| {
             (id ^ ((*id as u64) >> 32) as i64) as i32
         });
         tree.count_quotas("/zookeeper/quota");
@@ -74,13 +74,13 @@ impl Tree {
     }
 
     /// Number of nodes that end with the session.
-    pub fn ephemerals(&self, session: i64) -> usize {
+    pub fn ephemeral_count(&self, session: i64) -> usize {
         let owned = |n: &&Node| n.stat.ephemeral_owner == session;
         self.nodes.iter().filter(owned).count()
     }
 
     /// Nodes and bytes of a subtree, its root included.
-    pub fn sum(&self, index: usize) -> (i64, i64) {
+    pub fn subtree_totals(&self, index: usize) -> (i64, i64) {
         let mut sum = (0, 0);
         let mut open = vec![index];
         while let Some(i) = open.pop() {
@@ -103,7 +103,7 @@ impl Tree {
             .collect();
         for path in limits {
             let (count, bytes) = match self.find(&path) {
-                Some(index) => self.sum(index),
+                Some(index) => self.subtree_totals(index),
                 None => (0, 0),
             };
             if let Some(stats) = self.find(&format!("{quotas}{path}/zookeeper_stats")) {
@@ -155,7 +155,7 @@ impl ImageSink for Tree {
 /// The order in which a `HashMap` of this initial capacity shows what was put into it in this
 /// order: by bucket, and within one by age. (Buckets of eight and more, which Java turns into
 /// trees, may differ.)
-fn hash_order<T>(mut items: Vec<T>, capacity: usize, hash: impl Fn(&T) -> i32) -> Vec<T> {
+fn sort_like_hash_map<T>(mut items: Vec<T>, capacity: usize, hash: impl Fn(&T) -> i32) -> Vec<T> {
     let mut buckets = capacity;
     while items.len() > buckets / 4 * 3 {
         buckets *= 2;

@@ -22,7 +22,7 @@ pub enum ToolError {
     Io(#[from] io::Error),
 }
 
-fn failed(message: impl Into<String>) -> ToolError {
+fn exit_error(message: impl Into<String>) -> ToolError {
     ToolError::Exit(1, message.into())
 }
 
@@ -49,19 +49,19 @@ struct Records<R> {
 
 impl<R: Read> Records<R> {
     /// The next checksum; the record is in `bytes`. `None` where Java says "EOF reached".
-    fn next(&mut self) -> Result<Option<u64>, ToolError> {
+    fn next_record(&mut self) -> Result<Option<u64>, ToolError> {
         let mut prefix = [0; PREFIX_LEN];
         if read_up_to(&mut self.from, &mut prefix)? < PREFIX_LEN {
             return Ok(None);
         }
         let (crc, len) = read_prefix(&prefix);
         let Ok(len) = u64::try_from(len) else {
-            return Err(failed(format!("Unreasonable length = {len}")));
+            return Err(exit_error(format!("Unreasonable length = {len}")));
         };
         self.bytes.clear();
         (&mut self.from).take(len).read_to_end(&mut self.bytes)?;
         if len > MAX_RECORD_BYTES && (self.bytes.len() as u64) < len {
-            return Err(failed(format!("Unreasonable length = {len}")));
+            return Err(exit_error(format!("Unreasonable length = {len}")));
         }
         Ok((len > 0 && self.bytes.len() as u64 == len).then_some(crc))
     }
@@ -69,7 +69,7 @@ impl<R: Read> Records<R> {
     fn end_mark(&mut self) -> Result<(), ToolError> {
         let mut mark = [0];
         if read_up_to(&mut self.from, &mut mark)? < 1 || mark[0] != END_MARK {
-            return Err(failed("Last transaction was partial."));
+            return Err(exit_error("Last transaction was partial."));
         }
         Ok(())
     }
@@ -95,7 +95,7 @@ fn file_header(
 ) -> Result<Option<[u8; FILE_HEADER_LEN]>, ToolError> {
     let mut header = [0; FILE_HEADER_LEN];
     if read_up_to(from, &mut header)? < FILE_HEADER_LEN {
-        return Err(failed("the file ends within its header"));
+        return Err(exit_error("the file ends within its header"));
     }
     if &header[..4] != MAGIC {
         return Ok(None);
@@ -134,9 +134,9 @@ pub fn dump(
         bytes: Vec::new(),
     };
     let (mut count, mut fixed) = (0, 0);
-    while let Some(mut crc) = records.next()? {
+    while let Some(mut crc) = records.next_record()? {
         let actual = u64::from(adler32(&records.bytes.as_slice()));
-        if crc != actual && wants_fix(&records.bytes, repair.as_mut(), out)? {
+        if crc != actual && confirm_fix(&records.bytes, repair.as_mut(), out)? {
             crc = actual;
             fixed += 1;
         }
@@ -154,7 +154,7 @@ pub fn dump(
 }
 
 /// Shows a record whose checksum is wrong, and finds out what to do about it.
-fn wants_fix(
+fn confirm_fix(
     bytes: &[u8],
     repair: Option<&mut Repair<'_>>,
     out: &mut dyn Write,
@@ -173,7 +173,7 @@ fn wants_fix(
         out.flush()?;
         let mut line = String::new();
         if repair.answers.read_line(&mut line)? == 0 {
-            return Err(failed("Recovery aborted: no answer came."));
+            return Err(exit_error("Recovery aborted: no answer came."));
         }
         match line
             .trim_start()
@@ -190,8 +190,8 @@ fn wants_fix(
 }
 
 fn print(bytes: &[u8], prefix: &str, out: &mut dyn Write) -> Result<(), ToolError> {
-    let line =
-        txn_text::line(bytes).map_err(|e| failed(format!("a transaction cannot be read: {e}")))?;
+    let line = txn_text::format_record(bytes)
+        .map_err(|e| exit_error(format!("a transaction cannot be read: {e}")))?;
     out.write_all(prefix.as_bytes())?;
     out.write_all(&line)?;
     Ok(())
@@ -222,13 +222,13 @@ pub fn chop(
         bytes: Vec::new(),
     };
     let (mut count, mut found, mut previous) = (0, false, -1);
-    while let Some(crc) = records.next()? {
+    while let Some(crc) = records.next_record()? {
         let actual = u64::from(adler32(&records.bytes.as_slice()));
         if crc != actual {
-            return Err(failed(format!("CRC doesn't match {crc} vs {actual}")));
+            return Err(exit_error(format!("CRC doesn't match {crc} vs {actual}")));
         }
         let at = TxnHeader::from_bytes(&records.bytes)
-            .map_err(|e| failed(e.to_string()))?
+            .map_err(|e| exit_error(e.to_string()))?
             .zxid;
         if let Err(e) = records.end_mark() {
             writeln!(out, "Last transaction was partial.")?;

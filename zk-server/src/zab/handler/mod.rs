@@ -62,9 +62,9 @@ impl Handlers {
     }
 
     /// A learner has connected. `ticks`: those that have passed.
-    pub(super) fn accepted(&mut self, link: LinkId, peer: SocketAddr, ticks: u64, now: Now) {
+    pub(super) fn on_accepted(&mut self, link: LinkId, peer: SocketAddr, ticks: u64, now: Now) {
         let until = ticks + self.settings.init_limit + self.settings.sync_limit;
-        let deadline = self.in_init_limit(now);
+        let deadline = self.init_deadline_us(now);
         self.all
             .insert(link, Handler::new(peer, now.wall_ms, deadline, until));
     }
@@ -91,7 +91,7 @@ impl Handlers {
     }
 
     /// An older connection of that server: one that has not been seen to break.
-    pub(super) fn older(&self, server: i64) -> Option<LinkId> {
+    pub(super) fn older_link(&self, server: i64) -> Option<LinkId> {
         let mut all = self.all.iter();
         let older = all.find(|(_, learner)| learner.server == Some(server));
         older.map(|(&link, _)| link)
@@ -104,14 +104,14 @@ impl Handlers {
     }
 
     /// Records which server is at the other end of the link.
-    pub(super) fn identify(
+    pub(super) fn set_identity(
         &mut self,
         link: LinkId,
         who: &LearnerIdentity,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let deadline = self.in_init_limit(now);
+        let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.server = Some(who.server);
             learner.role = who.role;
@@ -126,8 +126,14 @@ impl Handlers {
     }
 
     /// LEADERINFO
-    pub(super) fn inform(&mut self, link: LinkId, epoch: i64, now: Now, out: &mut Vec<Effect>) {
-        let deadline = self.in_init_limit(now);
+    pub(super) fn send_leader_info(
+        &mut self,
+        link: LinkId,
+        epoch: i64,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Informed;
             learner.deadline_us = Some(deadline);
@@ -138,7 +144,7 @@ impl Handlers {
 
     /// ACKEPOCH: the epoch that the learner's history is of, unless it had accepted the new one
     /// before. Its history ends with the packet's zxid; -1: it has none.
-    pub(super) fn epoch_acknowledged(
+    pub(super) fn on_ack_epoch(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -152,7 +158,7 @@ impl Handlers {
         if zxid < -1 {
             return Err(format!("its history ends at 0x{zxid:x}, which can't be"));
         }
-        let deadline = self.in_init_limit(now);
+        let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Elected { zxid };
             learner.deadline_us = Some(deadline);
@@ -162,8 +168,8 @@ impl Handlers {
 
     /// The last byte of a snapshot has been written: from here on the learner is expected to answer
     /// within `initLimit`.
-    pub(super) fn snapshot_sent(&mut self, link: LinkId, now: Now) {
-        let deadline = self.in_init_limit(now);
+    pub(super) fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
+        let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             if learner.stage == Stage::Syncing {
                 learner.deadline_us = Some(deadline);
@@ -172,7 +178,7 @@ impl Handlers {
     }
 
     /// Whether every learner gets a snapshot.
-    pub(super) fn snapshots_only(&mut self, on: bool) {
+    pub(super) fn set_force_snap_sync(&mut self, on: bool) {
         self.settings.force_snap_sync = on;
     }
 
@@ -187,7 +193,7 @@ impl Handlers {
     }
 
     /// Learners whose deadline has passed.
-    pub(super) fn silent(&self, now: Now) -> Vec<LinkId> {
+    pub(super) fn timed_out_links(&self, now: Now) -> Vec<LinkId> {
         let all = self.all.iter();
         let late = all.filter(|(_, l)| l.deadline_us.is_some_and(|at| at <= now.mono_us));
         late.map(|(&link, _)| link).collect()
@@ -210,7 +216,7 @@ impl Handlers {
         let limit = self.settings.ticks_us(self.settings.sync_limit);
         let mut late = Vec::new();
         for (&link, learner) in &mut self.all {
-            if !learner.forwarding() || learner.stage == Stage::Syncing && learner.is_snap() {
+            if !learner.is_forwarding() || learner.stage == Stage::Syncing && learner.is_snap() {
                 continue;
             }
             if learner.acks.waiting_us(now.mono_us) >= limit {
@@ -256,7 +262,7 @@ impl Handlers {
     }
 
     /// Removes a learner whose connection is closed, or is to be closed.
-    pub(super) fn forget(
+    pub(super) fn remove_learner(
         &mut self,
         link: LinkId,
         reason: String,
@@ -271,14 +277,14 @@ impl Handlers {
         Some(learner)
     }
 
-    fn in_init_limit(&self, now: Now) -> u64 {
+    fn init_deadline_us(&self, now: Now) -> u64 {
         now.mono_us + self.settings.ticks_us(self.settings.init_limit)
     }
 }
 
 /// Reads a learner's first packet, and checks whether it may follow server `me`, whose configuration has that
 /// version.
-pub(super) fn introduced(
+pub(super) fn parse_learner_info(
     packet: &QuorumPacket,
     me: i64,
     config_version: i64,
@@ -328,7 +334,10 @@ pub(super) fn introduced(
 pub(crate) const DISK_FULL_SESSION: i64 = 0;
 
 /// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
-pub(super) fn touched(packet: &QuorumPacket, out: &mut Vec<Effect>) -> Result<bool, String> {
+pub(super) fn read_ping_reply(
+    packet: &QuorumPacket,
+    out: &mut Vec<Effect>,
+) -> Result<bool, String> {
     let mut is_disk_full = false;
     for touch in Touch::read(packet) {
         let touch = touch.map_err(|error| error.to_string())?;

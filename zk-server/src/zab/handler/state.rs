@@ -98,7 +98,7 @@ impl Handler {
     }
 
     /// Whether proposals, commits and informs go to it.
-    pub(in crate::zab) fn forwarding(&self) -> bool {
+    pub(in crate::zab) fn is_forwarding(&self) -> bool {
         matches!(self.stage, Stage::Syncing | Stage::Synced | Stage::Active)
     }
 }
@@ -118,7 +118,7 @@ impl AckCheck {
         self.started = true;
     }
 
-    pub(in crate::zab) fn proposed(&mut self, zxid: i64, at_us: u64) {
+    pub(in crate::zab) fn on_proposal(&mut self, zxid: i64, at_us: u64) {
         if !self.started {
             return;
         }
@@ -129,7 +129,7 @@ impl AckCheck {
         }
     }
 
-    pub(in crate::zab) fn acknowledged(&mut self, zxid: i64) {
+    pub(in crate::zab) fn on_ack(&mut self, zxid: i64) {
         let is = |waiting: Option<(i64, u64)>| waiting.is_some_and(|(other, _)| other == zxid);
         if is(self.current) {
             self.current = self.next.take();

@@ -36,7 +36,7 @@ impl Handlers {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<Begun, String> {
-        let plan = sync_plan::plan(zxid, db, &self.settings);
+        let plan = sync_plan::plan_sync(zxid, db, &self.settings);
         if let Plan::ReadLog { bytes } = plan {
             if let Some(learner) = self.all.get_mut(&link) {
                 learner.stage = Stage::ReadingLog { zxid };
@@ -49,11 +49,11 @@ impl Handlers {
             }
             return Ok(Begun::Waits);
         }
-        self.carry_out(link, zxid, plan, db, now, out)
+        self.execute_plan(link, zxid, plan, db, now, out)
     }
 
     /// Applies the transactions that `DiskOrder::ReadLog` requested.
-    pub(in crate::zab) fn log_read(
+    pub(in crate::zab) fn on_log_read(
         &mut self,
         link: LinkId,
         records: &[(Zxid, Bytes)],
@@ -64,13 +64,13 @@ impl Handlers {
         match self.all.get(&link).map(|learner| learner.stage) {
             Some(Stage::ReadingLog { zxid }) => {
                 let plan = sync_plan::plan_with_log(zxid, db, records, &self.settings);
-                self.carry_out(link, zxid, plan, db, now, out)
+                self.execute_plan(link, zxid, plan, db, now, out)
             }
             _ => Ok(Begun::Waits),
         }
     }
 
-    fn carry_out(
+    fn execute_plan(
         &mut self,
         link: LinkId,
         zxid: i64,
@@ -84,8 +84,8 @@ impl Handlers {
             Plan::Trunc { .. } => Sync::Trunc,
             Plan::Snap | Plan::ReadLog { .. } => Sync::Snap,
         };
-        self.throttle(link, sync)?;
-        let deadline = self.in_init_limit(now);
+        self.check_sync_limit(link, sync)?;
+        let deadline = self.init_deadline_us(now);
         let Some(learner) = self.all.get_mut(&link) else {
             return Ok(Begun::Waits);
         };
@@ -99,8 +99,8 @@ impl Handlers {
             sync,
             learner_zxid: zxid,
             leader_zxid,
-            min_committed: db.committed().min().unwrap_or(leader_zxid),
-            max_committed: db.committed().max().unwrap_or(leader_zxid),
+            min_committed: db.committed().min_zxid().unwrap_or(leader_zxid),
+            max_committed: db.committed().max_zxid().unwrap_or(leader_zxid),
         }));
         let before = out.len();
         match plan {
@@ -121,7 +121,7 @@ impl Handlers {
     }
 
     /// Servers that vote are brought up to date in any case (Java: `LearnerSyncThrottler`).
-    fn throttle(&self, link: LinkId, sync: Sync) -> Result<(), String> {
+    fn check_sync_limit(&self, link: LinkId, sync: Sync) -> Result<(), String> {
         let snap = sync == Sync::Snap;
         let (limit, what) = if snap {
             (self.settings.max_concurrent_snap_syncs, "snap")
@@ -158,7 +158,7 @@ impl Handlers {
         }
     }
 
-    pub(in crate::zab) fn new_leader_acknowledged(
+    pub(in crate::zab) fn on_new_leader_ack(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -177,7 +177,7 @@ impl Handlers {
                 "NEWLEADER ACK is from a different epoch - current 0x{ours:x} received 0x{zxid:x}"
             ));
         }
-        let deadline = self.in_init_limit(now);
+        let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Synced;
             learner.deadline_us = Some(deadline);

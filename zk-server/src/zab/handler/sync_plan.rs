@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::ids::Zxid;
 use crate::tree::Database;
-use crate::zab::zxid::{begins_epoch, follows};
+use crate::zab::zxid::{begins_epoch, is_successor};
 
 use crate::zab::settings::Settings;
 
@@ -33,11 +33,11 @@ pub(super) enum Plan {
     },
 }
 
-pub(super) fn plan(learner: i64, db: &Database, settings: &Settings) -> Plan {
+pub(super) fn plan_sync(learner: i64, db: &Database, settings: &Settings) -> Plan {
     let last = db.last_zxid().0;
     let committed = db.committed();
-    let min = committed.min().unwrap_or(last);
-    let max = committed.max().unwrap_or(last);
+    let min = committed.min_zxid().unwrap_or(last);
+    let max = committed.max_zxid().unwrap_or(last);
     if settings.force_snap_sync || learner < 0 {
         Plan::Snap
     } else if last == learner {
@@ -54,7 +54,7 @@ pub(super) fn plan(learner: i64, db: &Database, settings: &Settings) -> Plan {
     } else if (min..=max).contains(&learner) {
         let history = committed.iter();
         let history = history.map(|(zxid, record)| (zxid, record.clone()));
-        select(learner, max, history, settings)
+        plan_from_history(learner, max, history, settings)
     } else if learner < min && settings.snapshot_size_factor >= 0.0 {
         let size = db.tree().snapshot_size() as f64;
         Plan::ReadLog {
@@ -91,14 +91,14 @@ pub(super) fn plan_with_log(
     if end != last {
         return Plan::Snap;
     }
-    select(learner, end, read.into_iter().chain(rest), settings)
+    plan_from_history(learner, end, read.into_iter().chain(rest), settings)
 }
 
 /// Finds the learner's place in a part of the history, and what comes after it. Java cuts the log of
 /// a learner that ends between two transactions of one epoch; as there are no holes, none does.
 /// One that is too long for any learner (Java writes such, by `auth` entries that stand for long identities) fits into
 /// a snapshot: there each of its parts is read alone.
-fn select(
+fn plan_from_history(
     learner: i64,
     announce: i64,
     history: impl Iterator<Item = (i64, Bytes)>,
@@ -113,7 +113,7 @@ fn select(
         if zxid <= last {
             continue;
         }
-        if !found || !follows(last, zxid) || record.len() > settings.longest_record {
+        if !found || !is_successor(last, zxid) || record.len() > settings.longest_record {
             return Plan::Snap;
         }
         last = zxid;
@@ -163,33 +163,33 @@ mod tests {
     #[test]
     fn without_a_committed_log() {
         let db = leader(&[1], 0);
-        assert_eq!(plan(3, &db, &DEFAULT), Plan::Trunc { to: 1 });
-        assert_eq!(plan(1, &db, &DEFAULT), diff(1, &[]));
-        assert_eq!(plan(0, &db, &NO_LOG), Plan::Snap);
-        assert!(matches!(plan(0, &db, &DEFAULT), Plan::ReadLog { .. }));
+        assert_eq!(plan_sync(3, &db, &DEFAULT), Plan::Trunc { to: 1 });
+        assert_eq!(plan_sync(1, &db, &DEFAULT), diff(1, &[]));
+        assert_eq!(plan_sync(0, &db, &NO_LOG), Plan::Snap);
+        assert!(matches!(plan_sync(0, &db, &DEFAULT), Plan::ReadLog { .. }));
     }
 
     /// Java: `testCommittedLog`.
     #[test]
     fn within_the_committed_log() {
         let db = leader(&[1, 2, 3, 4, 5], 3);
-        assert_eq!(plan(6, &db, &DEFAULT), Plan::Trunc { to: 5 });
-        assert_eq!(plan(5, &db, &DEFAULT), diff(5, &[]));
-        assert_eq!(plan(4, &db, &DEFAULT), diff(5, &[5]));
-        assert_eq!(plan(3, &db, &DEFAULT), diff(5, &[4, 5]));
-        assert_eq!(plan(2, &db, &NO_LOG), Plan::Snap);
+        assert_eq!(plan_sync(6, &db, &DEFAULT), Plan::Trunc { to: 5 });
+        assert_eq!(plan_sync(5, &db, &DEFAULT), diff(5, &[]));
+        assert_eq!(plan_sync(4, &db, &DEFAULT), diff(5, &[5]));
+        assert_eq!(plan_sync(3, &db, &DEFAULT), diff(5, &[4, 5]));
+        assert_eq!(plan_sync(2, &db, &NO_LOG), Plan::Snap);
         let forced = Settings {
             force_snap_sync: true,
             ..DEFAULT
         };
-        assert_eq!(plan(5, &db, &forced), Plan::Snap);
-        assert_eq!(plan(-1, &db, &DEFAULT), Plan::Snap, "it has no data");
+        assert_eq!(plan_sync(5, &db, &forced), Plan::Snap);
+        assert_eq!(plan_sync(-1, &db, &DEFAULT), Plan::Snap, "it has no data");
         let short = Settings {
             longest_record: record(4).len() - 1,
             ..DEFAULT
         };
-        assert_eq!(plan(3, &db, &short), Plan::Snap, "no learner reads it");
-        assert_eq!(plan(5, &db, &short), diff(5, &[]));
+        assert_eq!(plan_sync(3, &db, &short), Plan::Snap, "no learner reads it");
+        assert_eq!(plan_sync(5, &db, &short), diff(5, &[]));
     }
 
     /// Java: `testTxnLog`, `testTxnLogOnly`, `testTxnLogGap`. The log ends with what is not
@@ -199,7 +199,7 @@ mod tests {
         for kept in [0, 1, 3] {
             let db = leader(&[1, 2, 3, 4, 5, 6, 7], kept);
             let of = |learner, log: &[i64]| plan_with_log(learner, &db, &read_log(log), &DEFAULT);
-            assert!(matches!(plan(3, &db, &DEFAULT), Plan::ReadLog { .. }));
+            assert!(matches!(plan_sync(3, &db, &DEFAULT), Plan::ReadLog { .. }));
             assert_eq!(of(3, &[3, 4, 5, 6, 7, 8]), diff(7, &[4, 5, 6, 7]));
             assert_eq!(of(3, &[2, 3, 4, 5, 6, 7]), diff(7, &[4, 5, 6, 7]));
             assert_eq!(of(3, &[4, 5, 6, 7]), Plan::Snap, "begins too late");
@@ -218,15 +218,18 @@ mod tests {
     fn a_snapshot_between_the_log_on_disk_and_the_committed_log() {
         for taken in [z(10, 1), z(5, 31)] {
             let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
-            db.loaded(Zxid(taken));
+            db.finish_load(Zxid(taken));
             db.continue_at(Zxid(z(10, 1)));
-            db.committed_mut().keep(500);
+            db.committed_mut().set_limit(500);
             for zxid in [z(11, 1), z(11, 2)] {
                 let applied = db.apply_logged(&record(zxid));
                 applied.expect("a record that can be applied");
                 db.committed_mut().push(zxid, record(zxid));
             }
-            assert!(matches!(plan(z(9, 5), &db, &DEFAULT), Plan::ReadLog { .. }));
+            assert!(matches!(
+                plan_sync(z(9, 5), &db, &DEFAULT),
+                Plan::ReadLog { .. }
+            ));
             let of_log = plan_with_log(z(9, 5), &db, &read_log(&[z(9, 4), z(9, 5)]), &DEFAULT);
             assert_eq!(of_log, Plan::Snap);
         }
@@ -238,22 +241,25 @@ mod tests {
         let history = [z(0, 1), z(1, 1), z(1, 2)];
         let db = leader(&history, 2);
         let end = z(1, 2);
-        assert_eq!(plan(z(1, 1), &db, &DEFAULT), diff(end, &[end]));
+        assert_eq!(plan_sync(z(1, 1), &db, &DEFAULT), diff(end, &[end]));
         let of_log = plan_with_log(0, &db, &read_log(&history), &DEFAULT);
         assert_eq!(of_log, Plan::Snap, "nothing says that it lacks no more");
         let db = leader(&history, 3);
         let all = diff(z(1, 2), &[z(1, 1), z(1, 2)]);
-        assert_eq!(plan(z(1, 0), &db, &DEFAULT), all);
+        assert_eq!(plan_sync(z(1, 0), &db, &DEFAULT), all);
         assert_eq!(
-            plan(z(2, 0), &db, &DEFAULT),
+            plan_sync(z(2, 0), &db, &DEFAULT),
             Plan::Snap,
             "later than all here"
         );
         // The leader too: it began with a snapshot of that moment.
         let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
-        db.loaded(Zxid(z(2, 0)));
-        assert_eq!(plan(z(2, 0), &db, &DEFAULT), diff(z(2, 0), &[]));
-        assert_eq!(plan(z(2, 3), &db, &DEFAULT), Plan::Trunc { to: z(2, 0) });
+        db.finish_load(Zxid(z(2, 0)));
+        assert_eq!(plan_sync(z(2, 0), &db, &DEFAULT), diff(z(2, 0), &[]));
+        assert_eq!(
+            plan_sync(z(2, 3), &db, &DEFAULT),
+            Plan::Trunc { to: z(2, 0) }
+        );
         let of_log = plan_with_log(z(1, 1), &db, &read_log(&history), &DEFAULT);
         assert_eq!(
             of_log,
@@ -269,7 +275,7 @@ mod tests {
         for kept in [0, 4] {
             let db = leader(&history, kept);
             let learner = z(3, 1);
-            let decided = match plan(learner, &db, &DEFAULT) {
+            let decided = match plan_sync(learner, &db, &DEFAULT) {
                 Plan::ReadLog { .. } => plan_with_log(learner, &db, &read_log(&history), &DEFAULT),
                 plan => plan,
             };
@@ -281,11 +287,11 @@ mod tests {
     #[test]
     fn a_hole_is_never_sent() {
         let db = leader(&[z(1, 1), z(1, 2), z(1, 4), z(2, 1)], 4);
-        assert_eq!(plan(z(1, 2), &db, &DEFAULT), Plan::Snap);
-        assert_eq!(plan(z(1, 4), &db, &DEFAULT), diff(z(2, 1), &[z(2, 1)]));
+        assert_eq!(plan_sync(z(1, 2), &db, &DEFAULT), Plan::Snap);
+        assert_eq!(plan_sync(z(1, 4), &db, &DEFAULT), diff(z(2, 1), &[z(2, 1)]));
         let db = leader(&[z(1, 1), z(2, 2)], 4);
         assert_eq!(
-            plan(z(1, 1), &db, &DEFAULT),
+            plan_sync(z(1, 1), &db, &DEFAULT),
             Plan::Snap,
             "an epoch begins with 1"
         );

@@ -51,30 +51,30 @@ impl Leader {
             config,
         };
         for (&link, learner) in self.learners.iter_mut() {
-            if learner.forwarding() && learner.role == Role::Participant {
-                learner.acks.proposed(zxid, now.mono_us);
+            if learner.is_forwarding() && learner.role == Role::Participant {
+                learner.acks.on_proposal(zxid, now.mono_us);
                 learner.sent += 1;
                 learner.last_zxid = zxid;
-                send(link, proposal.packet(), out);
+                send(link, proposal.to_packet(), out);
             }
         }
         self.outstanding.push(proposal);
     }
 
     /// Reports that this server's log is durable up to `zxid`: its own ACK.
-    pub(super) fn logged(&mut self, zxid: i64, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_logged(&mut self, zxid: i64, now: Now, out: &mut Vec<Effect>) {
         let frequency = self.settings.ack_frequency;
-        for (zxid, made_ms) in self.outstanding.not_logged(zxid) {
+        for (zxid, made_ms) in self.outstanding.unlogged_up_to(zxid) {
             if is_measured(zxid, frequency) {
                 note_ack(&mut self.ack_ms, self.start.me, made_ms, now);
             }
         }
-        self.outstanding.logged(self.start.me, zxid);
+        self.outstanding.mark_logged(self.start.me, zxid);
         self.commit(out);
     }
 
     /// A packet of a learner that serves.
-    pub(super) fn broadcast_packet(
+    pub(super) fn on_broadcast_packet(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -87,14 +87,14 @@ impl Leader {
         };
         match packet.kind {
             PacketType::Ack => {
-                learner.acks.acknowledged(packet.zxid);
+                learner.acks.on_ack(packet.zxid);
                 let server = learner.server.filter(|_| learner.role == Role::Participant);
                 if let Some(server) = server {
-                    self.acknowledged(server, packet.zxid, now, out);
+                    self.on_ack(server, packet.zxid, now, out);
                 }
             }
             PacketType::Ping => {
-                let is_full = handler::touched(packet, out)?;
+                let is_full = handler::read_ping_reply(packet, out)?;
                 if std::mem::replace(&mut learner.is_disk_full, is_full) != is_full {
                     out.push(Effect::RoomChanged);
                 }
@@ -111,7 +111,7 @@ impl Leader {
                 learner.requests += 1;
                 let ids = learner.identities(&packet.auth);
                 let request = Request::read(packet).map_err(|error| error.to_string())?;
-                self.request(link, request, ids, out);
+                self.on_request(link, request, ids, out);
             }
             // Java logs it and continues.
             _ => {}
@@ -119,7 +119,7 @@ impl Leader {
         Ok(())
     }
 
-    fn request(
+    fn on_request(
         &mut self,
         link: LinkId,
         request: Request,
@@ -162,14 +162,20 @@ impl Leader {
     }
 
     /// The server's answer to `Effect::Revalidate`.
-    pub fn revalidated(&mut self, link: LinkId, session: i64, valid: bool, out: &mut Vec<Effect>) {
+    pub fn on_revalidated(
+        &mut self,
+        link: LinkId,
+        session: i64,
+        valid: bool,
+        out: &mut Vec<Effect>,
+    ) {
         if let Some(learner) = self.learners.get_mut(&link) {
             learner.sent += 1;
             send(link, Revalidated { session, valid }.packet(), out);
         }
     }
 
-    fn acknowledged(&mut self, server: i64, zxid: i64, now: Now, out: &mut Vec<Effect>) {
+    fn on_ack(&mut self, server: i64, zxid: i64, now: Now, out: &mut Vec<Effect>) {
         if is_measured(zxid, self.settings.ack_frequency) {
             if let Some(made_ms) = self.outstanding.made_ms(zxid) {
                 note_ack(&mut self.ack_ms, server, made_ms, now);
@@ -184,7 +190,7 @@ impl Leader {
     /// Commits what a quorum has logged, in order.
     fn commit(&mut self, out: &mut Vec<Effect>) {
         let mut done = None;
-        let alone = self.oracle_stands_in().then_some(self.start.me);
+        let alone = self.is_backed_by_oracle().then_some(self.start.me);
         while !self.resigned {
             let Some(proposal) = self.outstanding.pop_committed(alone) else {
                 break;
@@ -201,7 +207,7 @@ impl Leader {
             if let (Some(view), Some(leader)) = (proposal.config, leader) {
                 out.push(Effect::Commit { zxid });
                 done = None;
-                self.activate(view, leader, out);
+                self.activate_config(view, leader, out);
             }
         }
         if let Some(zxid) = done {
@@ -212,7 +218,7 @@ impl Leader {
     fn send_committed(&mut self, proposal: &Proposal, leader: Option<i64>, out: &mut Vec<Effect>) {
         let zxid = proposal.zxid;
         for (&link, learner) in self.learners.iter_mut() {
-            if !learner.forwarding() {
+            if !learner.is_forwarding() {
                 continue;
             }
             let packet = match (learner.role, leader) {
@@ -261,13 +267,13 @@ impl Leader {
         if self.settings.reconfig_enabled {
             let view = self.views.last_seen.clone();
             let leader = self.designated_leader(&view, self.established.iter().copied());
-            self.activate(view, leader, out);
+            self.activate_config(view, leader, out);
         }
     }
 
     /// Java: `processReconfig`. A leader that is not to lead stays until its followers have left,
     /// but commits nothing any more.
-    fn activate(&mut self, view: View, leader: i64, out: &mut Vec<Effect>) {
+    fn activate_config(&mut self, view: View, leader: i64, out: &mut Vec<Effect>) {
         self.resigned = leader != self.start.me;
         if view.version() > self.views.active.version() {
             self.views.active = view.clone();
@@ -282,7 +288,7 @@ impl Leader {
     }
 
     /// Twice a tick: pings; once a tick, and when a learner has gone: is there still a quorum?
-    pub(super) fn half_tick(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_half_tick(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.ticks += u64::from(!self.half_tick);
         if std::mem::take(&mut self.has_lost_learner) || !self.half_tick {
@@ -290,7 +296,7 @@ impl Leader {
             let synced = self.learners.values().filter(counts(self.ticks));
             let mut ids: BTreeSet<i64> = synced.filter_map(|learner| learner.server).collect();
             ids.insert(self.start.me);
-            if self.oracle_stands_in() {
+            if self.is_backed_by_oracle() {
                 // What the other server would have acknowledged.
                 self.commit(out);
             } else if !self.views.have_quorum(&ids) {

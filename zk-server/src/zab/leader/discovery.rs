@@ -21,7 +21,7 @@ const MAX_NON_MEMBERS: usize = 128;
 
 impl Leader {
     /// The first packet of a learner.
-    pub(super) fn learner_info(
+    pub(super) fn on_learner_info(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -29,26 +29,26 @@ impl Leader {
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let version = self.views.active.version();
-        let who = handler::introduced(packet, self.start.me, version)?;
+        let who = handler::parse_learner_info(packet, self.start.me, version)?;
         let (server, accepted_epoch) = (who.server, who.accepted_epoch);
         let voter = self.views.active.is_voter(server);
         if voter && self.phase != Phase::Discovering && accepted_epoch > self.epoch {
             return self.later_epoch(server, accepted_epoch, out);
         }
-        if !self.views.knows(server) && self.non_members() >= MAX_NON_MEMBERS {
+        if !self.views.has_member(server) && self.non_member_count() >= MAX_NON_MEMBERS {
             return Err(format!(
                 "server {server} stands in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
             ));
         }
-        if let Some(older) = self.learners.older(server) {
+        if let Some(older) = self.learners.older_link(server) {
             let reason = format!("server {server} has connected again");
             self.close(older, reason, out);
         }
-        self.learners.identify(link, &who, now, out);
+        self.learners.set_identity(link, &who, now, out);
         match self.phase {
-            Phase::Discovering => self.connecting(server, accepted_epoch, now, out),
+            Phase::Discovering => self.record_accepted_epoch(server, accepted_epoch, now, out),
             Phase::Accepting => {}
-            _ => self.learners.inform(link, self.epoch, now, out),
+            _ => self.learners.send_leader_info(link, self.epoch, now, out),
         }
         Ok(())
     }
@@ -76,24 +76,24 @@ impl Leader {
     }
 
     /// Learners that no configuration lists.
-    fn non_members(&self) -> usize {
+    fn non_member_count(&self) -> usize {
         let ids = self.learners.values().filter_map(|learner| learner.server);
-        ids.filter(|id| !self.views.knows(*id)).count()
+        ids.filter(|id| !self.views.has_member(*id)).count()
     }
 
     /// A server has sent which epoch it accepted last: the new one is later than all. One that no
     /// configuration lists does not count (in Java it does, and could use up all epochs).
-    pub(super) fn connecting(
+    pub(super) fn record_accepted_epoch(
         &mut self,
         server: i64,
         accepted: i64,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        if server != self.start.me && !self.views.knows(server) {
+        if server != self.start.me && !self.views.has_member(server) {
             return;
         }
-        self.epoch = self.epoch.max(accepted + self.epochs());
+        self.epoch = self.epoch.max(accepted + self.epoch_increment());
         if self.epoch > MAX_EPOCH {
             let reason = format!("there is no epoch after {MAX_EPOCH}");
             return self.abandon(reason, out);
@@ -102,7 +102,7 @@ impl Leader {
             self.connecting.insert(server);
         }
         let with_me = self.connecting.contains(&self.start.me);
-        let enough = self.views.active.is_quorum(&self.connecting) || self.oracle_stands_in();
+        let enough = self.views.active.is_quorum(&self.connecting) || self.is_backed_by_oracle();
         if with_me && enough {
             self.phase = Phase::Accepting;
             self.deadline_us = None;
@@ -110,7 +110,7 @@ impl Leader {
         }
     }
 
-    pub(super) fn epoch_accepted(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_epoch_accepted(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         self.phase = Phase::Electing;
         self.set_deadline(now);
         self.version_initial_config(out);
@@ -121,7 +121,7 @@ impl Leader {
             .map(|(&link, _)| link)
             .collect();
         for link in known {
-            self.learners.inform(link, self.epoch, now, out);
+            self.learners.send_leader_info(link, self.epoch, now, out);
         }
         if self.views.active.is_voter(self.start.me) {
             self.electing.insert(self.start.me);
@@ -140,7 +140,7 @@ impl Leader {
         }
     }
 
-    pub(super) fn ack_epoch(
+    pub(super) fn on_ack_epoch(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -148,7 +148,7 @@ impl Leader {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        let epoch = self.learners.epoch_acknowledged(link, packet, now)?;
+        let epoch = self.learners.on_ack_epoch(link, packet, now)?;
         let zxid = packet.zxid;
         let server = self.learners.get(&link).and_then(|l| l.server);
         let server = server.unwrap_or_default();
@@ -181,14 +181,14 @@ impl Leader {
     /// all that any quorum has committed.
     pub(super) fn check_elected(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         let with_me = self.electing.contains(&self.start.me);
-        let enough = self.views.active.is_quorum(&self.electing) || self.oracle_stands_in();
+        let enough = self.views.active.is_quorum(&self.electing) || self.is_backed_by_oracle();
         if !with_me || !enough {
             return;
         }
         self.phase = Phase::Establishing;
         self.set_deadline(now);
         if self.restore.is_some() {
-            return self.offer(out);
+            return self.request_install(out);
         }
         self.write_epoch(Epoch::Current, now, out);
         self.synchronize_elected(db, now, out);
@@ -209,14 +209,14 @@ impl Leader {
     }
 
     /// Reports a notification by which a server is looking for a leader (Java: `reportLookingSid`).
-    pub fn looking(&mut self, server: i64, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_server_looking(&mut self, server: i64, now: Now, out: &mut Vec<Effect>) {
         let limit = self.settings.max_time_to_wait_for_epoch_ms;
         let Ok(limit) = u64::try_from(limit) else {
             return;
         };
         let waiting = self.phase == Phase::Discovering;
         let late = now.mono_us.saturating_sub(self.began_us) > limit * 1000;
-        if waiting && late && self.views.votes_in_all(server) {
+        if waiting && late && self.views.is_voter_in_all(server) {
             out.push(Effect::Log(Event::DisloyalVoter { server }));
             self.abandon("Quit leading due to voter changed mind.".to_owned(), out);
         }
@@ -228,7 +228,7 @@ impl Leader {
     }
 
     /// Why a phase that has taken `initLimit` ends this role.
-    pub(super) fn late(&self) -> String {
+    pub(super) fn timeout_reason(&self) -> String {
         match self.phase {
             Phase::Discovering => "Timeout while waiting for epoch from quorum".to_owned(),
             Phase::Electing => "Timeout while waiting for epoch to be acked by quorum".to_owned(),

@@ -127,15 +127,21 @@ impl Leader {
     }
 
     /// The quorum port is open: learners can come.
-    pub fn listening(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_listening(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.phase == Phase::Discovering {
             let (me, accepted) = (self.start.me, self.start.accepted_epoch);
-            self.connecting(me, accepted, now, out);
+            self.record_accepted_epoch(me, accepted, now, out);
         }
     }
 
     /// The present answer of the oracle.
-    pub fn oracle(&mut self, grants: bool, db: &Database, now: Now, out: &mut Vec<Effect>) {
+    pub fn set_oracle_grant(
+        &mut self,
+        grants: bool,
+        db: &Database,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         if self.start.oracle.is_none() {
             return;
         }
@@ -143,7 +149,7 @@ impl Leader {
         let me = self.start.me;
         match self.phase {
             Phase::Discovering if self.connecting.contains(&me) => {
-                self.connecting(me, self.start.accepted_epoch, now, out);
+                self.record_accepted_epoch(me, self.start.accepted_epoch, now, out);
             }
             Phase::Electing => self.check_elected(db, now, out),
             Phase::Establishing => self.check_established(now, out),
@@ -153,12 +159,12 @@ impl Leader {
 
     /// The servers whose votes have made this one the leader have turned away: they have started again, or follow another
     /// leader. Nothing is proposed yet, so it may look again too (Java's waits for `initLimit`).
-    pub fn not_backed(&mut self, out: &mut Vec<Effect>) {
+    pub fn on_support_lost(&mut self, out: &mut Vec<Effect>) {
         let is_forming = !matches!(self.phase, Phase::Serving | Phase::Over);
         let followers = self.learners.values().filter_map(|learner| learner.server);
         let present: BTreeSet<i64> = followers.chain([self.start.me]).collect();
-        let is_followed = self.views.have_quorum(&present) || self.oracle_stands_in();
-        if is_forming && !is_followed && !mutants::is(Mutant::LeadNobody) {
+        let is_followed = self.views.have_quorum(&present) || self.is_backed_by_oracle();
+        if is_forming && !is_followed && !mutants::is_active(Mutant::LeadNobody) {
             let reason = "the servers that elected this one look for a leader again";
             self.abandon(reason.to_owned(), out);
         }
@@ -186,7 +192,7 @@ impl Leader {
 
     /// Asks this server's disk for an epoch. While a disk hangs, another server can lead.
     fn write_epoch(&mut self, which: Epoch, now: Now, out: &mut Vec<Effect>) {
-        if !mutants::is(Mutant::WaitForDisk) {
+        if !mutants::is_active(Mutant::WaitForDisk) {
             self.disk_deadline_us = Some(now.mono_us + self.patience_us());
         }
         let value = self.epoch;
@@ -194,11 +200,11 @@ impl Leader {
     }
 
     /// A learner has connected.
-    pub fn accepted(&mut self, link: LinkId, peer: SocketAddr, now: Now) {
-        self.learners.accepted(link, peer, self.ticks, now);
+    pub fn on_accepted(&mut self, link: LinkId, peer: SocketAddr, now: Now) {
+        self.learners.on_accepted(link, peer, self.ticks, now);
     }
 
-    pub fn packet(
+    pub fn on_packet(
         &mut self,
         link: LinkId,
         packet: QuorumPacket,
@@ -214,10 +220,10 @@ impl Leader {
         }
         learner.received += 1;
         let done = match learner.stage {
-            Stage::Connected => self.learner_info(link, &packet, now, out),
-            Stage::Informed => self.ack_epoch(link, &packet, db, now, out),
-            Stage::Syncing => self.ack_new_leader(link, &packet, now, out),
-            Stage::Active => self.broadcast_packet(link, &packet, now, out),
+            Stage::Connected => self.on_learner_info(link, &packet, now, out),
+            Stage::Informed => self.on_ack_epoch(link, &packet, db, now, out),
+            Stage::Syncing => self.on_new_leader_ack(link, &packet, now, out),
+            Stage::Active => self.on_broadcast_packet(link, &packet, now, out),
             Stage::Known | Stage::Elected { .. } | Stage::ReadingLog { .. } | Stage::Synced => {
                 Err(format!("it sent {:?} before it was its turn", packet.kind))
             }
@@ -228,12 +234,12 @@ impl Leader {
     }
 
     /// The connection is closed or broken. No answer to an `Effect::Close` is needed.
-    pub fn gone(&mut self, link: LinkId, reason: &str, out: &mut Vec<Effect>) {
-        self.forget(link, reason.to_owned(), out);
+    pub fn on_link_closed(&mut self, link: LinkId, reason: &str, out: &mut Vec<Effect>) {
+        self.remove_learner(link, reason.to_owned(), out);
     }
 
     /// `EpochWritten`, `Logged` and `LogRead`; others mean nothing to a leader.
-    pub fn disk(&mut self, done: DiskDone, db: &Database, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_disk_done(&mut self, done: DiskDone, db: &Database, now: Now, out: &mut Vec<Effect>) {
         if self.phase == Phase::Over {
             return;
         }
@@ -241,10 +247,10 @@ impl Leader {
             DiskDone::EpochWritten { which, value } if value == self.epoch => {
                 self.disk_deadline_us = None;
                 match (which, self.phase) {
-                    (Epoch::Accepted, Phase::Accepting) => self.epoch_accepted(db, now, out),
+                    (Epoch::Accepted, Phase::Accepting) => self.on_epoch_accepted(db, now, out),
                     (Epoch::Current, Phase::Establishing) => {
                         self.established.insert(self.start.me);
-                        if self.is_keeping() {
+                        if self.is_persisting() {
                             self.set_deadline(now);
                         }
                         self.check_established(now, out);
@@ -252,24 +258,24 @@ impl Leader {
                     _ => {}
                 }
             }
-            DiskDone::Logged { zxid } => self.logged(zxid.0, now, out),
-            DiskDone::LogRead { link, records } => self.log_read(link, &records, db, now, out),
+            DiskDone::Logged { zxid } => self.on_logged(zxid.0, now, out),
+            DiskDone::LogRead { link, records } => self.on_log_read(link, &records, db, now, out),
             _ => {}
         }
     }
 
     /// The last byte of a `SendSnapshot` has been written: from here on the learner is expected to
     /// answer within `initLimit`.
-    pub fn snapshot_sent(&mut self, link: LinkId, now: Now) {
+    pub fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
         if self.deadline_us.is_some() && self.gives_a_voter_its_snapshot() {
             self.set_deadline(now);
         }
-        self.learners.snapshot_sent(link, now);
+        self.learners.on_snapshot_sent(link, now);
     }
 
     /// The server has made a transaction and `DiskOrder::Append` is ordered. `config`: the new
     /// configuration, when the transaction is a reconfiguration.
-    pub fn proposed(
+    pub fn on_txn_appended(
         &mut self,
         zxid: i64,
         record: Bytes,
@@ -278,7 +284,7 @@ impl Leader {
         out: &mut Vec<Effect>,
     ) {
         if self.phase == Phase::Serving {
-            self.proposal_sizes.note(record.len());
+            self.proposal_sizes.record(record.len());
             self.propose(zxid, record, config, now, out);
         }
     }
@@ -290,19 +296,19 @@ impl Leader {
         }
         if self.deadline_us.is_some_and(|at| at <= now.mono_us) {
             if !self.gives_a_voter_its_snapshot() {
-                let reason = self.late();
+                let reason = self.timeout_reason();
                 return self.abandon(reason, out);
             }
             self.set_deadline(now);
         }
-        for link in self.learners.silent(now) {
+        for link in self.learners.timed_out_links(now) {
             let reason = "it has been silent for too long, or the quorum has not formed in time";
             self.close(link, reason.to_owned(), out);
         }
         if self.next_half_us <= now.mono_us {
             match self.phase {
-                Phase::Serving => self.half_tick(now, out),
-                _ if self.is_keeping() => self.ping_while_keeping(now, out),
+                Phase::Serving => self.on_half_tick(now, out),
+                _ if self.is_persisting() => self.ping_while_persisting(now, out),
                 _ => {}
             }
         }
@@ -310,7 +316,7 @@ impl Leader {
 
     /// In microseconds of `Now::mono_us`.
     pub fn next_deadline(&self) -> Option<u64> {
-        let half = self.phase == Phase::Serving || self.is_keeping();
+        let half = self.phase == Phase::Serving || self.is_persisting();
         let half = half.then_some(self.next_half_us);
         let learners = self.learners.next_deadline();
         [half, learners, self.deadline_us, self.disk_deadline_us]
@@ -323,12 +329,12 @@ impl Leader {
     fn close(&mut self, link: LinkId, reason: String, out: &mut Vec<Effect>) {
         if self.learners.contains_key(&link) {
             out.push(Effect::Close { link });
-            self.forget(link, reason, out);
+            self.remove_learner(link, reason, out);
         }
     }
 
-    fn forget(&mut self, link: LinkId, reason: String, out: &mut Vec<Effect>) {
-        let Some(learner) = self.learners.forget(link, reason, out) else {
+    fn remove_learner(&mut self, link: LinkId, reason: String, out: &mut Vec<Effect>) {
+        let Some(learner) = self.learners.remove_learner(link, reason, out) else {
             return;
         };
         self.has_lost_learner = true;

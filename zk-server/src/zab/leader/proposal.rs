@@ -28,7 +28,7 @@ impl Proposal {
         Some(i64::from_be_bytes(time))
     }
 
-    pub(super) fn packet(&self) -> QuorumPacket {
+    pub(super) fn to_packet(&self) -> QuorumPacket {
         QuorumPacket::with_data(PacketType::Proposal, self.zxid, self.record.clone())
     }
 }
@@ -72,7 +72,7 @@ impl Outstanding {
     }
 
     /// Proposals up to `zxid` that this server had not logged yet, with their times.
-    pub(super) fn not_logged(&self, zxid: i64) -> impl Iterator<Item = (i64, i64)> + '_ {
+    pub(super) fn unlogged_up_to(&self, zxid: i64) -> impl Iterator<Item = (i64, i64)> + '_ {
         let from = self.index_of(self.logged + 1).unwrap_or(0);
         let rest = self.proposals.iter().skip(from);
         rest.take_while(move |proposal| proposal.zxid <= zxid)
@@ -80,7 +80,7 @@ impl Outstanding {
     }
 
     /// Marks everything up to `zxid` as logged by this server.
-    pub(super) fn logged(&mut self, me: i64, zxid: i64) {
+    pub(super) fn mark_logged(&mut self, me: i64, zxid: i64) {
         let from = self.index_of(self.logged + 1).unwrap_or(0);
         for proposal in self.proposals.iter_mut().skip(from) {
             if proposal.zxid > zxid {
@@ -93,7 +93,7 @@ impl Outstanding {
 
     /// Removes the acknowledgements of a server that is synchronised again, as its log may have
     /// changed.
-    pub(super) fn withdraw(&mut self, server: i64) {
+    pub(super) fn remove_acks_of(&mut self, server: i64) {
         for proposal in &mut self.proposals {
             proposal.acks.remove(server);
         }

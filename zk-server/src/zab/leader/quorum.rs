@@ -31,14 +31,14 @@ impl Views {
     }
 
     /// Whether one of them lists the server.
-    pub(super) fn knows(&self, id: i64) -> bool {
+    pub(super) fn has_member(&self, id: i64) -> bool {
         [&self.active, &self.last_seen]
             .iter()
             .any(|view| view.server(id).is_some())
     }
 
     /// Java: `hasSid`.
-    pub(super) fn votes_in_all(&self, id: i64) -> bool {
+    pub(super) fn is_voter_in_all(&self, id: i64) -> bool {
         self.active.is_voter(id) && self.pending().is_none_or(|view| view.is_voter(id))
     }
 
@@ -61,26 +61,26 @@ impl Views {
 
 impl Leader {
     /// Whether these servers are enough, of which this one is.
-    pub(super) fn is_enough(&self, ids: &BTreeSet<i64>) -> bool {
-        ids.contains(&self.start.me) && (self.views.have_quorum(ids) || self.oracle_stands_in())
+    pub(super) fn is_quorum_with_self(&self, ids: &BTreeSet<i64>) -> bool {
+        ids.contains(&self.start.me) && (self.views.have_quorum(ids) || self.is_backed_by_oracle())
     }
 
     /// False when disks are nearly full, and the voters that have room are no quorum. `is_full`: this server's disk.
     pub fn has_room(&self, is_full: bool) -> bool {
         let followers = self.learners.values();
-        let followers = followers.filter(|l| l.role == Role::Participant && l.forwarding());
+        let followers = followers.filter(|l| l.role == Role::Participant && l.is_forwarding());
         let (full, roomy): (Vec<_>, Vec<_>) = followers.partition(|l| l.is_disk_full);
         let mut ids: BTreeSet<i64> = roomy.iter().filter_map(|l| l.server).collect();
         if !is_full {
             ids.insert(self.start.me);
         }
         let is_any_full = is_full || !full.is_empty();
-        !is_any_full || self.views.have_quorum(&ids) || !is_full && self.oracle_stands_in()
+        !is_any_full || self.views.have_quorum(&ids) || !is_full && self.is_backed_by_oracle()
     }
 
     /// The oracle wants this server to go on without the other voter, which does not follow.
-    pub(super) fn oracle_stands_in(&self) -> bool {
-        let follows = |l: &super::Handler| l.role == Role::Participant && l.forwarding();
+    pub(super) fn is_backed_by_oracle(&self) -> bool {
+        let follows = |l: &super::Handler| l.role == Role::Participant && l.is_forwarding();
         self.start.oracle == Some(true)
             && self.restore.is_none()
             && self.views.pending().is_none()

@@ -29,21 +29,21 @@ pub(super) enum RestoreStep {
 
 impl Leader {
     /// One whose history is to be what `Effect::InstallRestored` asks for.
-    pub fn restoring(settings: Settings, start: Start, now: Now) -> Self {
+    pub fn for_restore(settings: Settings, start: Start, now: Now) -> Self {
         let mut leader = Self::new(settings, start, now);
         leader.restore = Some(RestoreStep::Waits);
-        leader.epoch = leader.start.accepted_epoch + leader.epochs();
+        leader.epoch = leader.start.accepted_epoch + leader.epoch_increment();
         leader
     }
 
     /// Distance of the new epoch from the accepted ones. The epoch in between is the snapshot's: a server that accepts the
     /// new epoch follows no leader of that one.
-    pub(super) fn epochs(&self) -> i64 {
+    pub(super) fn epoch_increment(&self) -> i64 {
         1 + i64::from(self.restore.is_some())
     }
 
     /// Why this leader can't bring a snapshot, if it can't.
-    pub fn cannot_restore(&self) -> Option<&'static str> {
+    pub fn restore_obstacle(&self) -> Option<&'static str> {
         if self.phase != Phase::Serving {
             return Some("this server does not serve yet: try again");
         }
@@ -56,22 +56,22 @@ impl Leader {
     }
 
     /// A quorum has accepted the epoch.
-    pub(super) fn offer(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn request_install(&mut self, out: &mut Vec<Effect>) {
         // Not an epoch's first zxid: a learner that ends there counts as having all before it.
         let zxid = (self.epoch - 1) << 32 | 1;
         out.push(Effect::InstallRestored { zxid });
     }
 
     /// `db` is the snapshot from here on.
-    pub fn offered(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_restored_installed(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         self.restore = Some(RestoreStep::Offered);
         // The log still has the former history.
-        self.learners.snapshots_only(true);
+        self.learners.set_force_snap_sync(true);
         self.synchronize_elected(db, now, out);
         self.check_established(now, out);
     }
 
-    pub(super) fn keep_when_others_have(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn persist_when_replicated(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.restore != Some(RestoreStep::Offered) {
             return;
         }
@@ -88,12 +88,12 @@ impl Leader {
         }
     }
 
-    pub(super) fn is_keeping(&self) -> bool {
+    pub(super) fn is_persisting(&self) -> bool {
         self.restore == Some(RestoreStep::Kept) && self.phase == Phase::Establishing
     }
 
     /// Learners wait for UPTODATE no longer than `syncLimit` in silence.
-    pub(super) fn ping_while_keeping(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn ping_while_persisting(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.learners.suspend_deadlines();
         self.ping(now, out);
@@ -102,7 +102,8 @@ impl Leader {
     /// From here on it is this leader's history as any other.
     pub(super) fn end_restore(&mut self) {
         if self.restore.take().is_some() {
-            self.learners.snapshots_only(self.settings.force_snap_sync);
+            self.learners
+                .set_force_snap_sync(self.settings.force_snap_sync);
         }
     }
 }

@@ -32,7 +32,7 @@ impl Default for ProposalSizes {
 }
 
 impl ProposalSizes {
-    pub(super) fn note(&mut self, bytes: usize) {
+    pub(super) fn record(&mut self, bytes: usize) {
         self.last = i64::try_from(bytes).unwrap_or(i64::MAX);
         if self.min == -1 || self.last < self.min {
             self.min = self.last;
@@ -89,7 +89,7 @@ impl Leader {
     pub fn status(&self) -> LeaderStatus {
         let forwarding = |role| {
             let all = self.learners.values();
-            all.filter(move |l| l.role == role && l.forwarding())
+            all.filter(move |l| l.role == role && l.is_forwarding())
         };
         let votes = |l: &&Handler| l.server.is_some_and(|id| self.views.active.is_voter(id));
         let followers = forwarding(Role::Participant).count();
@@ -127,7 +127,7 @@ impl Leader {
 
     /// Servers that are connected and in step: what a reconfiguration needs a quorum of.
     pub fn synced_servers(&self) -> impl Iterator<Item = i64> + '_ {
-        let synced = |l: &&Handler| l.forwarding() && l.counts_until_tick >= self.ticks;
+        let synced = |l: &&Handler| l.is_forwarding() && l.counts_until_tick >= self.ticks;
         let followers = self.learners.values().filter(synced);
         let followers = followers.filter(|l| l.role == Role::Participant);
         let me = std::iter::once(self.start.me);

@@ -31,7 +31,7 @@ impl Leader {
         self.finish_sync(link, begun, out);
     }
 
-    pub(super) fn log_read(
+    pub(super) fn on_log_read(
         &mut self,
         link: LinkId,
         records: &[(Zxid, Bytes)],
@@ -42,7 +42,7 @@ impl Leader {
         if self.resigned {
             return self.refuse_learner(link, out);
         }
-        let begun = self.learners.log_read(link, records, db, now, out);
+        let begun = self.learners.on_log_read(link, records, db, now, out);
         self.finish_sync(link, begun, out);
     }
 
@@ -59,10 +59,10 @@ impl Leader {
             Ok(Begun::Waits) => return,
             Err(reason) => return self.close(link, reason, out),
         };
-        if role == Role::Participant && !mutants::is(Mutant::MissProposalsInSync) {
-            self.outstanding.withdraw(server);
+        if role == Role::Participant && !mutants::is_active(Mutant::MissProposalsInSync) {
+            self.outstanding.remove_acks_of(server);
             for proposal in self.outstanding.iter() {
-                send(link, proposal.packet(), out);
+                send(link, proposal.to_packet(), out);
             }
             if let Some(learner) = self.learners.get_mut(&link) {
                 learner.sent += self.outstanding.len() as u64;
@@ -77,7 +77,7 @@ impl Leader {
         self.learners.send_new_leader(link, self.epoch, config, out);
     }
 
-    pub(super) fn ack_new_leader(
+    pub(super) fn on_new_leader_ack(
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
@@ -85,7 +85,7 @@ impl Leader {
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         self.learners
-            .new_leader_acknowledged(link, packet, self.epoch, now)?;
+            .on_new_leader_ack(link, packet, self.epoch, now)?;
         if self.phase == Phase::Serving {
             self.learners.activate(link, self.ticks, now, out);
         } else {
@@ -99,16 +99,19 @@ impl Leader {
     /// Whether a voter is being sent all that there is, which takes as long as it takes: the connection ends when
     /// nothing more gets through.
     pub(super) fn gives_a_voter_its_snapshot(&self) -> bool {
-        let votes =
-            |learner: &Handler| learner.server.is_some_and(|id| self.views.votes_in_all(id));
+        let votes = |learner: &Handler| {
+            learner
+                .server
+                .is_some_and(|id| self.views.is_voter_in_all(id))
+        };
         let mut learners = self.learners.values();
         learners.any(|l| l.stage == Stage::Syncing && l.deadline_us.is_none() && votes(l))
     }
 
     /// A quorum has this server's history and the epoch on disk: it is the leader of the epoch.
     pub(super) fn check_established(&mut self, now: Now, out: &mut Vec<Effect>) {
-        self.keep_when_others_have(now, out);
-        if !self.is_enough(&self.established) {
+        self.persist_when_replicated(now, out);
+        if !self.is_quorum_with_self(&self.established) {
             return;
         }
         self.phase = Phase::Serving;

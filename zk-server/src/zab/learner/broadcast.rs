@@ -12,11 +12,11 @@ use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::zab::io::Effect;
 
-use super::sync::mismatch;
+use super::sync::commit_mismatch_message;
 use super::{Learner, Phase, Waiting};
 
 impl Learner {
-    pub(super) fn broadcast_packet(&mut self, packet: QuorumPacket, out: &mut Vec<Effect>) {
+    pub(super) fn on_broadcast_packet(&mut self, packet: QuorumPacket, out: &mut Vec<Effect>) {
         let (zxid, observer) = (packet.zxid, self.role == Role::Observer);
         match packet.kind {
             PacketType::Ping => {
@@ -24,12 +24,12 @@ impl Learner {
                 out.push(Effect::Pinged { zxid });
             }
             PacketType::Sync => match &mut self.observers {
-                Some(observers) => observers.synced(out),
+                Some(observers) => observers.on_sync_reply(out),
                 None => out.push(Effect::Synced),
             },
             PacketType::Revalidate => match Revalidated::read(&packet) {
                 Ok(answer) => match &mut self.observers {
-                    Some(observers) => observers.revalidated(&packet, answer, out),
+                    Some(observers) => observers.on_revalidated(&packet, answer, out),
                     None => out.push(Effect::Revalidated {
                         session: answer.session,
                         valid: answer.valid,
@@ -39,7 +39,7 @@ impl Learner {
             },
             PacketType::Proposal if !observer => {
                 let record = packet.data.unwrap_or_default();
-                self.proposal(zxid, record, out);
+                self.on_proposal(zxid, record, out);
             }
             PacketType::Commit if !observer => self.commit(zxid, None, out),
             PacketType::CommitAndActivate if !observer => match packet.decode_activation() {
@@ -48,15 +48,15 @@ impl Learner {
             },
             PacketType::Inform if observer => {
                 let record = packet.data.unwrap_or_default();
-                self.inform(zxid, record, None, out);
+                self.on_inform(zxid, record, None, out);
             }
             PacketType::InformAndActivate if observer => match packet.decode_activation() {
-                Ok((leader, record)) => self.inform(zxid, record, Some(leader), out),
+                Ok((leader, record)) => self.on_inform(zxid, record, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
             // Java logs it and continues.
             PacketType::UpToDate | PacketType::Proposal | PacketType::Commit => {}
-            kind => self.unexpected(kind, out),
+            kind => self.abandon_on_unexpected(kind, out),
         }
     }
 
@@ -70,13 +70,13 @@ impl Learner {
         self.silent_sessions = sessions.map(expires).collect();
     }
 
-    fn proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
+    fn on_proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
         if let Some(config) = self.check(zxid, &record, out) {
-            self.propose(zxid, record, config, out);
+            self.log_proposal(zxid, record, config, out);
         }
     }
 
-    pub(super) fn propose(
+    pub(super) fn log_proposal(
         &mut self,
         zxid: i64,
         record: Bytes,
@@ -89,10 +89,10 @@ impl Learner {
             record: record.clone(),
             config,
         });
-        if mutants::is(Mutant::AckBeforeLog) {
+        if mutants::is_active(Mutant::AckBeforeLog) {
             self.acknowledge(zxid, out);
         } else {
-            self.owe_ack(zxid);
+            self.queue_ack(zxid);
         }
         out.push(Effect::Propose { zxid, record });
     }
@@ -103,28 +103,28 @@ impl Learner {
                 self.applied = zxid;
                 out.push(Effect::Commit { zxid });
                 if let Some(observers) = &mut self.observers {
-                    observers.committed(zxid, &next.record, leader, out);
+                    observers.on_committed(zxid, &next.record, leader, out);
                 }
                 if let (Some(leader), Some(view)) = (leader, next.config) {
-                    self.activate(view, Some(leader), out);
+                    self.activate_config(view, Some(leader), out);
                 }
             }
             next => {
-                let reason = mismatch(zxid, next.map(|next| next.zxid));
+                let reason = commit_mismatch_message(zxid, next.map(|next| next.zxid));
                 self.abandon(reason, out);
             }
         }
     }
 
-    fn inform(&mut self, zxid: i64, record: Bytes, leader: Option<i64>, out: &mut Vec<Effect>) {
-        self.proposal(zxid, record, out);
+    fn on_inform(&mut self, zxid: i64, record: Bytes, leader: Option<i64>, out: &mut Vec<Effect>) {
+        self.on_proposal(zxid, record, out);
         if self.phase != Phase::Over {
             self.commit(zxid, leader, out);
         }
     }
 
     /// Everything up to this zxid is on stable storage.
-    pub(super) fn logged(&mut self, zxid: i64, out: &mut Vec<Effect>) {
+    pub(super) fn on_logged(&mut self, zxid: i64, out: &mut Vec<Effect>) {
         while self.unacked.front().is_some_and(|&next| next <= zxid) {
             if let Some(next) = self.unacked.pop_front() {
                 self.acknowledge(next, out);
@@ -134,7 +134,7 @@ impl Learner {
 
     /// The answer to `Effect::Pinged`: sessions whose clients have sent something to this server since the
     /// last one, with their timeouts in milliseconds.
-    pub fn pong(
+    pub fn answer_ping(
         &mut self,
         zxid: i64,
         touched: impl IntoIterator<Item = (i64, i32)>,
@@ -161,7 +161,7 @@ impl Learner {
     ) {
         if self.phase == Phase::Serving {
             if let (Some(observers), true) = (&mut self.observers, op == OpCode::Sync.code()) {
-                observers.own_sync();
+                observers.record_own_sync();
             }
             let request = Request {
                 session,
@@ -169,14 +169,14 @@ impl Learner {
                 op,
                 body,
             };
-            let data = self.requests.make(|out| request.write(out));
-            let proved = self.identities(ids);
+            let data = self.requests.build_record(|out| request.write(out));
+            let proved = self.wire_identities(ids);
             self.send(Request::packet(data, proved), out);
         }
     }
 
     /// As they are on the wire; mostly those of the last request.
-    fn identities(&mut self, ids: &[Identity]) -> Identities {
+    fn wire_identities(&mut self, ids: &[Identity]) -> Identities {
         let (last, same) = &mut self.proved;
         if **last != *ids {
             *same = Identities::from_pairs(ids.iter().map(|id| (&*id.scheme, &*id.id)));
@@ -189,7 +189,7 @@ impl Learner {
     pub fn revalidate(&mut self, session: i64, timeout_ms: i32, out: &mut Vec<Effect>) {
         if self.phase == Phase::Serving {
             if let Some(observers) = &mut self.observers {
-                observers.own_revalidation(session);
+                observers.record_own_revalidation(session);
             }
             let ask = Revalidate {
                 session,

@@ -16,7 +16,7 @@ use crate::zab::settings::Settings;
 use super::{FIRST_PAUSE_US, LINKS, Learner, Phase};
 
 impl Learner {
-    pub fn connected(&mut self, link: LinkId, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_connected(&mut self, link: LinkId, now: Now, out: &mut Vec<Effect>) {
         let Phase::Connecting {
             dials, give_up_us, ..
         } = self.phase
@@ -44,7 +44,7 @@ impl Learner {
     /// Reports that a server looks for a leader; `later`: in a later election than the one that made this one follow. If it was to
     /// lead, another program may have its port and send nothing, or its machine has started again (Java waits for `initLimit`
     /// and `syncLimit`). Another follower that looks again has found that the leader is gone, if this one has not heard it either.
-    pub fn looking(&mut self, server: i64, later: bool, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_server_looking(&mut self, server: i64, later: bool, now: Now, out: &mut Vec<Effect>) {
         let no_packet_yet = matches!(self.phase, Phase::Connecting { .. } | Phase::Registering);
         let no_longer_leads = no_packet_yet && later || self.is_silent(now);
         if no_longer_leads && server == self.leader && self.masters.is_empty() {
@@ -59,7 +59,7 @@ impl Learner {
     }
 
     /// Connects, an observer after a while: many of them would be too much for a leader at once.
-    pub(super) fn begin(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn begin_connecting(&mut self, now: Now, out: &mut Vec<Effect>) {
         let waits = self.role == Role::Observer && self.masters.is_empty();
         let longest = if waits {
             self.settings.reconnect_delay_ms
@@ -117,7 +117,7 @@ impl Learner {
     /// The leader may not listen yet: it learns of its election when this server does. Where something between the two accepts
     /// first and dials then (docker-proxy, stunnel), the connection ends before a packet comes. A leader that has accepted one
     /// and refuses the next is gone.
-    pub(super) fn dial_failed(&mut self, reason: &str, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_dial_failed(&mut self, reason: &str, now: Now, out: &mut Vec<Effect>) {
         let leader = self.source();
         let Phase::Connecting {
             dials,
@@ -163,7 +163,12 @@ impl Learner {
         self.finish(reason, out);
     }
 
-    pub(super) fn leader_info(&mut self, packet: &QuorumPacket, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_leader_info(
+        &mut self,
+        packet: &QuorumPacket,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         if packet.kind == PacketType::NewLeader {
             let leader = self.master_name();
             return self.abandon(
@@ -172,7 +177,7 @@ impl Learner {
             );
         }
         if packet.kind != PacketType::LeaderInfo {
-            return self.unexpected(packet.kind, out);
+            return self.abandon_on_unexpected(packet.kind, out);
         }
         let (epoch, accepted) = (packet.zxid >> 32, self.start.accepted_epoch);
         if epoch < accepted {
@@ -181,7 +186,7 @@ impl Learner {
         }
         self.epoch = epoch;
         if epoch == accepted {
-            self.registered(None, now, out);
+            self.send_ack_epoch(None, now, out);
         } else {
             self.phase = Phase::Accepting;
             out.push(Effect::Disk(DiskOrder::WriteEpoch {
@@ -192,14 +197,14 @@ impl Learner {
     }
 
     /// The new epoch is on disk: from here on no leader of an older one is followed.
-    pub(super) fn epoch_accepted(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_epoch_accepted(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.start.accepted_epoch = self.epoch;
-        self.registered(Some(self.start.current_epoch), now, out);
+        self.send_ack_epoch(Some(self.start.current_epoch), now, out);
     }
 
     /// `current_epoch` is `None` when the epoch had been accepted before: that does not count for
     /// the leader a second time.
-    fn registered(&mut self, current_epoch: Option<i64>, now: Now, out: &mut Vec<Effect>) {
+    fn send_ack_epoch(&mut self, current_epoch: Option<i64>, now: Now, out: &mut Vec<Effect>) {
         self.silent_since_us = now.mono_us;
         self.phase = Phase::Registered;
         // Nor does it count that of a server without data, which does not know what was committed.

@@ -194,11 +194,11 @@ impl Learner {
             settings,
             start,
         };
-        learner.begin(now, out);
+        learner.begin_connecting(now, out);
         learner
     }
 
-    pub fn packet(
+    pub fn on_packet(
         &mut self,
         link: LinkId,
         packet: QuorumPacket,
@@ -208,52 +208,52 @@ impl Learner {
     ) {
         if link != self.link {
             if let Some(observers) = &mut self.observers {
-                observers.packet(link, &packet, &self.start, db, now, out);
+                observers.on_packet(link, &packet, &self.start, db, now, out);
             }
             return;
         }
         self.silent_since_us = now.mono_us;
         match self.phase {
-            Phase::Registering => self.leader_info(&packet, now, out),
+            Phase::Registering => self.on_leader_info(&packet, now, out),
             Phase::Registered => self.begin_sync(&packet, out),
             Phase::Truncating { .. } => self.held.push_back(packet),
             Phase::Synchronizing | Phase::Establishing | Phase::Established => {
-                self.sync_packet(packet, now, out);
+                self.on_sync_packet(packet, now, out);
             }
             Phase::Serving => {
                 if let Some(observers) = &mut self.observers {
                     observers.begin_syncs(&self.start, db, now, out);
                 }
-                self.broadcast_packet(packet, out);
+                self.on_broadcast_packet(packet, out);
             }
             // The leader sends nothing before the learner has identified itself.
             Phase::Connecting { .. } | Phase::Accepting | Phase::ReceivingSnapshot { .. } => {
-                self.unexpected(packet.kind, out);
+                self.abandon_on_unexpected(packet.kind, out);
             }
             Phase::Over => {}
         }
     }
 
     /// `EpochWritten`, `Reloaded`, `Logged`, `LogRead`; others mean nothing to a learner.
-    pub fn disk(&mut self, done: DiskDone, db: &Database, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_disk_done(&mut self, done: DiskDone, db: &Database, now: Now, out: &mut Vec<Effect>) {
         match done {
             DiskDone::EpochWritten { which, value } => match (which, self.phase) {
                 (Epoch::Accepted, Phase::Accepting) if value == self.epoch => {
-                    self.epoch_accepted(now, out);
+                    self.on_epoch_accepted(now, out);
                 }
                 (Epoch::Current, Phase::Establishing) if value == self.epoch => {
-                    self.established(now, out);
+                    self.finish_sync(now, out);
                 }
                 _ => {}
             },
             DiskDone::Reloaded { database } if self.truncating => {
                 self.silent_since_us = now.mono_us;
-                self.truncated(database, now, out);
+                self.on_truncated(database, now, out);
             }
-            DiskDone::Logged { zxid } => self.logged(zxid.0, out),
+            DiskDone::Logged { zxid } => self.on_logged(zxid.0, out),
             DiskDone::LogRead { link, records } => {
                 if let Some(observers) = &mut self.observers {
-                    observers.log_read(link, &records, &self.start, db, now, out);
+                    observers.on_log_read(link, &records, &self.start, db, now, out);
                 }
             }
             _ => {}
@@ -261,13 +261,13 @@ impl Learner {
     }
 
     /// Dialling failed, or the connection is gone.
-    pub fn gone(&mut self, link: LinkId, reason: &str, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_link_closed(&mut self, link: LinkId, reason: &str, now: Now, out: &mut Vec<Effect>) {
         if self.phase == Phase::Over {
             return;
         }
         if link != self.link {
             if let Some(observers) = &mut self.observers {
-                observers.gone(link, reason, out);
+                observers.on_link_closed(link, reason, out);
             }
             return;
         }
@@ -280,7 +280,7 @@ impl Learner {
             };
         }
         if matches!(self.phase, Phase::Connecting { .. }) {
-            self.dial_failed(reason, now, out);
+            self.on_dial_failed(reason, now, out);
         } else {
             let reason = format!("the connection to {} is gone: {reason}", self.master_name());
             self.finish(reason, out);
@@ -302,14 +302,17 @@ impl Learner {
             }
             _ => {}
         }
-        if self.silent_until().is_some_and(|at| at <= now.mono_us) {
+        if self
+            .leader_deadline_us()
+            .is_some_and(|at| at <= now.mono_us)
+        {
             let (master, ms) = (
                 self.master_name(),
                 (now.mono_us - self.silent_since_us) / 1000,
             );
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
-        if self.probes_at().is_some_and(|at| at <= now.mono_us) {
+        if self.next_probe_us().is_some_and(|at| at <= now.mono_us) {
             self.probed_us = now.mono_us;
             let server = self.master;
             out.push(Effect::Probe { server });
@@ -327,7 +330,7 @@ impl Learner {
                 retry_us,
                 ..
             } => Some(retry_us.map_or(give_up_us, |at| at.min(give_up_us))),
-            _ => [self.silent_until(), self.probes_at()]
+            _ => [self.leader_deadline_us(), self.next_probe_us()]
                 .into_iter()
                 .flatten()
                 .min(),
@@ -337,7 +340,7 @@ impl Learner {
     }
 
     /// Until when the leader has to send something; `None` while this side is at work.
-    fn silent_until(&self) -> Option<u64> {
+    fn leader_deadline_us(&self) -> Option<u64> {
         let ticks = match self.phase {
             Phase::Registering | Phase::Registered | Phase::Synchronizing => {
                 self.settings.init_limit
@@ -349,8 +352,8 @@ impl Learner {
     }
 
     /// When the leader's machine is asked whether it is there: a leader that serves sends a ping every half tick.
-    fn probes_at(&self) -> Option<u64> {
-        self.silent_until()?;
+    fn next_probe_us(&self) -> Option<u64> {
+        self.leader_deadline_us()?;
         let next = self.probed_us + PROBE_INTERVAL_US;
         Some(next.max(self.silent_since_us + self.longest_pause_us()))
     }
@@ -358,7 +361,7 @@ impl Learner {
     /// Whether nothing has come for longer than a leader that serves pauses.
     fn is_silent(&self, now: Now) -> bool {
         let silent_us = now.mono_us.saturating_sub(self.silent_since_us);
-        self.silent_until().is_some() && silent_us >= self.longest_pause_us()
+        self.leader_deadline_us().is_some() && silent_us >= self.longest_pause_us()
     }
 
     fn longest_pause_us(&self) -> u64 {
@@ -367,8 +370,11 @@ impl Learner {
 
     /// The machine of that server acknowledges nothing, or refuses connections. A process that stands still is no such case:
     /// its machine answers.
-    pub fn unreachable(&mut self, server: i64, now: Now, out: &mut Vec<Effect>) {
-        if server == self.master && self.is_silent(now) && !mutants::is(Mutant::WaitForSyncLimit) {
+    pub fn on_unreachable(&mut self, server: i64, now: Now, out: &mut Vec<Effect>) {
+        if server == self.master
+            && self.is_silent(now)
+            && !mutants::is_active(Mutant::WaitForSyncLimit)
+        {
             let ms = (now.mono_us - self.silent_since_us) / 1000;
             let master = self.master_name();
             let reason =
@@ -378,7 +384,7 @@ impl Learner {
     }
 
     /// Ages of the ensemble's sessions, as far as this learner knows.
-    pub fn session_ages(&mut self) -> SessionAges {
+    pub fn take_session_ages(&mut self) -> SessionAges {
         SessionAges {
             led_until_us: self.silent_since_us,
             silent: std::mem::take(&mut self.silent_sessions),
@@ -392,7 +398,7 @@ impl Learner {
     }
 
     /// Whether this role has ended without a packet of the leader that was elected.
-    pub fn has_reached_nobody(&self) -> bool {
+    pub fn never_reached_leader(&self) -> bool {
         self.has_reached_nobody && self.masters.is_empty() && self.role == Role::Participant
     }
 
@@ -422,7 +428,7 @@ impl Learner {
     }
 
     /// Number of observer masters that have been tried and left.
-    pub fn masters_left(&self) -> usize {
+    pub fn tried_master_count(&self) -> usize {
         let at = self.masters.iter().position(|&id| id == self.master);
         at.map_or(0, |at| at + 1)
     }
@@ -466,16 +472,16 @@ impl Learner {
     }
 
     /// An observer has connected.
-    pub fn accepted(&mut self, link: LinkId, peer: SocketAddr, now: Now) {
+    pub fn on_observer_accepted(&mut self, link: LinkId, peer: SocketAddr, now: Now) {
         if let Some(observers) = &mut self.observers {
-            observers.accepted(link, peer, now);
+            observers.on_accepted(link, peer, now);
         }
     }
 
     /// The last byte of a `SendSnapshot` has been written.
-    pub fn snapshot_sent(&mut self, link: LinkId, now: Now) {
+    pub fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
         if let Some(observers) = &mut self.observers {
-            observers.snapshot_sent(link, now);
+            observers.on_snapshot_sent(link, now);
         }
     }
 
@@ -495,7 +501,7 @@ impl Learner {
         });
     }
 
-    fn unexpected(&mut self, kind: PacketType, out: &mut Vec<Effect>) {
+    fn abandon_on_unexpected(&mut self, kind: PacketType, out: &mut Vec<Effect>) {
         let (leader, phase) = (self.master_name(), self.phase);
         self.abandon(
             format!("{leader} sent {kind:?} to a learner that is {phase:?}"),
@@ -516,7 +522,7 @@ impl Learner {
         self.held.clear();
         self.waiting.clear();
         if let Some(observers) = self.observers.take() {
-            observers.end(out);
+            observers.close_all(out);
         }
         out.push(Effect::Abandon { reason });
     }

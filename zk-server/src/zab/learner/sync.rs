@@ -16,7 +16,7 @@ use crate::tree::Database;
 use crate::zab::config::{self, Transaction};
 use crate::zab::event::{Event, Sync};
 use crate::zab::io::Effect;
-use crate::zab::zxid::{begins_epoch, epoch_of, follows};
+use crate::zab::zxid::{begins_epoch, epoch_of, is_successor};
 
 use crate::zab::observer_master::ObserverMaster;
 
@@ -54,12 +54,12 @@ impl Learner {
                     zxid,
                 });
             }
-            kind => self.unexpected(kind, out),
+            kind => self.abandon_on_unexpected(kind, out),
         }
     }
 
     /// Applies the snapshot that `ReceiveSnapshot` requested.
-    pub fn snapshot(
+    pub fn on_snapshot(
         &mut self,
         link: LinkId,
         database: Box<Database>,
@@ -83,13 +83,19 @@ impl Learner {
     fn truncate(&mut self, zxid: i64, out: &mut Vec<Effect>) {
         self.phase = Phase::Truncating { zxid };
         self.truncating = true;
-        let more = mutants::is(Mutant::CutOneMore) || mutants::is(Mutant::CutOneMoreUnseen);
+        let more =
+            mutants::is_active(Mutant::CutOneMore) || mutants::is_active(Mutant::CutOneMoreUnseen);
         let zxid = Zxid(zxid - i64::from(more));
         out.push(Effect::Disk(DiskOrder::Truncate { zxid }));
     }
 
     /// The files are cut, and read back.
-    pub(super) fn truncated(&mut self, database: Box<Database>, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_truncated(
+        &mut self,
+        database: Box<Database>,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         let Phase::Truncating { zxid } = self.phase else {
             return;
         };
@@ -99,7 +105,7 @@ impl Learner {
         // No transaction has an epoch's first zxid; what comes before it is here, as the log had
         // transactions of that epoch.
         let same = begins_epoch(zxid) && epoch_of(zxid) == epoch_of(self.applied);
-        let unseen = mutants::is(Mutant::CutOneMoreUnseen);
+        let unseen = mutants::is_active(Mutant::CutOneMoreUnseen);
         if end != zxid && !(same && end < zxid) && !unseen {
             // What is left is sound: the leader fills it up when this server comes again.
             let reason =
@@ -113,42 +119,42 @@ impl Learner {
             if self.phase == Phase::Over {
                 return;
             }
-            self.sync_packet(packet, now, out);
+            self.on_sync_packet(packet, now, out);
         }
     }
 
-    pub(super) fn sync_packet(&mut self, packet: QuorumPacket, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_sync_packet(&mut self, packet: QuorumPacket, now: Now, out: &mut Vec<Effect>) {
         match packet.kind {
             PacketType::Proposal => {
                 let record = packet.data.unwrap_or_default();
-                self.sync_proposal(packet.zxid, record, out);
+                self.on_sync_proposal(packet.zxid, record, out);
             }
-            PacketType::Commit => self.sync_commit(packet.zxid, None, out),
+            PacketType::Commit => self.on_sync_commit(packet.zxid, None, out),
             PacketType::CommitAndActivate => match packet.decode_activation() {
-                Ok((leader, _)) => self.sync_commit(packet.zxid, Some(leader), out),
+                Ok((leader, _)) => self.on_sync_commit(packet.zxid, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
             PacketType::Inform => {
                 let record = packet.data.unwrap_or_default();
-                self.sync_inform(packet.zxid, record, None, out);
+                self.on_sync_inform(packet.zxid, record, None, out);
             }
             PacketType::InformAndActivate => match packet.decode_activation() {
-                Ok((leader, record)) => self.sync_inform(packet.zxid, record, Some(leader), out),
+                Ok((leader, record)) => self.on_sync_inform(packet.zxid, record, Some(leader), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
             PacketType::NewLeader if self.phase == Phase::Synchronizing => {
-                self.new_leader(&packet, out);
+                self.on_new_leader(&packet, out);
             }
-            PacketType::UpToDate if mutants::is(Mutant::NeverUpToDate) => {}
+            PacketType::UpToDate if mutants::is_active(Mutant::NeverUpToDate) => {}
             PacketType::UpToDate if self.phase == Phase::Established => {
-                self.up_to_date(now, out);
+                self.on_up_to_date(now, out);
             }
             PacketType::Ping => {}
-            kind => self.unexpected(kind, out),
+            kind => self.abandon_on_unexpected(kind, out),
         }
     }
 
-    fn sync_proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
+    fn on_sync_proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
         if zxid <= self.last {
             return;
         }
@@ -169,7 +175,7 @@ impl Learner {
         record: &[u8],
         out: &mut Vec<Effect>,
     ) -> Option<Option<View>> {
-        if !follows(self.last, zxid) && epoch_of(zxid) <= epoch_of(self.last) {
+        if !is_successor(self.last, zxid) && epoch_of(zxid) <= epoch_of(self.last) {
             let (last, next) = (self.last, self.last + 1);
             let reason = format!(
                 "DIFF sync got proposal 0x{zxid:x}, last queued 0x{last:x}, expected 0x{next:x}"
@@ -177,10 +183,10 @@ impl Learner {
             self.abandon(reason, out);
             return None;
         }
-        match config::transaction(zxid, record) {
+        match config::parse_transaction(zxid, record) {
             Ok(Transaction::Plain) => Some(None),
             Ok(Transaction::Reconfig(view)) => {
-                self.see(&view, out);
+                self.record_proposed_config(&view, out);
                 Some(Some(view))
             }
             Err(reason) => {
@@ -190,7 +196,7 @@ impl Learner {
         }
     }
 
-    fn sync_commit(&mut self, zxid: i64, leader: Option<i64>, out: &mut Vec<Effect>) {
+    fn on_sync_commit(&mut self, zxid: i64, leader: Option<i64>, out: &mut Vec<Effect>) {
         if zxid <= self.applied {
             return;
         }
@@ -198,18 +204,18 @@ impl Learner {
             Some(next) if next.zxid == zxid => {
                 self.apply(zxid, next.record, out);
                 if let (Some(leader), Some(view)) = (leader, next.config) {
-                    self.activate(view, Some(leader), out);
+                    self.activate_config(view, Some(leader), out);
                 }
             }
             next => {
-                let reason = mismatch(zxid, next.map(|next| next.zxid));
+                let reason = commit_mismatch_message(zxid, next.map(|next| next.zxid));
                 self.abandon(reason, out);
             }
         }
     }
 
     /// A leader of 3.4 proposes to observers too what it will inform them of.
-    fn sync_inform(
+    fn on_sync_inform(
         &mut self,
         zxid: i64,
         record: Bytes,
@@ -220,10 +226,10 @@ impl Learner {
             return;
         }
         if self.waiting.front().is_none() {
-            self.sync_proposal(zxid, record, out);
+            self.on_sync_proposal(zxid, record, out);
         }
         if self.phase != Phase::Over {
-            self.sync_commit(zxid, leader, out);
+            self.on_sync_commit(zxid, leader, out);
         }
     }
 
@@ -231,20 +237,20 @@ impl Learner {
         self.applied = zxid;
         out.push(Effect::Apply { zxid, record });
         if self.phase != Phase::Synchronizing {
-            self.owe_ack(zxid);
+            self.queue_ack(zxid);
         }
     }
 
     /// The leader waits for an ACK of every proposal that it sent after NEWLEADER, whether it has
     /// committed it since or not (Java: `SyncLimitCheck`).
-    pub(super) fn owe_ack(&mut self, zxid: i64) {
+    pub(super) fn queue_ack(&mut self, zxid: i64) {
         if self.role == Role::Participant {
             self.unacked.push_back(zxid);
         }
     }
 
     /// Everything committed is applied, and on its way to the disk: the epoch is next.
-    fn new_leader(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
+    fn on_new_leader(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
         let (epoch, theirs) = (self.epoch, epoch_of(packet.zxid));
         if theirs != epoch {
             let reason = format!("NEWLEADER of epoch {theirs} from the leader of epoch {epoch}");
@@ -252,9 +258,9 @@ impl Learner {
         }
         let text = packet.bytes();
         if text.len() > 1 && self.settings.reconfig_enabled {
-            match config::view("the leader's NEWLEADER", text) {
+            match config::parse_view("the leader's NEWLEADER", text) {
                 Ok(view) => {
-                    self.see(&view, out);
+                    self.record_proposed_config(&view, out);
                     // A leader that serves sends the last one that it has proposed (as Java does): that
                     // one is in force when it is committed, and a quorum of it alone decides nothing yet.
                     let is_same = |config: &View| config.version() == view.version();
@@ -274,16 +280,16 @@ impl Learner {
     }
 
     /// Transactions and epoch are on disk.
-    pub(super) fn established(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn finish_sync(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.silent_since_us = now.mono_us;
         self.start.current_epoch = self.epoch;
         self.phase = Phase::Established;
         self.acknowledge(self.epoch << 32, out);
     }
 
-    fn up_to_date(&mut self, now: Now, out: &mut Vec<Effect>) {
+    fn on_up_to_date(&mut self, now: Now, out: &mut Vec<Effect>) {
         if let Some(view) = self.configured.take() {
-            self.activate(view, None, out);
+            self.activate_config(view, None, out);
             if self.phase == Phase::Over {
                 return;
             }
@@ -304,7 +310,7 @@ impl Learner {
             return;
         }
         for next in waiting {
-            self.propose(next.zxid, next.record, next.config, out);
+            self.log_proposal(next.zxid, next.record, next.config, out);
         }
     }
 
@@ -312,7 +318,7 @@ impl Learner {
         self.send(QuorumPacket::new(PacketType::Ack, zxid), out);
     }
 
-    fn see(&mut self, view: &View, out: &mut Vec<Effect>) {
+    fn record_proposed_config(&mut self, view: &View, out: &mut Vec<Effect>) {
         let view = view.with_hosts_of(&self.start.active);
         if self.settings.reconfig_enabled && view.version() != self.start.last_seen.version() {
             self.start.last_seen = view.clone();
@@ -321,7 +327,12 @@ impl Learner {
     }
 
     /// Java: `QuorumPeer.processReconfig`. A change of this server's role, or of the leader, ends its role.
-    pub(super) fn activate(&mut self, view: View, leader: Option<i64>, out: &mut Vec<Effect>) {
+    pub(super) fn activate_config(
+        &mut self,
+        view: View,
+        leader: Option<i64>,
+        out: &mut Vec<Effect>,
+    ) {
         let view = view.with_hosts_of(&self.start.active);
         let before = &self.start.active;
         if !self.settings.reconfig_enabled || view.version() <= before.version() {
@@ -346,7 +357,7 @@ impl Learner {
     }
 }
 
-pub(super) fn mismatch(zxid: i64, next: Option<i64>) -> String {
+pub(super) fn commit_mismatch_message(zxid: i64, next: Option<i64>) -> String {
     match next {
         Some(next) => format!("Committing 0x{zxid:x}, but next proposal is 0x{next:x}"),
         None => format!("Committing 0x{zxid:x}, but there is no proposal"),

@@ -128,7 +128,7 @@ impl Alone {
             db: database(&[z(4, 1)], 9),
             out: Vec::new(),
         };
-        alone.leader.listening(at(0), &mut alone.out);
+        alone.leader.on_listening(at(0), &mut alone.out);
         for (&id, kind) in followers
             .iter()
             .map(|id| (id, FollowerInfo))
@@ -137,7 +137,7 @@ impl Alone {
             let link = LinkId(id as u64);
             alone
                 .leader
-                .accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
+                .on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
             let info = proto::quorum::LearnerInfo {
                 server: Some(id),
                 protocol: proto::quorum::PROTOCOL_VERSION,
@@ -160,25 +160,27 @@ impl Alone {
 
     fn epoch(&mut self, which: Epoch) {
         let done = DiskDone::EpochWritten { which, value: 5 };
-        self.leader.disk(done, &self.db, at(0), &mut self.out);
+        self.leader
+            .on_disk_done(done, &self.db, at(0), &mut self.out);
     }
 
     fn gets(&mut self, from: i64, packet: QuorumPacket) {
         let link = LinkId(from as u64);
         self.leader
-            .packet(link, packet, &self.db, at(1), &mut self.out);
+            .on_packet(link, packet, &self.db, at(1), &mut self.out);
     }
 
     fn write(&mut self, zxid: i64, config: Option<View>) {
         let data = config.as_ref().map(|view| view.text().clone());
         let record = data.map_or_else(|| record(zxid), |text| reconfig(zxid, &text));
         self.leader
-            .proposed(zxid, record, config, at(1), &mut self.out);
+            .on_txn_appended(zxid, record, config, at(1), &mut self.out);
     }
 
     fn logged(&mut self, zxid: i64) {
         let done = DiskDone::Logged { zxid: Zxid(zxid) };
-        self.leader.disk(done, &self.db, at(1), &mut self.out);
+        self.leader
+            .on_disk_done(done, &self.db, at(1), &mut self.out);
     }
 
     fn acks(&mut self, from: i64, zxid: i64) {
@@ -272,7 +274,9 @@ fn a_sync_waits_for_what_was_proposed_before_it() {
     ];
     assert_eq!(alone.to(2), expected);
     assert_eq!(alone.leader.status().pending_syncs, 1);
-    alone.leader.gone(LinkId(2), "test", &mut alone.out);
+    alone
+        .leader
+        .on_link_closed(LinkId(2), "test", &mut alone.out);
     assert_eq!(alone.leader.status().pending_syncs, 0);
 }
 
@@ -307,7 +311,7 @@ fn forwarded_request_reaches_the_server() {
     ));
     alone
         .leader
-        .revalidated(LinkId(3), 77, true, &mut alone.out);
+        .on_revalidated(LinkId(3), 77, true, &mut alone.out);
     assert_eq!(alone.to(3), [(Revalidate, -1)]);
     let touch = proto::quorum::Touch {
         session: 77,

@@ -248,9 +248,9 @@ fn learners_that_are_rejected() {
         let mut out = Vec::new();
         let db = database(&[], 0);
         let mut leader = Leader::new(Settings::DEFAULT, start(1, 3), at(0));
-        leader.listening(at(0), &mut out);
-        leader.accepted(LinkId(9), "10.0.0.9:4000".parse().unwrap(), at(0));
-        leader.packet(LinkId(9), packet, &db, at(0), &mut out);
+        leader.on_listening(at(0), &mut out);
+        leader.on_accepted(LinkId(9), "10.0.0.9:4000".parse().unwrap(), at(0));
+        leader.on_packet(LinkId(9), packet, &db, at(0), &mut out);
         out.iter()
             .any(|effect| matches!(effect, Effect::Close { link } if *link == LinkId(9)))
     };
@@ -278,7 +278,7 @@ fn servers_of_no_configuration_use_up_neither_epochs_nor_places() {
     let mut out = Vec::new();
     let db = database(&[], 0);
     let mut leader = Leader::new(Settings::DEFAULT, start(1, 3), at(0));
-    leader.listening(at(0), &mut out);
+    leader.on_listening(at(0), &mut out);
     let mut registers = |server: i64, epoch: i64, out: &mut Vec<Effect>| {
         let who = LearnerInfo {
             server: Some(server),
@@ -286,8 +286,8 @@ fn servers_of_no_configuration_use_up_neither_epochs_nor_places() {
             config_version: None,
         };
         let link = LinkId(server as u64);
-        leader.accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
-        leader.packet(link, who.packet(ObserverInfo, epoch), &db, at(0), out);
+        leader.on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
+        leader.on_packet(link, who.packet(ObserverInfo, epoch), &db, at(0), out);
         let refused = |e: &Effect| matches!(e, Effect::Close { link: of } if *of == link);
         out.iter().any(refused)
     };
@@ -306,10 +306,10 @@ fn the_second_connection_of_a_server_takes_the_place_of_the_first() {
     let mut out = Vec::new();
     let db = database(&[], 0);
     let mut leader = Leader::new(Settings::DEFAULT, start(1, 5), at(0));
-    leader.listening(at(0), &mut out);
+    leader.on_listening(at(0), &mut out);
     for link in [LinkId(7), LinkId(8)] {
-        leader.accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
-        leader.packet(link, info(2, PROTOCOL_VERSION, 0), &db, at(0), &mut out);
+        leader.on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
+        leader.on_packet(link, info(2, PROTOCOL_VERSION, 0), &db, at(0), &mut out);
     }
     let closed = out.iter().filter_map(|effect| match effect {
         Effect::Close { link } => Some(*link),
@@ -327,11 +327,11 @@ fn a_leader_whose_voters_look_again_gives_up_early_if_configured() {
     };
     let mut out = Vec::new();
     let mut leader = Leader::new(settings, start(1, 3), at(0));
-    leader.listening(at(0), &mut out);
-    leader.looking(2, at(200), &mut out);
-    leader.looking(9, at(300), &mut out);
+    leader.on_listening(at(0), &mut out);
+    leader.on_server_looking(2, at(200), &mut out);
+    leader.on_server_looking(9, at(300), &mut out);
     assert_eq!(leader.phase(), Phase::Discovering);
-    leader.looking(2, at(201), &mut out);
+    leader.on_server_looking(2, at(201), &mut out);
     assert_eq!(leader.phase(), Phase::Over);
 }
 
@@ -344,10 +344,10 @@ fn an_initial_configuration_gets_the_epoch_as_its_version() {
     let mut out = Vec::new();
     let db = replay([], 0);
     let mut leader = Leader::new(settings, start(1, 1), at(0));
-    leader.listening(at(0), &mut out);
+    leader.on_listening(at(0), &mut out);
     for which in [Epoch::Accepted, Epoch::Current] {
         let done = DiskDone::EpochWritten { which, value: 1 };
-        leader.disk(done, &db, at(0), &mut out);
+        leader.on_disk_done(done, &db, at(0), &mut out);
     }
     let effects = out.iter().filter_map(|effect| match effect {
         Effect::Seen(view) => Some(("seen", view.version())),

@@ -18,8 +18,8 @@ impl World {
 
     pub(super) fn snapshot_sent(&mut self, at: usize, link: LinkId) {
         match &mut self.nodes[at].role {
-            Role::Leading(leader) => leader.snapshot_sent(link, self.now),
-            Role::Learning(learner) => learner.snapshot_sent(link, self.now),
+            Role::Leading(leader) => leader.on_snapshot_sent(link, self.now),
+            Role::Learning(learner) => learner.on_snapshot_sent(link, self.now),
             Role::Idle => {}
         }
     }
@@ -44,8 +44,8 @@ impl World {
                     let other = if l.leader == at { l.learner } else { l.leader };
                     let mut out = Vec::new();
                     match &mut self.nodes[other].role {
-                        Role::Leading(leader) => leader.gone(link, "closed", &mut out),
-                        Role::Learning(l) => l.gone(link, "closed", self.now, &mut out),
+                        Role::Leading(leader) => leader.on_link_closed(link, "closed", &mut out),
+                        Role::Learning(l) => l.on_link_closed(link, "closed", self.now, &mut out),
                         Role::Idle => {}
                     }
                     self.carry_out(other, out);
@@ -85,7 +85,7 @@ impl World {
             Effect::Pinged { zxid } => {
                 let mut out = Vec::new();
                 if let Role::Learning(learner) = &mut self.nodes[at].role {
-                    learner.pong(zxid, [(7, 4000)], &mut out);
+                    learner.answer_ping(zxid, [(7, 4000)], &mut out);
                 }
                 self.carry_out(at, out);
             }
@@ -101,11 +101,11 @@ impl World {
         let peer = "127.0.0.1:40000".parse().unwrap();
         let accepts = match (&mut self.nodes[leader_at].role, port) {
             (Role::Leading(leader), Port::Quorum) => {
-                leader.accepted(link, peer, self.now);
+                leader.on_accepted(link, peer, self.now);
                 true
             }
             (Role::Learning(learner), Port::Observers) => {
-                learner.accepted(link, peer, self.now);
+                learner.on_observer_accepted(link, peer, self.now);
                 learner.serves_observers()
             }
             _ => false,
@@ -121,10 +121,10 @@ impl World {
                 },
             );
             if let Role::Learning(learner) = &mut self.nodes[at].role {
-                learner.connected(link, self.now, &mut out);
+                learner.on_connected(link, self.now, &mut out);
             }
         } else if let Role::Learning(learner) = &mut self.nodes[at].role {
-            learner.gone(link, "Connection refused", self.now, &mut out);
+            learner.on_link_closed(link, "Connection refused", self.now, &mut out);
         }
         self.carry_out(at, out);
     }

@@ -53,7 +53,7 @@ impl Master {
             db: database(&[z(5, 1), z(5, 2)], 9),
             out,
         };
-        master.learner.connected(UP, at(0), &mut master.out);
+        master.learner.on_connected(UP, at(0), &mut master.out);
         master.gets(UP, QuorumPacket::leader_info(6));
         master.done(Epoch::Accepted);
         master.gets(UP, QuorumPacket::new(Diff, z(5, 2)));
@@ -87,7 +87,7 @@ impl Master {
 
     fn registers(&mut self, link: LinkId, id: i64, kind: PacketType) {
         let peer = "10.0.0.9:4000".parse().unwrap();
-        self.learner.accepted(link, peer, at(0));
+        self.learner.on_observer_accepted(link, peer, at(0));
         let info = LearnerInfo {
             server: Some(id),
             protocol: PROTOCOL_VERSION,
@@ -98,12 +98,13 @@ impl Master {
 
     fn done(&mut self, which: Epoch) {
         let done = DiskDone::EpochWritten { which, value: 6 };
-        self.learner.disk(done, &self.db, at(0), &mut self.out);
+        self.learner
+            .on_disk_done(done, &self.db, at(0), &mut self.out);
     }
 
     fn gets(&mut self, link: LinkId, packet: QuorumPacket) {
         self.learner
-            .packet(link, packet, &self.db, at(1), &mut self.out);
+            .on_packet(link, packet, &self.db, at(1), &mut self.out);
     }
 
     /// Packets sent on a link since the last call.
@@ -210,7 +211,7 @@ fn answers_to_sync_go_to_their_senders() {
     master.out.clear();
     master
         .learner
-        .gone(OBSERVERS[0], "cut", at(1), &mut master.out);
+        .on_link_closed(OBSERVERS[0], "cut", at(1), &mut master.out);
     master.out.clear();
     master.gets(UP, answer());
     assert_eq!(master.out.len(), 0, "who asked has gone: {:?}", master.out);
@@ -273,7 +274,7 @@ fn a_silent_observer_is_left_and_others_are_pinged() {
     for link in [UP, OBSERVERS[0]] {
         master
             .learner
-            .packet(link, ping.clone(), &master.db, late, &mut master.out);
+            .on_packet(link, ping.clone(), &master.db, late, &mut master.out);
     }
     master.learner.tick(at(10_002), &mut master.out);
     assert!(master.closed(OBSERVERS[1]));
@@ -284,7 +285,9 @@ fn a_silent_observer_is_left_and_others_are_pinged() {
 #[test]
 fn observers_are_left_with_the_role() {
     let mut master = Master::with_observers();
-    master.learner.gone(UP, "cut", at(1), &mut master.out);
+    master
+        .learner
+        .on_link_closed(UP, "cut", at(1), &mut master.out);
     assert!(OBSERVERS.iter().all(|&link| master.closed(link)));
     assert!(!master.learner.serves_observers());
 }
@@ -301,12 +304,12 @@ fn an_observer_tries_one_master_after_the_other() {
             if let Effect::Dial { link, server, port } = effect {
                 assert_eq!(port, Port::Observers);
                 dialled.push(server);
-                observer.gone(link, "Connection refused", at(ms), &mut out);
+                observer.on_link_closed(link, "Connection refused", at(ms), &mut out);
             }
         }
     }
     assert_eq!(dialled, [3, 2, 3]);
-    assert_eq!(observer.masters_left(), 1);
+    assert_eq!(observer.tried_master_count(), 1);
 }
 
 /// The leader may need the observer's vote before any server serves.
@@ -322,7 +325,7 @@ fn an_observer_whose_masters_refuse_tries_the_leader() {
             if let Effect::Dial { link, server, port } = effect {
                 assert_eq!(port == Port::Quorum, server == 1);
                 dialled.push(server);
-                observer.gone(link, "Connection refused", at(ms), &mut out);
+                observer.on_link_closed(link, "Connection refused", at(ms), &mut out);
             }
         }
     }

@@ -38,7 +38,7 @@ impl Alone {
             db: database(&[z(4, 1)], 9),
             out: Vec::new(),
         };
-        alone.leader.listening(at(0), &mut alone.out);
+        alone.leader.on_listening(at(0), &mut alone.out);
         alone.epochs();
         alone
     }
@@ -46,23 +46,25 @@ impl Alone {
     fn epochs(&mut self) {
         for which in [Epoch::Accepted, Epoch::Current] {
             let done = DiskDone::EpochWritten { which, value: 5 };
-            self.leader.disk(done, &self.db, at(0), &mut self.out);
+            self.leader
+                .on_disk_done(done, &self.db, at(0), &mut self.out);
         }
     }
 
     fn oracle(&mut self, grants: bool) {
-        self.leader.oracle(grants, &self.db, at(1), &mut self.out);
+        self.leader
+            .set_oracle_grant(grants, &self.db, at(1), &mut self.out);
     }
 
     fn gets(&mut self, packet: QuorumPacket) {
         self.leader
-            .packet(LINK, packet, &self.db, at(1), &mut self.out);
+            .on_packet(LINK, packet, &self.db, at(1), &mut self.out);
     }
 
     /// The other server follows.
     fn joined(&mut self) {
         let peer = "10.0.0.9:4000".parse().unwrap();
-        self.leader.accepted(LINK, peer, at(1));
+        self.leader.on_accepted(LINK, peer, at(1));
         let info = LearnerInfo {
             server: Some(2),
             protocol: PROTOCOL_VERSION,
@@ -76,9 +78,10 @@ impl Alone {
     fn write(&mut self, zxid: i64) {
         let record: Bytes = record(zxid);
         self.leader
-            .proposed(zxid, record, None, at(1), &mut self.out);
+            .on_txn_appended(zxid, record, None, at(1), &mut self.out);
         let done = DiskDone::Logged { zxid: Zxid(zxid) };
-        self.leader.disk(done, &self.db, at(1), &mut self.out);
+        self.leader
+            .on_disk_done(done, &self.db, at(1), &mut self.out);
     }
 
     fn committed(&self) -> Option<i64> {
@@ -135,7 +138,7 @@ fn a_server_that_follows_is_asked_and_not_the_oracle() {
     alone.gets(QuorumPacket::new(Ack, z(5, 1)));
     assert_eq!(alone.committed(), Some(z(5, 1)));
     // It goes: what it has not acknowledged is committed at the next tick.
-    alone.leader.gone(LINK, "cut", &mut alone.out);
+    alone.leader.on_link_closed(LINK, "cut", &mut alone.out);
     for ms in [1_100, 2_200] {
         alone.leader.tick(at(ms), &mut alone.out);
     }

@@ -55,7 +55,7 @@ impl Node {
     /// A database that was read keeps all of its history until now.
     pub(super) fn install(&mut self, mut db: Database) {
         self.history = db.committed().iter().map(|(z, r)| (z, r.clone())).collect();
-        db.committed_mut().keep(self.kept);
+        db.committed_mut().set_limit(self.kept);
         self.db = db;
     }
 }
@@ -152,7 +152,7 @@ impl World {
         let at = self.at(id);
         let node = &mut self.nodes[at];
         node.kept = kept;
-        node.db.committed_mut().keep(kept);
+        node.db.committed_mut().set_limit(kept);
     }
 
     fn start(&self, at: usize) -> Start {
@@ -174,7 +174,7 @@ impl World {
         let at = self.at(id);
         let mut out = Vec::new();
         let mut leader = Leader::new(self.settings, self.start(at), self.now);
-        leader.listening(self.now, &mut out);
+        leader.on_listening(self.now, &mut out);
         self.nodes[at].abandoned = None;
         self.nodes[at].role = Role::Leading(Box::new(leader));
         self.carry_out(at, out);
@@ -241,7 +241,7 @@ impl World {
             record: record.clone(),
         });
         let mut out = Vec::new();
-        leader.proposed(zxid, record, None, self.now, &mut out);
+        leader.on_txn_appended(zxid, record, None, self.now, &mut out);
         self.carry_out(at, out);
         zxid
     }
@@ -294,20 +294,20 @@ impl World {
         match (&mut node.role, wire) {
             (Role::Leading(leader), Wire::Packet(packet)) => {
                 self.trace.push((ids.0, ids.1, packet.kind, packet.zxid));
-                leader.packet(link, packet, &node.db, self.now, &mut out);
+                leader.on_packet(link, packet, &node.db, self.now, &mut out);
             }
             (Role::Learning(learner), Wire::Packet(packet)) => {
                 self.trace.push((ids.0, ids.1, packet.kind, packet.zxid));
-                learner.packet(link, packet, &node.db, self.now, &mut out);
+                learner.on_packet(link, packet, &node.db, self.now, &mut out);
             }
             (Role::Learning(learner), Wire::Snapshot(zxid, history)) => {
                 let mut db = replay(history, usize::MAX);
                 if zxid > db.last_zxid().0 {
                     let kept = std::mem::take(db.committed_mut());
-                    db.loaded(Zxid(zxid));
+                    db.finish_load(Zxid(zxid));
                     *db.committed_mut() = kept;
                 }
-                learner.snapshot(link, Box::new(db), self.now, &mut out);
+                learner.on_snapshot(link, Box::new(db), self.now, &mut out);
             }
             _ => {}
         }
@@ -322,8 +322,10 @@ impl World {
         let mut out = Vec::new();
         let node = &mut self.nodes[at];
         match &mut node.role {
-            Role::Leading(leader) => leader.packet(link, packet, &node.db, self.now, &mut out),
-            Role::Learning(learner) => learner.packet(link, packet, &node.db, self.now, &mut out),
+            Role::Leading(leader) => leader.on_packet(link, packet, &node.db, self.now, &mut out),
+            Role::Learning(learner) => {
+                learner.on_packet(link, packet, &node.db, self.now, &mut out)
+            }
             Role::Idle => {}
         }
     }
@@ -338,9 +340,9 @@ impl World {
         let mut out = Vec::new();
         match &mut node.role {
             Role::Leading(leader) => {
-                leader.disk(done, &node.db, self.now, &mut out);
+                leader.on_disk_done(done, &node.db, self.now, &mut out);
             }
-            Role::Learning(learner) => learner.disk(done, &node.db, self.now, &mut out),
+            Role::Learning(learner) => learner.on_disk_done(done, &node.db, self.now, &mut out),
             Role::Idle => {}
         }
         self.carry_out(at, out);
@@ -371,8 +373,8 @@ impl World {
         for at in [l.learner, l.leader] {
             let mut out = Vec::new();
             match &mut self.nodes[at].role {
-                Role::Leading(leader) => leader.gone(link, "cut", &mut out),
-                Role::Learning(learner) => learner.gone(link, "cut", self.now, &mut out),
+                Role::Leading(leader) => leader.on_link_closed(link, "cut", &mut out),
+                Role::Learning(learner) => learner.on_link_closed(link, "cut", self.now, &mut out),
                 Role::Idle => {}
             }
             self.carry_out(at, out);

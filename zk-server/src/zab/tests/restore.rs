@@ -34,24 +34,25 @@ impl Story {
             patience_us: u64::MAX,
         };
         let mut story = Self {
-            leader: Leader::restoring(Settings::DEFAULT, start, at(0)),
+            leader: Leader::for_restore(Settings::DEFAULT, start, at(0)),
             db: database(&[LAST - 1, LAST], 9),
             out: Vec::new(),
         };
-        story.leader.listening(at(0), &mut story.out);
+        story.leader.on_listening(at(0), &mut story.out);
         story
     }
 
     fn written(&mut self, which: Epoch) {
         let done = DiskDone::EpochWritten { which, value: 6 };
-        self.leader.disk(done, &self.db, at(0), &mut self.out);
+        self.leader
+            .on_disk_done(done, &self.db, at(0), &mut self.out);
         self.offer();
     }
 
     fn gets(&mut self, server: i64, packet: QuorumPacket) {
         let link = LinkId(server as u64);
         self.leader
-            .packet(link, packet, &self.db, at(1), &mut self.out);
+            .on_packet(link, packet, &self.db, at(1), &mut self.out);
         self.offer();
     }
 
@@ -64,13 +65,14 @@ impl Story {
         if let Some(zxid) = offer.filter(|&zxid| self.db.last_zxid().0 != zxid) {
             self.db = Database::new(EphemeralTypes::default(), true);
             self.db.restore_at(Zxid(zxid));
-            self.leader.offered(&self.db, at(1), &mut self.out);
+            self.leader
+                .on_restored_installed(&self.db, at(1), &mut self.out);
         }
     }
 
     fn connects(&mut self, server: i64) {
         let peer = "10.0.0.9:4000".parse().unwrap();
-        self.leader.accepted(LinkId(server as u64), peer, at(1));
+        self.leader.on_accepted(LinkId(server as u64), peer, at(1));
         let info = LearnerInfo {
             server: Some(server),
             protocol: PROTOCOL_VERSION,
@@ -82,7 +84,7 @@ impl Story {
     /// Lets a server accept the snapshot at once.
     fn accepts(&mut self, server: i64) {
         self.gets(server, QuorumPacket::ack_epoch(LAST, Some(4)));
-        self.leader.snapshot_sent(LinkId(server as u64), at(0));
+        self.leader.on_snapshot_sent(LinkId(server as u64), at(0));
     }
 
     fn acknowledges(&mut self, server: i64) {
@@ -162,7 +164,9 @@ fn a_quorum_that_is_lost_while_the_files_get_it_is_missed() {
     story.written(Epoch::Accepted);
     story.accepts(2);
     story.acknowledges(2);
-    story.leader.gone(LinkId(2), "cut", &mut story.out);
+    story
+        .leader
+        .on_link_closed(LinkId(2), "cut", &mut story.out);
     story.written(Epoch::Current);
     assert_eq!(story.leader.phase(), Phase::Establishing);
     story.leader.tick(at(60_000), &mut story.out);

@@ -191,7 +191,7 @@ impl Alone {
         };
         let mut out = Vec::new();
         let mut learner = Learner::new(settings, start, 1, Vec::new(), LINK, at(0), &mut out);
-        learner.connected(LINK, at(0), &mut out);
+        learner.on_connected(LINK, at(0), &mut out);
         let mut alone = Self { learner, out };
         alone.gets(QuorumPacket::leader_info(5));
         alone.done(Epoch::Accepted);
@@ -201,13 +201,13 @@ impl Alone {
 
     fn gets(&mut self, packet: QuorumPacket) {
         self.learner
-            .packet(LINK, packet, &database(&[], 0), at(1), &mut self.out);
+            .on_packet(LINK, packet, &database(&[], 0), at(1), &mut self.out);
     }
 
     fn done(&mut self, which: Epoch) {
         let done = DiskDone::EpochWritten { which, value: 5 };
         self.learner
-            .disk(done, &database(&[], 0), at(1), &mut self.out);
+            .on_disk_done(done, &database(&[], 0), at(1), &mut self.out);
     }
 
     fn proposal(&mut self, zxid: i64) {
@@ -262,7 +262,7 @@ fn only_what_is_committed_is_applied_before_uptodate() {
     alone.proposal(z(5, 3));
     alone.done(Epoch::Current);
     assert_eq!(alone.acks(), [z(5, 0)]);
-    alone.learner.disk(
+    alone.learner.on_disk_done(
         DiskDone::Logged {
             zxid: crate::ids::Zxid(z(5, 1)),
         },
@@ -328,7 +328,7 @@ fn transactions_in_the_snapshot_are_skipped() {
     let db = database(&[z(5, 1), z(5, 2), z(5, 3)], 9);
     alone
         .learner
-        .snapshot(LINK, Box::new(db), at(1), &mut alone.out);
+        .on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
     for zxid in [z(5, 2), z(5, 3), z(5, 4)] {
         alone.proposal(zxid);
         alone.commit(zxid);
@@ -346,7 +346,7 @@ fn a_snapshot_is_saved_before_it_is_used() {
     alone.out.clear();
     alone
         .learner
-        .snapshot(LINK, Box::new(db), at(1), &mut alone.out);
+        .on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
     alone.proposal(z(5, 1));
     alone.commit(z(5, 1));
     assert!(matches!(
@@ -366,7 +366,9 @@ fn a_log_that_cannot_be_cut_where_the_leader_wants_ends_the_role() {
         alone.gets(QuorumPacket::new(Trunc, z(4, 1)));
         let (empty, database) = (database(&[], 0), Box::new(database(&[end], 9)));
         let done = DiskDone::Reloaded { database };
-        alone.learner.disk(done, &empty, at(1), &mut alone.out);
+        alone
+            .learner
+            .on_disk_done(done, &empty, at(1), &mut alone.out);
         assert_eq!(alone.learner.phase(), expected);
     }
     // To the beginning of its epoch, where no transaction is.
@@ -374,7 +376,9 @@ fn a_log_that_cannot_be_cut_where_the_leader_wants_ends_the_role() {
     alone.gets(QuorumPacket::new(Trunc, z(4, 0)));
     let (empty, database) = (database(&[], 0), Box::new(database(&[z(3, 9)], 9)));
     let done = DiskDone::Reloaded { database };
-    alone.learner.disk(done, &empty, at(1), &mut alone.out);
+    alone
+        .learner
+        .on_disk_done(done, &empty, at(1), &mut alone.out);
     alone.proposal(z(5, 1));
     assert_eq!(alone.reason(), None);
 }
@@ -452,7 +456,9 @@ fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
         alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
         alone.done(Epoch::Current);
         alone.gets(QuorumPacket::new(UpToDate, -1));
-        alone.learner.looking(3, later, at(ms), &mut alone.out);
+        alone
+            .learner
+            .on_server_looking(3, later, at(ms), &mut alone.out);
         assert_eq!(alone.reason().is_some(), leaves, "{ms} ms, {later}");
     }
 }
@@ -480,8 +486,8 @@ fn leader_with_a_pre_zab_protocol_is_refused() {
         at(0),
         &mut out,
     );
-    learner.connected(LINK, at(0), &mut out);
+    learner.on_connected(LINK, at(0), &mut out);
     let packet = QuorumPacket::new(NewLeader, z(5, 0));
-    learner.packet(LINK, packet, &database(&[], 0), at(1), &mut out);
+    learner.on_packet(LINK, packet, &database(&[], 0), at(1), &mut out);
     assert_eq!(learner.phase(), Phase::Over);
 }

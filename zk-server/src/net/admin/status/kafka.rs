@@ -29,8 +29,8 @@ impl Kafka {
         chroots.sort_unstable();
         let mut tops = std::iter::once(ROOT).chain(chroots.into_iter().map(|(_, id)| id));
         tops.find_map(|top| {
-            let cluster = cluster(tree, top)?;
-            let ids = tree.node(tree.below(top, "brokers/ids")?)?;
+            let cluster = read_cluster(tree, top)?;
+            let ids = tree.node(tree.find_below(top, "brokers/ids")?)?;
             Some(Self {
                 chroot: tree.path_of(top),
                 cluster,
@@ -40,7 +40,7 @@ impl Kafka {
     }
 
     /// Gives the brokers that are down their addresses from `known`, and keeps those of the others there.
-    pub(super) fn exchange_addresses(&mut self, known: &mut Addresses) {
+    pub(super) fn sync_addresses(&mut self, known: &mut Addresses) {
         known.retain(|id, _| self.cluster.brokers.contains_key(id));
         for (id, broker) in &mut self.cluster.brokers {
             match &broker.address {
@@ -51,24 +51,26 @@ impl Kafka {
     }
 }
 
-fn cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
-    let ids = tree.below(top, "brokers/ids")?;
+fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
+    let ids = tree.find_below(top, "brokers/ids")?;
     // Brokers that have moved to KRaft leave stale znodes.
-    if tree.node(ids).is_none() || tree.below(top, "migration").is_some() {
+    if tree.node(ids).is_none() || tree.find_below(top, "migration").is_some() {
         return None;
     }
     let children = |path| {
-        let parent = tree.below(top, path).into_iter();
+        let parent = tree.find_below(top, path).into_iter();
         parent.flat_map(|parent| tree.children(parent))
     };
-    let controller = tree.below(top, "controller").and_then(|id| json(tree, id));
+    let controller = tree
+        .find_below(top, "controller")
+        .and_then(|id| read_json(tree, id));
     let mut cluster = Cluster {
         controller: controller.and_then(|(value, _)| int(&value["brokerid"])),
         ..Cluster::default()
     };
     for (name, id) in tree.children(ids) {
         if let Ok(number) = name.parse() {
-            cluster.brokers.insert(number, broker(tree, id));
+            cluster.brokers.insert(number, read_broker(tree, id));
         }
     }
     let deleted: BTreeSet<&str> = children("admin/delete_topics")
@@ -76,14 +78,14 @@ fn cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
         .collect();
     let configs: BTreeMap<&str, NodeId> = children("config/topics").collect();
     for (name, id) in children("brokers/topics").filter(|(name, _)| !deleted.contains(name)) {
-        let config = configs.get(name).and_then(|id| json(tree, *id));
+        let config = configs.get(name).and_then(|id| read_json(tree, *id));
         let min_in_sync = config.and_then(|(value, _)| {
             value["config"]["min.insync.replicas"]
                 .as_str()?
                 .parse()
                 .ok()
         });
-        if let Some(partitions) = partitions(tree, id) {
+        if let Some(partitions) = read_partitions(tree, id) {
             cluster.topics.insert(
                 name.to_owned(),
                 Topic {
@@ -97,8 +99,8 @@ fn cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
     Some(cluster)
 }
 
-fn broker(tree: &PublicTree, id: NodeId) -> Broker {
-    let (value, changed_ms) = json(tree, id).unzip();
+fn read_broker(tree: &PublicTree, id: NodeId) -> Broker {
+    let (value, changed_ms) = read_json(tree, id).unzip();
     let value = value.unwrap_or_default();
     let of_endpoint = || {
         let (_, address) = value["endpoints"][0].as_str()?.split_once("://")?;
@@ -115,9 +117,9 @@ fn broker(tree: &PublicTree, id: NodeId) -> Broker {
     }
 }
 
-fn partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
-    let (assignment, _) = json(tree, topic)?;
-    let parent = tree.below(topic, "partitions").into_iter();
+fn read_partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
+    let (assignment, _) = read_json(tree, topic)?;
+    let parent = tree.find_below(topic, "partitions").into_iter();
     let folders: BTreeMap<&str, NodeId> = parent.flat_map(|id| tree.children(id)).collect();
     let partition = |(index, replicas): (&String, &Value)| {
         let mut partition = Partition {
@@ -129,9 +131,9 @@ fn partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
         // A partition has no state until it gets its first leader.
         if let Some(state) = folders
             .get(index.as_str())
-            .and_then(|id| tree.below(*id, "state"))
+            .and_then(|id| tree.find_below(*id, "state"))
         {
-            let (state, changed_ms) = json(tree, state)?;
+            let (state, changed_ms) = read_json(tree, state)?;
             partition.leader = int(&state["leader"])?;
             partition.in_sync = ints(&state["isr"]);
             partition.changed_ms = Some(changed_ms);
@@ -145,7 +147,7 @@ fn partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
 }
 
 /// The content of a znode, and the time of its last change.
-fn json(tree: &PublicTree, id: NodeId) -> Option<(Value, i64)> {
+fn read_json(tree: &PublicTree, id: NodeId) -> Option<(Value, i64)> {
     let node = tree.node(id)?;
     let value = serde_json::from_slice(node.data()?).ok()?;
     Some((value, node.stat().mtime))

@@ -83,9 +83,9 @@ impl StatusPage {
 
     async fn page(&self, query: &Query, net: &Net) -> Page {
         match &query.subject {
-            Subject::Overview => self.overview(query, net).await,
+            Subject::Overview => self.overview_page(query, net).await,
             Subject::Znode(path) => {
-                let mut page = znodes::page(query, net, path).await;
+                let mut page = znodes::znode_page(query, net, path).await;
                 // The search reads the transaction log.
                 if page.is_missing || query.table.as_deref() == Some("history") {
                     reasons::add_history(query, &mut page, net, &self.answers, ("znode", path))
@@ -96,11 +96,11 @@ impl StatusPage {
             Subject::Largest => {
                 let largest = self
                     .largest
-                    .get(PublicTree::read(net, znodes::Largest::of))
+                    .get(PublicTree::read(net, znodes::Largest::find))
                     .await;
                 znodes::largest_page(query, net, (*largest).as_ref())
             }
-            Subject::Broker(id) => match &*self.kafka(net).await {
+            Subject::Broker(id) => match &*self.cached_kafka(net).await {
                 Some(kafka) => {
                     let mut page = kafka.cluster.broker_page(query, id);
                     self.explain_brokers(&mut page, net, kafka).await;
@@ -108,7 +108,7 @@ impl StatusPage {
                 }
                 None => Page::missing(format!("Broker {id}"), NO_KAFKA),
             },
-            Subject::Topic(name) => match &*self.kafka(net).await {
+            Subject::Topic(name) => match &*self.cached_kafka(net).await {
                 Some(kafka) => kafka.cluster.topic_page(query, name, &|_| [None; 3]),
                 None => Page::missing(format!("Topic {name}"), NO_KAFKA),
             },
@@ -124,11 +124,11 @@ impl StatusPage {
         }
     }
 
-    async fn kafka(&self, net: &Net) -> Arc<Option<Kafka>> {
+    async fn cached_kafka(&self, net: &Net) -> Arc<Option<Kafka>> {
         let read = async {
             let mut kafka = PublicTree::read(net, Kafka::find).await??;
             let known = self.broker_addresses.lock();
-            kafka.exchange_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
+            kafka.sync_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
             Some(kafka)
         };
         self.kafka.get(read).await
@@ -142,9 +142,9 @@ impl StatusPage {
         }
     }
 
-    async fn overview(&self, query: &Query, net: &Net) -> Page {
-        let servers = self.servers.get(Servers::ask(net)).await;
-        let kafka = self.kafka(net).await;
+    async fn overview_page(&self, query: &Query, net: &Net) -> Page {
+        let servers = self.servers.get(Servers::query_all(net)).await;
+        let kafka = self.cached_kafka(net).await;
         let mut page = Page::default();
         let mut summary = servers.summary();
         page.findings = servers.findings();
@@ -168,7 +168,8 @@ impl StatusPage {
             page.add(cluster.unhealthy_table(query));
             page.add(cluster.topic_table(query));
             if !chroot.is_empty() {
-                page.facts.push(("Kafka in", znodes::link(chroot, chroot)));
+                page.facts
+                    .push(("Kafka in", znodes::link_cell(chroot, chroot)));
             }
         }
         events::add_recent(query, &mut page, &recent);
@@ -179,7 +180,7 @@ impl StatusPage {
 
 /// Adds the facts and findings about this server alone.
 fn add_own_state(net: &Net, page: &mut Page) {
-    let counts = net.core.with(|server| {
+    let counts = net.core.with_server(|server| {
         let znodes = server.database().tree().node_count();
         [znodes, server.session_count(), server.watch_count()].map(Cell::count)
     });
@@ -188,7 +189,7 @@ fn add_own_state(net: &Net, page: &mut Page) {
             .into_iter()
             .zip(counts.into_iter().flatten()),
     );
-    let syncs = net.log.figures().fsync_ms.clone();
+    let syncs = net.log.metrics().fsync_ms.clone();
     if syncs.count() > 0 {
         page.facts
             .push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));

@@ -23,11 +23,15 @@ pub(super) async fn respond(net: &Net, question: &Question) -> Response {
 
 /// Whether `world` may read a znode, or the nearest existing one above it.
 fn is_public(net: &Net, path: &str) -> bool {
-    let is_readable = net.core.with(|server| {
+    let is_readable = net.core.with_server(|server| {
         let parents = path.rmatch_indices('/').map(|(at, _)| &path[..at]);
         let mut paths = std::iter::once(path).chain(parents);
         let nearest = paths.find_map(|path| server.database().tree().find(path))?;
-        Some(PublicTree::of(net, server)?.node(nearest).is_some())
+        Some(
+            PublicTree::from_server(net, server)?
+                .node(nearest)
+                .is_some(),
+        )
     });
     is_readable.flatten() == Some(true)
 }
@@ -50,7 +54,7 @@ pub(super) async fn add_history(
         Question::Session(id) => {
             let is_open = net
                 .core
-                .with(|server| server.database().sessions().contains_key(id));
+                .with_server(|server| server.database().sessions().contains_key(id));
             is_open.unwrap_or(false).into()
         }
         _ => 0,

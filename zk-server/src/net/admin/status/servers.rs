@@ -21,7 +21,7 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    pub(super) async fn ask(net: &Net) -> Self {
+    pub(super) async fn query_all(net: &Net) -> Self {
         let own = own_state(net);
         let Some(view) = net.core.peer_status().map(|peer| peer.active) else {
             return Self {
@@ -49,7 +49,7 @@ impl Servers {
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
         ensemble::query_servers(&mut all).await;
-        correct(net, &mut all);
+        fill_from_own_view(net, &mut all);
         Self {
             all,
             view: Some(view),
@@ -115,14 +115,14 @@ impl Servers {
 
 fn own_state(net: &Net) -> Server {
     let host = service_common::names::host_name();
-    if net.core.with(|_| ()).is_none() {
+    if net.core.with_server(|_| ()).is_none() {
         return Server {
             host,
             state: State::NotServing,
             ..Server::default()
         };
     }
-    let stats = ServerStats::of(net);
+    let stats = ServerStats::collect(net);
     Server {
         host,
         state: State::from_mode(stats.mode.name()),
@@ -154,7 +154,7 @@ fn client_address(net: &Net, server: &QuorumServer, all: &[QuorumServer]) -> Opt
 }
 
 /// Replaces the states that `srvr` has not shown.
-fn correct(net: &Net, all: &mut [Server]) {
+fn fill_from_own_view(net: &Net, all: &mut [Server]) {
     let known = net.core.with_peer(|peer| {
         (
             peer.status(),

@@ -25,18 +25,21 @@ pub(super) fn needs_login(net: &Net) -> bool {
 
 impl PublicTree {
     /// Returns `None` if no znode is public.
-    pub(super) fn of(net: &Net, server: &Server) -> Option<Self> {
+    pub(super) fn from_server(net: &Net, server: &Server) -> Option<Self> {
         let tree = server.database().tree();
         (!needs_login(net)).then(|| Self {
             arena: tree.arena().clone(),
-            acls: tree.acls().frozen(),
+            acls: tree.acls().snapshot_lists(),
             is_all_readable: server.settings().providers.skip_acl,
         })
     }
 
     /// Runs `work` on a thread that serves no clients. Returns `None` if no znode is public, or no server runs.
     pub(super) async fn read<T: Send + 'static>(net: &Net, work: fn(&Self) -> T) -> Option<T> {
-        let tree = net.core.with(|server| Self::of(net, server)).flatten()?;
+        let tree = net
+            .core
+            .with_server(|server| Self::from_server(net, server))
+            .flatten()?;
         tokio::task::spawn_blocking(move || work(&tree)).await.ok()
     }
 
@@ -60,7 +63,7 @@ impl PublicTree {
     }
 
     /// Finds the znode at `path` below `top`, through the lists of children.
-    pub(super) fn below(&self, top: NodeId, path: &str) -> Option<NodeId> {
+    pub(super) fn find_below(&self, top: NodeId, path: &str) -> Option<NodeId> {
         path.split('/').try_fold(top, |parent, wanted| {
             let mut children = self.children(parent);
             children.find(|(name, _)| *name == wanted).map(|(_, id)| id)

@@ -9,7 +9,7 @@ use proto::zk::stat::Stat;
 use service_common::page::{Cell, Page, Query, Subject, Table, size};
 
 use super::tree::{PublicTree, needs_login};
-use crate::auth::acl::permissions;
+use crate::auth::acl::format_permissions;
 use crate::net::Net;
 use crate::tree::acls::AclList;
 use crate::tree::ephemeral::EphemeralType;
@@ -25,12 +25,12 @@ const LISTED_ZNODES: usize = 20;
 /// Parts of the paths where Kafka keeps credentials and passwords, by default readable for `world`.
 const SECRET_PATHS: [&str; 3] = ["/config/users/", "/config/brokers/", "/delegation_token/"];
 
-pub(super) fn link(text: &str, path: &str) -> Cell {
+pub(super) fn link_cell(text: &str, path: &str) -> Cell {
     Cell::Link(text.to_owned(), Subject::Znode(path.to_owned()).href())
 }
 
 /// The reason why the page shows no znode at all.
-fn unavailable(net: &Net, title: &str) -> Page {
+fn unavailable_page(net: &Net, title: &str) -> Page {
     let note = match needs_login(net) {
         true => "Clients of this server must authenticate, so the page shows no znodes.",
         false => "This server serves no znodes until it has a leader.",
@@ -48,26 +48,26 @@ struct Found {
     acl: Arc<AclList>,
 }
 
-pub(super) async fn page(query: &Query, net: &Net, path: &str) -> Page {
+pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
     let path = match path.trim_end_matches('/') {
         "" => "/",
         path => path,
     };
-    let found = net.core.with(|server| {
+    let found = net.core.with_server(|server| {
         let tree = server.database().tree();
         let found = tree.find(path).map(|id| {
             let node = tree.node(id);
             Found {
                 id,
                 stat: tree.stat(node),
-                kind: tree.types().of(node.stat().ephemeral_owner),
+                kind: tree.types().classify(node.stat().ephemeral_owner),
                 acl: tree.acls().get(node.acl),
             }
         });
-        Some((PublicTree::of(net, server)?, found))
+        Some((PublicTree::from_server(net, server)?, found))
     });
     let mut page = match found.flatten() {
-        None => unavailable(net, path),
+        None => unavailable_page(net, path),
         Some((_, None)) => Page::missing(path.to_owned(), "This znode does not exist."),
         Some((tree, Some(found))) => {
             let (query, path) = (query.clone(), path.to_owned());
@@ -106,8 +106,8 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         ("Size", Cell::Bytes(node.data_len() as u64)),
         ("Children", Cell::Number(stat.num_children.into())),
         ("Version", Cell::Number(stat.version.into())),
-        ("Created", time(stat.ctime)),
-        ("Changed", time(stat.mtime)),
+        ("Created", time_cell(stat.ctime)),
+        ("Changed", time_cell(stat.mtime)),
     ];
     if found.kind == EphemeralType::Normal {
         let session = format!("0x{:x}", stat.ephemeral_owner);
@@ -123,7 +123,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
                 "Kafka keeps credentials here, so the page does not show the data.".to_owned(),
             );
         }
-        data => page.data = Some(shown(data)),
+        data => page.data = Some(preview_data(data)),
     }
     let mut children: Vec<_> = tree.children(found.id).collect();
     children.sort_unstable();
@@ -131,11 +131,11 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         let (name, id) = children[at];
         let node = tree.node(id);
         vec![
-            link(name, &tree.path_of(id)),
+            link_cell(name, &tree.path_of(id)),
             node.map_or(Cell::text("protected"), |_| Cell::Unknown),
             Cell::bytes(node.map(|node| node.data_len() as u64)),
             Cell::number(node.map(|node| node.children().into())),
-            node.map_or(Cell::Unknown, |node| time(node.stat().mtime)),
+            node.map_or(Cell::Unknown, |node| time_cell(node.stat().mtime)),
         ]
     };
     let columns = &["Name", "Access", "Size", "Children", "Changed"];
@@ -157,7 +157,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         vec![
             Cell::text(id.scheme),
             Cell::text(name),
-            Cell::Code(permissions(*perms)),
+            Cell::Code(format_permissions(*perms)),
         ]
     };
     page.add(Table::new(
@@ -171,12 +171,12 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
 }
 
 /// The znodes that a server creates itself have the time 0.
-fn time(ms: i64) -> Cell {
+fn time_cell(ms: i64) -> Cell {
     Cell::time((ms > 0).then_some(ms))
 }
 
 /// The beginning of the data: as text if it is UTF-8, else in hexadecimal.
-fn shown(data: &[u8]) -> String {
+fn preview_data(data: &[u8]) -> String {
     let (mut text, count) = match std::str::from_utf8(data) {
         Ok(text) => {
             let mut ends = (0..=MAX_SHOWN_BYTES.min(text.len())).rev();
@@ -210,7 +210,7 @@ pub(super) struct Largest([Vec<(String, usize)>; 2]);
 
 impl Largest {
     /// Walks through all znodes that a client without a login can list and read.
-    pub(super) fn of(tree: &PublicTree) -> Self {
+    pub(super) fn find(tree: &PublicTree) -> Self {
         let mut heaps = [BinaryHeap::new(), BinaryHeap::new()];
         let mut unvisited = vec![ROOT];
         while let Some(id) = unvisited.pop() {
@@ -248,12 +248,12 @@ impl Largest {
 pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) -> Page {
     let title = "Largest znodes";
     let Some(Largest([by_size, by_children])) = largest else {
-        return unavailable(net, title);
+        return unavailable_page(net, title);
     };
     let mut page = Page::titled(title.to_owned());
     let row = |at: usize| {
         let (path, bytes) = &by_size[at];
-        vec![link(path, path), Cell::Bytes(*bytes as u64)]
+        vec![link_cell(path, path), Cell::Bytes(*bytes as u64)]
     };
     page.add(Table::new(
         query,
@@ -264,7 +264,7 @@ pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) 
     ));
     let row = |at: usize| {
         let (path, count) = &by_children[at];
-        vec![link(path, path), Cell::count(*count)]
+        vec![link_cell(path, path), Cell::count(*count)]
     };
     let name = ("by_children", "Most children");
     page.add(Table::new(

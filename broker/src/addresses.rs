@@ -67,7 +67,7 @@ fn advertised_key(config: &KafkaConfig) -> (&'static str, String) {
     } else {
         "listeners"
     };
-    (key, config.settings.place(key))
+    (key, config.settings.location_of(key))
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -274,7 +274,7 @@ fn host_name(config: &KafkaConfig) -> Result<String, StartError> {
         StartError(format!(
             "{}: clients would be told to connect to {}, this host's name, which has no address: \
              add advertised.listeners=PLAINTEXT://ADDRESS:PORT",
-            config.settings.place("listeners"),
+            config.settings.location_of("listeners"),
             names::host_name()
         ))
     })
@@ -283,7 +283,7 @@ fn host_name(config: &KafkaConfig) -> Result<String, StartError> {
 /// Returns when what zookeeper.connect names is a Kafka broker, this one or another.
 pub(crate) async fn is_no_zookeeper(config: &KafkaConfig, net: &Net) -> StartError {
     let connect = &config.zookeeper_connect;
-    let place = config.settings.place("zookeeper.connect");
+    let place = config.settings.location_of("zookeeper.connect");
     let servers = ConnectString::parse(connect).map_or_else(|_| Vec::new(), |c| c.servers);
     for server in servers {
         let found = tokio::net::lookup_host((server.host.as_str(), server.port)).await;

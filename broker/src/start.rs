@@ -50,7 +50,7 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
         std::fs::read(file).map_err(|e| StartError(format!("{name} cannot be read: {e}")))?;
     let properties = Properties::parse(&name, &text).map_err(failed)?;
     let settings = Settings::new(properties, overrides).map_err(failed)?;
-    KafkaConfig::new(settings.expanded().map_err(failed)?).map_err(failed)
+    KafkaConfig::new(settings.expand_variables().map_err(failed)?).map_err(failed)
 }
 
 /// Describes the result of a start with this file: every warning, then the values that count. Opens no port and
@@ -65,7 +65,7 @@ pub fn check(file: &Path, overrides: &[String]) -> Result<Vec<String>, StartErro
         .chain(of_folders)
         .chain(protection.warnings);
     let mut lines: Vec<String> = all.map(|warning| format!("warning: {warning}")).collect();
-    lines.extend(config.settings.in_force());
+    lines.extend(config.settings.effective_value_lines());
     lines.extend(protection.users);
     lines.push(format!("{}: right, for a broker.", file.display()));
     Ok(lines)
@@ -89,7 +89,9 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     others.extend(config.chroot_warning());
     others.extend(config.selector_warning());
     others.extend(localhost_warning(config));
-    others.extend(jvm::notes(jvm::VARIABLES.into_iter().filter_map(variable)));
+    others.extend(jvm::ignored_option_notes(
+        jvm::VARIABLES.into_iter().filter_map(variable),
+    ));
     let dirs = config.log_dirs.iter();
     let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
     [others, volatile.chain(left_behind(config)).collect()]
@@ -434,7 +436,7 @@ async fn started(
     match is_started.await {
         Ok(Ok(())) => {}
         Ok(Err(why)) => {
-            let place = broker.config().settings.place("broker.id");
+            let place = broker.config().settings.location_of("broker.id");
             return Err(StartError(format!("{place}: broker.id={id}: {why}")));
         }
         Err(_) => return Err(StartError("the session with ZooKeeper was lost".into())),
@@ -459,7 +461,7 @@ async fn join_cluster(
         u64::try_from(config.zookeeper_connect_timeout_ms()).unwrap_or(18_000),
     );
     let unreachable = |why: String| {
-        let place = config.settings.place("zookeeper.connect");
+        let place = config.settings.location_of("zookeeper.connect");
         let remedy = match why.contains("refuses the user") {
             true => "correct the section Client of the JAAS file in KAFKA_OPTS",
             false => {
@@ -511,7 +513,7 @@ async fn identify(
 ) -> Result<Identity, StartError> {
     let own = match log_dirs.check_broker_id(config.broker_id, config.broker_id_former) {
         Err(error) => {
-            let place = config.settings.place("broker.id");
+            let place = config.settings.location_of("broker.id");
             let why = former_id::explain(client, error, info).await;
             return Err(StartError(format!("{place}: {why}")));
         }
@@ -532,7 +534,7 @@ async fn identify(
              themselves, dropped.* in the old one's dataDir has what was there.) If what \
              ZooKeeper had is lost for good, copy log.dirs to a safe place first. Without meta.properties in them and \
              partition.metadata in their folders they begin a new cluster, in which topics have to be created again",
-            config.settings.place("zookeeper.connect"),
+            config.settings.location_of("zookeeper.connect"),
             config.zookeeper_connect,
             log_dirs.partition_count(),
         )));
@@ -553,13 +555,13 @@ async fn identify(
     info!("Cluster ID = {cluster_id}");
     log_dirs
         .check_cluster_id(&cluster_id, stat.ctime)
-        .map_err(at(config.settings.place("zookeeper.connect")))?;
+        .map_err(at(config.settings.location_of("zookeeper.connect")))?;
     let former = config.broker_id_former;
     let heir = own.filter(|id| *id != former && log_dirs.has_partitions_of(former));
     if let Some(id) = heir {
         let taken = former_id::take_over(client, former, id, log_dirs, info).await;
         taken.map_err(|why| {
-            let place = config.settings.place("broker.id.former");
+            let place = config.settings.location_of("broker.id.former");
             StartError(format!("{place}: broker.id.former={former}: {why}"))
         })?;
     } else if former >= 0 && is_new {
@@ -567,7 +569,7 @@ async fn identify(
             target: service_common::logging::STARTUP,
             "{}: broker.id.former={former} has no effect: log.dirs hold nothing of broker {former}. To keep what it has, \
              stop this broker, and name the folders of that one",
-            config.settings.place("broker.id.former")
+            config.settings.location_of("broker.id.former")
         );
     }
     let id = match own {
@@ -611,7 +613,7 @@ async fn open_logs(
         LogManager::start(log_dirs, &settings, |topic| {
             let values = overrides
                 .get(topic)
-                .map(|overrides| config.topic(overrides));
+                .map(|overrides| config.topic_config(overrides));
             let values = values.as_ref().unwrap_or(&config.topic_defaults);
             LogConfig::of(values, config.producer_id_expiration_ms.into())
         })
@@ -631,7 +633,9 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
     };
     let config = broker.config();
     let factor = config.offsets_topic_replication_factor;
-    let place = config.settings.place("offsets.topic.replication.factor");
+    let place = config
+        .settings
+        .location_of("offsets.topic.replication.factor");
     let needed = usize::try_from(factor / 2 + 1).unwrap_or(1);
     if needed > live.len() {
         warn!(

@@ -409,7 +409,7 @@ fn acls_allow_and_deny_as_in_apaches_authorizer() {
             let resource_type = *rng.pick(&few);
             let who = Principal::parse(principal).unwrap();
             let mut access = PeerAccess::new(who.clone(), host.parse().unwrap());
-            let allowed = access.operations(&all, resource_type, name);
+            let allowed = access.allowed_operations(&all, resource_type, name);
             let names = Operation::ALL[3..]
                 .iter()
                 .filter(|one| allowed.contains(**one));

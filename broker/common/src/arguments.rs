@@ -39,7 +39,7 @@ pub fn on_standard_error(message: &str) -> i32 {
 /// standard error with code 1. Words that belong to no option are passed over, as Java's tools do; but with a warning.
 pub fn parse<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
     let (options, words) = parse_with_words(tool, args)?;
-    pass_over(&words)?;
+    check_extra_words(&words)?;
     Ok(options)
 }
 
@@ -65,7 +65,7 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
         println!("{VERSION}");
         return Err(0);
     }
-    for line in strays(&given) {
+    for line in stray_character_warnings(&given) {
         tracing::warn!("{line}");
     }
     match T::read(&given) {
@@ -84,7 +84,7 @@ const TEXTS: [&str; 4] = [
 ];
 
 /// A line for each value with a character that came with pasted text. It counts as it stands: names may have it.
-fn strays(given: &Given) -> Vec<String> {
+fn stray_character_warnings(given: &Given) -> Vec<String> {
     let names = given.values().filter(|(name, _)| !TEXTS.contains(name));
     let lines = names.filter_map(|(name, value)| {
         let stray = Stray::find(value)?;
@@ -97,7 +97,7 @@ fn strays(given: &Given) -> Vec<String> {
 }
 
 /// Words that belong to no option are passed over with a warning. One that was meant to be an option is refused.
-pub fn pass_over(words: &[String]) -> Result<(), i32> {
+pub fn check_extra_words(words: &[String]) -> Result<(), i32> {
     for word in words {
         let name = word.trim_start_matches(['\u{2014}', '\u{2013}']);
         if name.len() < word.len() {
@@ -115,17 +115,17 @@ pub fn pass_over(words: &[String]) -> Result<(), i32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flags::takes;
+    use crate::flags::takes_value;
 
     #[test]
     fn pasted_characters_are_named_unless_they_are_text() {
         let flags = [
-            takes("", "").named("topic"),
-            takes("", "").named("property"),
+            takes_value("", "").named("topic"),
+            takes_value("", "").named("property"),
         ];
         let lines = |args: [&str; 2]| {
             let given = Given::parse(&flags, args.map(str::to_owned)).unwrap();
-            strays(&given)
+            stray_character_warnings(&given)
         };
         assert_eq!(
             lines(["--topic", "t\u{200b}"]),

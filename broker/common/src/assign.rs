@@ -36,7 +36,7 @@ pub struct Start {
 }
 
 /// Replicas of the partitions `first..first + partitions`.
-pub fn assign(
+pub fn assign_replicas(
     brokers: &[Candidate],
     partitions: usize,
     factor: usize,
@@ -60,12 +60,14 @@ pub fn assign(
         .filter(|broker| broker.rack.is_some())
         .count();
     if with_rack == 0 {
-        return Ok(rack_unaware(brokers, partitions, factor, first, start));
+        return Ok(assign_rack_unaware(
+            brokers, partitions, factor, first, start,
+        ));
     }
     if with_rack < brokers.len() {
         return Err(AssignError::Racks);
     }
-    Ok(rack_aware(brokers, partitions, factor, first, start))
+    Ok(assign_rack_aware(brokers, partitions, factor, first, start))
 }
 
 fn replica_index(first: usize, second_shift: usize, replica: usize, brokers: usize) -> usize {
@@ -73,7 +75,7 @@ fn replica_index(first: usize, second_shift: usize, replica: usize, brokers: usi
     (first + shift) % brokers
 }
 
-fn rack_unaware(
+fn assign_rack_unaware(
     brokers: &[Candidate],
     partitions: usize,
     factor: usize,
@@ -115,7 +117,7 @@ fn alternate_racks(brokers: &[Candidate]) -> Vec<i32> {
         .collect()
 }
 
-fn rack_aware(
+fn assign_rack_aware(
     brokers: &[Candidate],
     partitions: usize,
     factor: usize,
@@ -166,19 +168,19 @@ impl Assignment {
     }
 
     /// The replicas that it began with.
-    pub fn origin(&self) -> Vec<i32> {
+    pub fn original_replicas(&self) -> Vec<i32> {
         without(&self.replicas, &self.adding)
     }
 
     /// The replicas that it ends with.
-    pub fn target(&self) -> Vec<i32> {
+    pub fn target_replicas(&self) -> Vec<i32> {
         without(&self.replicas, &self.removing)
     }
 
     /// The way to `target`, which comes first, from where this one began. A broker that it names again counts once, as
     /// nothing has checked what tools write into ZooKeeper.
     pub fn reassigned_to(&self, target: &[i32]) -> Self {
-        let origin = self.origin();
+        let origin = self.original_replicas();
         let target: IndexSet<i32> = target.iter().copied().collect();
         let target: Vec<i32> = target.into_iter().collect();
         let mut replicas = target.clone();
@@ -213,7 +215,7 @@ mod tests {
     #[test]
     fn follows_the_example_in_kafkas_documentation() {
         let five = brokers(&[None; 5]);
-        let made = assign(&five, 10, 3, 0, Start { index: 0, shift: 0 }).unwrap();
+        let made = assign_replicas(&five, 10, 3, 0, Start { index: 0, shift: 0 }).unwrap();
         let expected: [[i32; 3]; 10] = [
             [0, 1, 2],
             [1, 2, 3],
@@ -242,7 +244,8 @@ mod tests {
             Some("c"),
         ]);
         assert_eq!(alternate_racks(&six), [0, 1, 2, 3, 4, 5]);
-        for (_, replicas) in assign(&six, 12, 3, 0, Start { index: 2, shift: 1 }).unwrap() {
+        for (_, replicas) in assign_replicas(&six, 12, 3, 0, Start { index: 2, shift: 1 }).unwrap()
+        {
             let racks: BTreeSet<_> = replicas.iter().map(|id| id % 3).collect();
             assert_eq!(racks.len(), 3, "{replicas:?}");
         }
@@ -252,18 +255,18 @@ mod tests {
     fn impossible_assignments_are_refused() {
         let start = Start { index: 0, shift: 0 };
         assert_eq!(
-            assign(&brokers(&[None]), 0, 1, 0, start),
+            assign_replicas(&brokers(&[None]), 0, 1, 0, start),
             Err(AssignError::Partitions)
         );
         assert_eq!(
-            assign(&brokers(&[None]), 1, 2, 0, start),
+            assign_replicas(&brokers(&[None]), 1, 2, 0, start),
             Err(AssignError::Brokers {
                 factor: 2,
                 brokers: 1
             })
         );
         assert_eq!(
-            assign(&brokers(&[None, Some("a")]), 1, 1, 0, start),
+            assign_replicas(&brokers(&[None, Some("a")]), 1, 1, 0, start),
             Err(AssignError::Racks)
         );
     }

@@ -29,7 +29,7 @@ impl Clock {
     }
 
     /// A clock that the caller advances.
-    pub fn by_hand(ms: Arc<AtomicU64>) -> Self {
+    pub fn manual(ms: Arc<AtomicU64>) -> Self {
         Self(Source::ByHand(ms))
     }
 

@@ -49,7 +49,7 @@ pub const fn flag(help: &'static str) -> Flag {
 }
 
 /// An option with a value, which the usage text calls `value`.
-pub const fn takes(value: &'static str, help: &'static str) -> Flag {
+pub const fn takes_value(value: &'static str, help: &'static str) -> Flag {
     Flag {
         value: Value::Needed(value),
         ..flag(help)
@@ -57,7 +57,7 @@ pub const fn takes(value: &'static str, help: &'static str) -> Flag {
 }
 
 /// An option with one value or more, as argparse4j's have them.
-pub const fn takes_many(value: &'static str, help: &'static str) -> Flag {
+pub const fn takes_values(value: &'static str, help: &'static str) -> Flag {
     Flag {
         value: Value::Many(value),
         ..flag(help)
@@ -99,14 +99,14 @@ impl Flag {
     }
 
     /// Stands for an empty value of another option, in the order of the arguments.
-    pub const fn empties(self, other: &'static str) -> Self {
+    pub const fn clears_option(self, other: &'static str) -> Self {
         Self {
             empties: other,
             ..self
         }
     }
 
-    pub fn of_field(self, field: &'static str) -> Self {
+    pub fn with_default_name(self, field: &'static str) -> Self {
         match self.name {
             "" => self.named(field),
             _ => self,
@@ -189,7 +189,7 @@ macro_rules! options {
         impl $crate::flags::Table for $name {
             fn flags() -> Vec<$crate::flags::Flag> {
                 vec![
-                    $($flag.of_field(stringify!($field)),)*
+                    $($flag.with_default_name(stringify!($field)),)*
                     $($($ignored.named($old),)*)?
                 ]
             }
@@ -197,12 +197,12 @@ macro_rules! options {
             fn read(
                 given: &$crate::flags::Given,
             ) -> Result<Self, $crate::flags::Mistake> {
-                Ok(Self { $($field: given.get(&$flag.of_field(stringify!($field)))?,)* })
+                Ok(Self { $($field: given.get(&$flag.with_default_name(stringify!($field)))?,)* })
             }
 
             fn given(&self) -> Vec<$crate::flags::Flag> {
                 use $crate::flags::Argument;
-                let rows = [$((self.$field.is_given(), $flag.of_field(stringify!($field))),)*];
+                let rows = [$((self.$field.is_given(), $flag.with_default_name(stringify!($field))),)*];
                 rows.into_iter().filter(|(given, _)| *given).map(|(_, flag)| flag).collect()
             }
         }
@@ -226,7 +226,7 @@ impl Given {
                 given.words.extend(args);
                 break;
             }
-            let Some(option) = option_of(&arg) else {
+            let Some(option) = option_name(&arg) else {
                 given.words.push(arg);
                 continue;
             };
@@ -234,7 +234,7 @@ impl Given {
                 Some((name, value)) => (name, Some(value.to_owned())),
                 None => (option, None),
             };
-            let flag = find(flags, typed).ok_or_else(|| unknown(flags, typed))?;
+            let flag = find(flags, typed).ok_or_else(|| unknown_option_error(flags, typed))?;
             let value = match (flag.value, value) {
                 (Value::None, _) => String::new(),
                 (_, Some(value)) => value,
@@ -242,7 +242,7 @@ impl Given {
                     Mistake::Option(format!("Option {} requires an argument", flag.name()))
                 })?,
                 (Value::Optional(_, default), None) => {
-                    let next = args.next_if(|next| option_of(next).is_none());
+                    let next = args.next_if(|next| option_name(next).is_none());
                     next.unwrap_or_else(|| default.to_owned())
                 }
             };
@@ -254,7 +254,7 @@ impl Given {
             values.push(value);
             if let Value::Many(_) = flag.value {
                 values.extend(std::iter::from_fn(|| {
-                    args.next_if(|next| option_of(next).is_none())
+                    args.next_if(|next| option_name(next).is_none())
                 }));
             }
         }
@@ -286,7 +286,7 @@ impl Given {
 }
 
 /// The option's name behind the hyphens of an argument.
-fn option_of(arg: &str) -> Option<&str> {
+fn option_name(arg: &str) -> Option<&str> {
     let option = arg.strip_prefix('-').filter(|rest| !rest.is_empty())?;
     Some(option.strip_prefix('-').unwrap_or(option))
 }
@@ -302,7 +302,7 @@ fn find<'a>(flags: &'a [Flag], typed: &str) -> Option<&'a Flag> {
     exact.or_else(|| begin.next().filter(|_| begin.next().is_none()))
 }
 
-fn unknown(flags: &[Flag], typed: &str) -> Mistake {
+fn unknown_option_error(flags: &[Flag], typed: &str) -> Mistake {
     let mut text = format!("{typed} is not a recognized option");
     if typed == "broker-list" && find(flags, "bootstrap-server").is_some() {
         text.push_str(": this tool has --bootstrap-server for it");
@@ -378,7 +378,7 @@ pub fn usage(flags: &[Flag]) -> String {
             let _ = writeln!(text, "{names}");
             names.clear();
         }
-        for line in wrapped(flag.help, USAGE_COLUMNS - NAMES) {
+        for line in wrap_lines(flag.help, USAGE_COLUMNS - NAMES) {
             let _ = writeln!(text, "{names:NAMES$}{line}");
             names.clear();
         }
@@ -386,7 +386,7 @@ pub fn usage(flags: &[Flag]) -> String {
     text
 }
 
-fn wrapped(text: &str, width: usize) -> Vec<String> {
+fn wrap_lines(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
         match lines.last_mut() {
@@ -407,12 +407,12 @@ mod tests {
 
     options! {
         Sample {
-            bootstrap_server: Option<String> = takes("hosts", "Brokers to connect to"),
-            partitions: Option<i32> = takes("count", "How many").needed_with(&["list"]),
+            bootstrap_server: Option<String> = takes_value("hosts", "Brokers to connect to"),
+            partitions: Option<i32> = takes_value("count", "How many").needed_with(&["list"]),
             list: bool = flag("List"),
             state: Option<String> = may_take("state", "", "State").only_with(&["list"]),
-            config: Vec<String> = takes("name=value", "A configuration"),
-            props: Vec<String> = takes_many("name=value", "Configurations"),
+            config: Vec<String> = takes_value("name=value", "A configuration"),
+            props: Vec<String> = takes_values("name=value", "Configurations"),
         }
         ignored {
             "new-list" = flag(""),

@@ -9,7 +9,7 @@ const MAX_CONCURRENT: usize = 64;
 
 /// The results, in the order of the work.
 pub async fn join_bounded<F: Future>(work: Vec<F>) -> Vec<F::Output> {
-    until(work, |_| false).await
+    join_until(work, |_| false).await
 }
 
 /// Runs futures that may fail, with bounded concurrency. Ends with the first error, when what has
@@ -17,12 +17,15 @@ pub async fn join_bounded<F: Future>(work: Vec<F>) -> Vec<F::Output> {
 pub async fn try_join_bounded<T, E, F: Future<Output = Result<T, E>>>(
     work: Vec<F>,
 ) -> Result<Vec<T>, E> {
-    let results = until(work, Result::is_err).await;
+    let results = join_until(work, Result::is_err).await;
     results.into_iter().collect()
 }
 
 /// Results until one of them is the last: then only those that are there.
-async fn until<F: Future>(work: Vec<F>, is_last: impl Fn(&F::Output) -> bool) -> Vec<F::Output> {
+async fn join_until<F: Future>(
+    work: Vec<F>,
+    is_last: impl Fn(&F::Output) -> bool,
+) -> Vec<F::Output> {
     let mut waiting = work.into_iter().enumerate();
     let mut under_way: Vec<(usize, Pin<Box<F>>)> = Vec::new();
     let mut results: Vec<Option<F::Output>> = Vec::new();

@@ -23,7 +23,7 @@ impl TopicPartition {
 
     /// Whether a log's folder can be named after it. Any other name leads out of the log directories, or is refused by
     /// the system as if the disk had failed.
-    pub fn names_a_folder(&self) -> bool {
+    pub fn is_valid_folder_name(&self) -> bool {
         const MAX_NAME_BYTES: usize = 255;
         let legal = self.topic.bytes().all(is_legal_in_topics);
         legal

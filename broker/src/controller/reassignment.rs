@@ -60,13 +60,13 @@ impl Controller {
 
     /// The replicas that a partition has where no reassignment is in the way.
     pub(super) fn origin_of(&self, tp: &TopicPartition) -> Option<Vec<i32>> {
-        Some(self.context.partition(tp)?.written().origin())
+        Some(self.context.partition(tp)?.written().original_replicas())
     }
 
     /// Whether a partition has these replicas or gets them. One that has gone meanwhile is no failure.
     pub(super) fn goes_to(&self, tp: &TopicPartition, target: &[i32]) -> bool {
         let written = self.context.partition(tp).map(Partition::written);
-        written.is_none_or(|now| now.target() == target)
+        written.is_none_or(|now| now.target_replicas() == target)
     }
 
     /// Starts the reassignments that a tool requested in /admin/reassign_partitions.
@@ -115,7 +115,7 @@ impl Controller {
             // the replicas that a partition has would all be deleted
             Some([]) => return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, None)),
             Some(target) => now.reassigned_to(target),
-            None if now.is_being_reassigned() => now.reassigned_to(&now.origin()),
+            None if now.is_being_reassigned() => now.reassigned_to(&now.original_replicas()),
             None => return Err(idle()),
         };
         if next == *now && now.is_being_reassigned() {
@@ -225,7 +225,7 @@ impl Controller {
         let Some(now) = partition.leadership.as_ref() else {
             return;
         };
-        let target = partition.assignment.target();
+        let target = partition.assignment.target_replicas();
         let caught_up = target.iter().all(|id| now.state.isr.contains(id));
         if !partition.assignment.is_being_reassigned() || !caught_up {
             return;

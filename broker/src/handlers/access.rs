@@ -7,7 +7,7 @@ use proto::kafka::Str;
 use tracing::{Level, debug, enabled, info, warn};
 
 use super::Call;
-use crate::security::{Operation, Operations, Resource, ResourceType, remedy};
+use crate::security::{Operation, Operations, Resource, ResourceType, grant_advice};
 use crate::service::AccessControl;
 
 /// Value of the fields `authorized_operations` for requests that do not ask for them.
@@ -162,7 +162,7 @@ impl Call {
         let authorizer = control.authorizer();
         self.peer
             .access()
-            .operations(&authorizer, resource_type, name)
+            .allowed_operations(&authorizer, resource_type, name)
     }
 
     fn log_line(
@@ -217,7 +217,7 @@ impl Call {
         if point.is_none_or(|point| point.security_protocol != PLAINTEXT) {
             server.push_str(" --command-config admin.properties");
         }
-        let remedy = remedy(&control.authorizer(), client, operation, resource, &server);
+        let remedy = grant_advice(&control.authorizer(), client, operation, resource, &server);
         match control.is_dry_run {
             true => warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}"),
             false => warn!("{} of {}: {remedy}", self.api_key, client.0),

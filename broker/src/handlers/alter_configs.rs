@@ -12,7 +12,9 @@ use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
 use super::topics::{self, Refused};
 use super::{Call, Handled};
 use crate::config::def::{Key, Kind, Status, Update, Value};
-use crate::config::{KafkaConfig, Settings, Source, TopicConfig, TopicRefusal, keys, listener_key};
+use crate::config::{
+    KafkaConfig, Settings, Source, TopicConfig, TopicRefusal, keys, strip_listener_prefix,
+};
 use crate::loggers;
 use crate::security;
 use crate::zk::paths::DEFAULT_ENTITY;
@@ -395,7 +397,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
     )?;
     for (name, text) in configs {
         let bare = bare(name);
-        if let Some(why) = keys::broker_key(bare).and_then(|key| key.refusal(text)) {
+        if let Some(why) = keys::broker_key(bare).and_then(|key| key.invalid_value_message(text)) {
             return Err(invalid(if bare == name {
                 why
             } else {
@@ -444,7 +446,7 @@ const OF_ALL_BROKERS: [&str; 3] = [
 
 /// The key without the listener that it is for.
 fn bare(name: &str) -> &str {
-    listener_key(name).unwrap_or(name)
+    strip_listener_prefix(name).unwrap_or(name)
 }
 
 /// Refuses values that ask for a protection which this broker does not have.
@@ -486,7 +488,8 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
                  again{stores}"
             )));
         }
-        if let (Status::Security | Status::JavaClass, Some(note)) = (key.status, key.status.note())
+        if let (Status::Security | Status::JavaClass, Some(note)) =
+            (key.status, key.status.no_effect_reason())
         {
             return Err(invalid(format!("{name} cannot be set: it {note}")));
         }

@@ -134,16 +134,16 @@ async fn find(
         );
         if ip.is_none() {
             if client.is_none() {
-                entities.extend(quotas::of_one(&zk, "users", users).await?);
+                entities.extend(quotas::list_entity_paths(&zk, "users", users).await?);
             }
             if user.is_none() {
-                entities.extend(quotas::of_one(&zk, "clients", clients).await?);
+                entities.extend(quotas::list_entity_paths(&zk, "clients", clients).await?);
             }
-            entities.extend(quotas::of_both(&zk, users, clients).await?);
+            entities.extend(quotas::list_user_client_paths(&zk, users, clients).await?);
         }
         if user.is_none() && client.is_none() {
             let ips = ip.as_ref().unwrap_or(&others);
-            entities.extend(quotas::of_one(&zk, "ips", ips).await?);
+            entities.extend(quotas::list_entity_paths(&zk, "ips", ips).await?);
         }
         quotas::read(&zk, entities).await
     };
@@ -165,14 +165,16 @@ fn entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refused> {
             ..ValueData::default()
         });
     }
-    let parts = quotas::names_of(entity).into_iter().map(|(kind, name)| {
-        let known = TYPES.iter().find(|(_, path)| *path == kind);
-        EntityData {
-            entity_type: known.map_or("", |(name, _)| *name).into(),
-            entity_name: decoded(name),
-            ..EntityData::default()
-        }
-    });
+    let parts = quotas::split_entity_path(entity)
+        .into_iter()
+        .map(|(kind, name)| {
+            let known = TYPES.iter().find(|(_, path)| *path == kind);
+            EntityData {
+                entity_type: known.map_or("", |(name, _)| *name).into(),
+                entity_name: decoded(name),
+                ..EntityData::default()
+            }
+        });
     let found = EntryData {
         entity: parts.collect(),
         values,
@@ -315,7 +317,7 @@ fn value(path: &str, op: &OpData) -> Result<String, Refused> {
     let (whole, what) = match key {
         CONNECTION_RATE => (i64::from((value + TOLERANCE) as i32), "INT"),
         "producer_byte_rate" | "consumer_byte_rate" => ((value + TOLERANCE) as i64, "LONG"),
-        _ => return Ok(text::double(value)),
+        _ => return Ok(text::format_double(value)),
     };
     if (whole as f64 - value).abs() > TOLERANCE {
         return Err(invalid(format!(

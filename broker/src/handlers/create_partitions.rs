@@ -192,7 +192,7 @@ async fn grow(
     }
     match broker.zk.set_topic(&topic.name, &assignment, version).await {
         Ok(()) => Ok(wanted),
-        Err(e) if e.is(ZkCode::BadVersion) => Err((
+        Err(e) if e.has_code(ZkCode::BadVersion) => Err((
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
             "The topic is being changed by somebody else.".to_owned(),
         )),

@@ -176,7 +176,7 @@ async fn apply(call: &Call, hmac: &[u8], change: TokenChange) -> Result<i64, Err
         let stored = store.by_hmac(hmac);
         let stored = stored.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
         let (token, now) = (&stored.token, now_ms());
-        let expiry = store.rules.change(token, principal, change, now)?;
+        let expiry = store.rules.new_expiry(token, principal, change, now)?;
         if written(call, store.update(&client(call)?, &stored, expiry)).await? {
             let expiry = expiry.unwrap_or(now);
             info!(

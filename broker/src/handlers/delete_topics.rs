@@ -150,7 +150,7 @@ async fn request_deletion(call: &Call, name: &str) -> Result<(), topics::Refused
     call.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     match call.broker.zk.request_deletion(name).await {
         // asked for already: one waits for the same end
-        Err(e) if !e.is(ZkCode::NodeExists) => Err(topics::zk_failed(&e)),
+        Err(e) if !e.has_code(ZkCode::NodeExists) => Err(topics::zk_failed(&e)),
         _ => Ok(()),
     }
 }

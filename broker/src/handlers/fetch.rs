@@ -138,7 +138,7 @@ impl Limits {
 
 /// Brokers in the consumer's rack, if this one is elsewhere (RackAwareReplicaSelector).
 fn near(call: &Call, rack: &str, image: &ClusterImage) -> Option<Arc<[i32]>> {
-    if rack.is_empty() || !call.broker.config().reads_from_near() {
+    if rack.is_empty() || !call.broker.config().has_rack_aware_selector() {
         return None;
     }
     let is_there = |node: &&Arc<Node>| node.rack.as_deref() == Some(rack);

@@ -121,7 +121,7 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
 fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
     let (topic, word) = (kind.topic(), kind.word());
     let (key, factor) = kind.factor(broker);
-    let place = broker.config().settings.place(key);
+    let place = broker.config().settings.location_of(key);
     let live = broker.metadata.load().nodes.len();
     // clients ask again and again
     if !kind.is_logged(broker).swap(true, Ordering::Relaxed) {

@@ -126,7 +126,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
 }
 
 async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCode {
-    if !partition.names_a_folder()
+    if !partition.is_valid_folder_name()
         || partition.to_string().len() + COPY_SUFFIX_BYTES > MAX_FILE_NAME_BYTES
     {
         return ErrorCode::INVALID_TOPIC_EXCEPTION;

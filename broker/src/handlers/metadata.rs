@@ -83,7 +83,7 @@ fn report(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
         "Topic {name}, which a client asks for, cannot be created: {why}{away} Start more brokers or set \
          default.replication.factor={} ({}, now {})",
         image.nodes.len().max(1),
-        config.settings.place("default.replication.factor"),
+        config.settings.location_of("default.replication.factor"),
         config.default_replication_factor
     );
 }

@@ -163,8 +163,8 @@ pub(super) fn assign(
         },
     };
     let made =
-        assign::assign(&candidates, partitions, factor, first, start).or_else(
-            |error| match error {
+        assign::assign_replicas(&candidates, partitions, factor, first, start).or_else(|error| {
+            match error {
                 // some racks unknown: spread without them, as topics made by clients are
                 AssignError::Racks => {
                     let blind: Vec<_> = candidates
@@ -174,11 +174,11 @@ pub(super) fn assign(
                             rack: None,
                         })
                         .collect();
-                    assign::assign(&blind, partitions, factor, first, start)
+                    assign::assign_replicas(&blind, partitions, factor, first, start)
                 }
                 error => Err(error),
-            },
-        );
+            }
+        });
     made.map_err(|error| {
         let code = match error {
             AssignError::Partitions => ErrorCode::INVALID_PARTITIONS,
@@ -223,7 +223,7 @@ pub(super) async fn create(
             }
             Ok(topic)
         }
-        Err(e) if e.is(ZkCode::NodeExists) => {
+        Err(e) if e.has_code(ZkCode::NodeExists) => {
             check_deletion(broker, name).await?;
             Err(exists(name))
         }

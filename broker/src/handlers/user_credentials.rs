@@ -54,7 +54,7 @@ async fn find(
         .collect();
     let failed = |e: service_common::zk_client::Error| topics::zk_failed(&e.into());
     if users.is_empty() {
-        let all = quotas::of_one(&zk, "users", &Names::All).await;
+        let all = quotas::list_entity_paths(&zk, "users", &Names::All).await;
         entities = all.map_err(failed)?;
     }
     let found = quotas::read(&zk, entities).await.map_err(failed)?;

@@ -45,7 +45,7 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
         target: service_common::logging::STARTUP,
         "{}: {own}, as other brokers know this one, is not in super.users, and no ACL allows it ClusterAction: brokers \
          refuse each other's requests{}. {advice}",
-        broker.config().settings.place("super.users"),
+        broker.config().settings.location_of("super.users"),
         if control.is_dry_run { " once authorizer.dry.run is off" } else { "" }
     );
     Ok(())

@@ -69,7 +69,10 @@ pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<()
 async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
     let layers = load_broker(client, broker.id).await?;
     let next = with_dynamic(&broker.config(), layers);
-    for line in next.settings.changes_since(&broker.config().settings) {
+    for line in next
+        .settings
+        .deferred_change_notes(&broker.config().settings)
+    {
         info!("{line}");
     }
     broker.set_config(next);

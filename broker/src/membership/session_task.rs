@@ -245,12 +245,12 @@ impl ClusterMembership {
             Obstacle::Taken(by) => warn!(
                 "{}: broker.id={id} is taken {by}; waiting for that session to end. If another broker \
                  has it, give this one a number of its own",
-                settings.place("broker.id")
+                settings.location_of("broker.id")
             ),
             Obstacle::Refused(why) => error!(
                 "registration of broker {id}: {why}; trying again each second. If the path at the end of \
                  zookeeper.connect ({}) has been removed, restart this broker: its start creates the path",
-                settings.place("zookeeper.connect")
+                settings.location_of("zookeeper.connect")
             ),
         }
     }

@@ -46,7 +46,7 @@ pub(crate) fn unknown_own_user(broker: &Broker) -> Option<String> {
             .listeners
             .iter()
             .find(|point| point.name == *listener);
-        let known = config.sasl_of(point?).ok()?;
+        let known = config.read_sasl_settings(point?).ok()?;
         let is_known = known.password_of(user) == Some(password);
         return (!is_known).then(|| {
             format!(

@@ -21,7 +21,7 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     };
     let port = u16::try_from(port).unwrap_or(0);
     let host = config.metrics_http_host.as_str();
-    let place = config.settings.place("metrics.http.port");
+    let place = config.settings.location_of("metrics.http.port");
     let listener = match service_common::listen::bind_host(host, port).await {
         Ok(listener) => listener,
         Err(error) => {

@@ -43,7 +43,7 @@ impl Quotas {
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
         let rate = |value: i32| u64::try_from(value).unwrap_or(0);
         let listeners = config.listeners.iter().map(|point| {
-            let limit = |key| config.settings.of_listener(&point.name, key);
+            let limit = |key| config.settings.listener_number(&point.name, key);
             let max = limit("max.connections").unwrap_or(i32::MAX);
             let per_second = limit("max.connection.creation.rate").unwrap_or(i32::MAX);
             (point.name.as_str().into(), (size(max), rate(per_second)))
@@ -73,7 +73,9 @@ fn overrides(config: &KafkaConfig) -> HashMap<IpAddr, usize> {
             Ok(found) => all.extend(found.map(|address| (address.ip(), max))),
             Err(e) => warn!(
                 "{}: max.connections.per.ip.overrides: {host} has no address ({e}), so the override has no effect",
-                config.settings.place("max.connections.per.ip.overrides")
+                config
+                    .settings
+                    .location_of("max.connections.per.ip.overrides")
             ),
         }
     }

@@ -153,7 +153,7 @@ impl Net {
         let settings = NetSettings::new(config);
         let mut bound = Vec::new();
         for point in &config.listeners {
-            let place = || config.settings.place("listeners");
+            let place = || config.settings.location_of("listeners");
             let listener = addresses(point, &config.listeners)
                 .and_then(|addresses| listen::bind_first(&addresses, &settings.sockets));
             let listener = listener.map_err(|error| match error.kind() {

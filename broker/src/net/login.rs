@@ -72,7 +72,7 @@ impl Logins {
     pub(super) fn new(config: &KafkaConfig, listener: &EndPoint) -> Result<Self, String> {
         let delay = config.connection_failed_authentication_delay_ms;
         Ok(Self {
-            settings: Arc::new(config.sasl_of(listener)?),
+            settings: Arc::new(config.read_sasl_settings(listener)?),
             listener: listener.clone(),
             max_message: usize::try_from(config.sasl_server_max_receive_size).unwrap_or(0),
             delay: Duration::from_millis(u64::try_from(delay).unwrap_or(0)),

@@ -40,9 +40,9 @@ pub(super) fn open_listener(name: &str) -> String {
 impl Secure {
     /// Reads the key stores. The error is a sentence that names the file.
     pub(super) fn new(config: &KafkaConfig, point: &EndPoint) -> Result<Self, String> {
-        let place = config.settings.place("listeners");
+        let place = config.settings.location_of("listeners");
         let failed = |why: String| format!("{place}: listeners={point}: {why}");
-        let (settings, rules) = config.tls_of(point).map_err(|e| e.to_string())?;
+        let (settings, rules) = config.read_tls_settings(point).map_err(|e| e.to_string())?;
         let name = format!("listener {}", point.name);
         let acceptor = Acceptor::new(name, settings, HANDSHAKE_SILENCE, None).map_err(failed)?;
         Ok(Self {

@@ -171,7 +171,7 @@ impl Fence {
             topic_id,
             state,
         } = assigned;
-        if !partition.names_a_folder() {
+        if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
         let Some(known) = self.hosted.get(partition) else {
@@ -268,7 +268,7 @@ impl Fence {
             leader_epoch,
             ..
         } = stopped;
-        if !partition.names_a_folder() {
+        if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
         let known = self.hosted.get(partition).copied();

@@ -82,7 +82,7 @@ impl AccessControl {
         edit: impl FnMut(&mut Vec<AclEntry>),
     ) -> Result<(), AclError> {
         let _order = self.order.lock().await;
-        let entries = acls::change(client, resource, edit).await?;
+        let entries = acls::update_acls(client, resource, edit).await?;
         if *self.authorizer.load().acls.get(resource) != *entries {
             info!("Updated ACLs for {resource}");
         }

@@ -263,7 +263,7 @@ impl Broker {
     /// The effective configuration of a topic.
     pub fn topic_config(&self, topic: &str) -> TopicConfig {
         match self.topic_overrides.load().get(topic) {
-            Some(overrides) => self.config().topic(overrides),
+            Some(overrides) => self.config().topic_config(overrides),
             None => self.config().topic_defaults.clone(),
         }
     }
@@ -436,7 +436,7 @@ impl Peers for Broker {
 }
 
 fn warn_of_unreadable(topic: &str, overrides: &TopicOverrides) {
-    for line in TopicConfig::unreadable(overrides) {
+    for line in TopicConfig::invalid_override_warnings(overrides) {
         warn!("configuration of topic {topic}: {line}");
     }
 }

@@ -92,7 +92,7 @@ mod tests {
     use crate::shard::command::{AppendCondition, AppendItem};
 
     fn hosted(dir: &std::path::Path, name: &TopicPartition) -> SimShard {
-        let clock = Clock::by_hand(Arc::default());
+        let clock = Clock::manual(Arc::default());
         let mut shard = SimShard::new(Duration::from_secs(10), true, clock);
         let options = LoadOptions {
             name: name.to_string(),

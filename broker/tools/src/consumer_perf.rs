@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use broker_common::clock::now_ms;
-use broker_common::flags::{flag, may_take, options, takes};
+use broker_common::flags::{flag, may_take, options, takes_value};
 use service_common::kafka_client::consumer::{Consumer, Reset, Subscription};
 use service_common::kafka_client::fetcher::Delivered;
 use service_common::signals::Interrupt;
@@ -23,26 +23,26 @@ const CLIENT_ID: &str = "perf-consumer-client";
 
 options! {
     Options {
-        topic: Option<String> = takes("topic", "The topic to read").needed_with(ALWAYS),
-        messages: Option<u64> = takes("count", "How many messages to read").needed_with(ALWAYS),
+        topic: Option<String> = takes_value("topic", "The topic to read").needed_with(ALWAYS),
+        messages: Option<u64> = takes_value("count", "How many messages to read").needed_with(ALWAYS),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        broker_list: Option<String> = takes("broker-list", "The old name of --bootstrap-server"),
-        group: Option<String> = takes("gid", "The group to read as a member of (one of its own)"),
-        fetch_size: Option<u64> = takes("size", "Bytes of a partition in one answer (1048576)"),
+        broker_list: Option<String> = takes_value("broker-list", "The old name of --bootstrap-server"),
+        group: Option<String> = takes_value("gid", "The group to read as a member of (one of its own)"),
+        fetch_size: Option<u64> = takes_value("size", "Bytes of a partition in one answer (1048576)"),
         from_latest: bool = flag("Begin at the end where the group has no offset yet, and not at the beginning"),
         timeout: Option<u64> = may_take("milliseconds", "10000", "Stop when no message has come for so long (10000)"),
-        consumer_config: Option<String> = takes("config file", "Property file for the consumer").named("consumer.config"),
+        consumer_config: Option<String> = takes_value("config file", "Property file for the consumer").named("consumer.config"),
         show_detailed_stats: bool = flag("Print a line for each interval, and not one at the end"),
-        reporting_interval: Option<u64> = takes("interval_ms", "The interval in milliseconds (5000)"),
-        date_format: Option<String> = takes("date format", "How times are shown, as SimpleDateFormat has it (yyyy-MM-dd HH:mm:ss:SSS)"),
+        reporting_interval: Option<u64> = takes_value("interval_ms", "The interval in milliseconds (5000)"),
+        date_format: Option<String> = takes_value("date format", "How times are shown, as SimpleDateFormat has it (yyyy-MM-dd HH:mm:ss:SSS)"),
         hide_header: bool = flag("Print no names of columns"),
         print_metrics: bool = flag("Print the consumer's counts at the end"),
-        threads: Option<u32> = takes("count", ""),
-        num_fetch_threads: Option<u32> = takes("count", ""),
+        threads: Option<u32> = takes_value("count", ""),
+        num_fetch_threads: Option<u32> = takes_value("count", ""),
     }
     ignored {
         // the system sizes it
-        "socket-buffer-size" = takes("size", ""),
+        "socket-buffer-size" = takes_value("size", ""),
     }
 }
 

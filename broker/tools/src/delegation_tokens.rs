@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::security::Principal;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_delegation_token::{
@@ -32,22 +32,22 @@ options! {
         renew: bool = flag("Gives a token a later expiry time"),
         expire: bool = flag("Deletes a token, or sets its expiry time"),
         describe: bool = flag("Lists the tokens that the user may see"),
-        owner_principal: Vec<String> = takes(
+        owner_principal: Vec<String> = takes_value(
             "principal",
             "Owner of the new token, or owner or renewer of those to list: User:NAME",
         ).only_with(&["create", "describe"]),
-        renewer_principal: Vec<String> = takes("principal", "A user that may renew the new token: User:NAME")
+        renewer_principal: Vec<String> = takes_value("principal", "A user that may renew the new token: User:NAME")
             .only_with(&["create", "expire", "describe"]),
-        max_life_time_period: Option<i64> = takes(
+        max_life_time_period: Option<i64> = takes_value(
             "milliseconds",
             "Time after which the token cannot be renewed; -1 for delegation.token.max.lifetime.ms of the broker",
         ).needed_with(&["create"]),
-        hmac: Option<String> = takes("hmac", "HMAC of the token").needed_with(&["renew", "expire"]),
-        renew_time_period: Option<i64> = takes(
+        hmac: Option<String> = takes_value("hmac", "HMAC of the token").needed_with(&["renew", "expire"]),
+        renew_time_period: Option<i64> = takes_value(
             "milliseconds",
             "Time until the token expires; -1 for delegation.token.expiry.time.ms of the broker",
         ).needed_with(&["renew"]),
-        expiry_time_period: Option<i64> = takes("milliseconds", "Time until the token expires; -1 deletes it")
+        expiry_time_period: Option<i64> = takes_value("milliseconds", "Time until the token expires; -1 deletes it")
             .needed_with(&["expire"]),
     }
 }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use broker_common::flags::{options, takes};
+use broker_common::flags::{options, takes_value};
 use broker_common::names::TopicPartition;
 use proto::kafka::{ErrorCode, Str};
 use service_common::kafka_client::offsets::delete_records;
@@ -25,7 +25,7 @@ const OF_BROKERS: Duration = Duration::from_secs(30);
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ALWAYS),
-        offset_json_file: Option<String> = takes(
+        offset_json_file: Option<String> = takes_value(
             "Offset json file path",
             "File with the offset of the first record that stays, for each partition: \
              {\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"offset\":1}],\"version\":1}",

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use broker_common::flags::{flag, options, takes};
+use broker_common::flags::{flag, options, takes_value};
 use service_common::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
 use super::options::{
@@ -32,14 +32,14 @@ const NAMED_TIMES: [(&str, i64); 5] = [
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        broker_list: Option<String> = takes("HOST1:PORT1,...,HOST3:PORT3", "The same (as up to 2.8)"),
-        topic_partitions: Option<String> = takes(
+        broker_list: Option<String> = takes_value("HOST1:PORT1,...,HOST3:PORT3", "The same (as up to 2.8)"),
+        topic_partitions: Option<String> = takes_value(
             "topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
             "Partitions to ask for: regular expressions of topics, each with a number, a range without its end, or all",
         ),
-        topic: Option<String> = takes("topic", "Regular expression of the topics; all without it"),
-        partitions: Option<String> = takes("partition ids", "Partitions of these topics: 0,1,2; all without it"),
-        time: Option<String> = takes(
+        topic: Option<String> = takes_value("topic", "Regular expression of the topics; all without it"),
+        partitions: Option<String> = takes_value("partition ids", "Partitions of these topics: 0,1,2; all without it"),
+        time: Option<String> = takes_value(
             "<timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp",
             "Milliseconds: the offset of the first record that is so young (latest)",
         ),
@@ -47,8 +47,8 @@ options! {
         exclude_internal_topics: bool = flag("Leave internal topics out"),
     }
     ignored {
-        "offsets" = takes("count", ""),
-        "max-wait-ms" = takes("ms", ""),
+        "offsets" = takes_value("count", ""),
+        "max-wait-ms" = takes_value("ms", ""),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use broker_common::flags::{flag, options, takes};
+use broker_common::flags::{flag, options, takes_value};
 use proto::kafka::messages::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
@@ -19,8 +19,8 @@ options! {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ALWAYS),
         command_config: Option<String> = COMMAND_CONFIG,
         describe: bool = flag("Describe the log directories").needed_with(ALWAYS),
-        topic_list: Option<String> = takes("Topic list", "Topics to show: topic1,topic2; all without it"),
-        broker_list: Option<String> = takes("Broker list", "Brokers to ask: 0,1,2; all without it"),
+        topic_list: Option<String> = takes_value("Topic list", "Topics to show: topic1,topic2; all without it"),
+        broker_list: Option<String> = takes_value("Broker list", "Brokers to ask: 0,1,2; all without it"),
     }
 }
 

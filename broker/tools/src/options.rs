@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use broker_common::flags::{Flag, Table, takes, usage};
+use broker_common::flags::{Flag, Table, takes_value, usage};
 use broker_common::java_regex::JavaRegex;
 use proto::kafka::Str;
 use proto::text::trim;
@@ -16,20 +16,20 @@ use super::Failure;
 use super::settings::Settings;
 
 /// Rows that most tools have.
-pub(super) const BOOTSTRAP_SERVER: Flag = takes(
+pub(super) const BOOTSTRAP_SERVER: Flag = takes_value(
     "server to connect to",
     "Brokers to connect to, host:port, separated by commas",
 );
-pub(super) const COMMAND_CONFIG: Flag = takes(
+pub(super) const COMMAND_CONFIG: Flag = takes_value(
     "command config property file",
     "Property file for the connection",
 );
-pub(super) const ZOOKEEPER: Flag = takes(
+pub(super) const ZOOKEEPER: Flag = takes_value(
     "urls",
     "ZooKeeper to connect to, host:port[/chroot], separated by commas (as up to 2.8)",
 );
 
-pub(super) const ZK_TLS_CONFIG_FILE: Flag = takes(
+pub(super) const ZK_TLS_CONFIG_FILE: Flag = takes_value(
     "ZooKeeper TLS configuration",
     "Property file with the broker's keys for TLS to ZooKeeper: zookeeper.ssl.truststore.location, ...",
 );

@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use broker_common::clock::now_ms;
-use broker_common::flags::{flag, options, takes, takes_many};
+use broker_common::flags::{flag, options, takes_value, takes_values};
 use bytes::Bytes;
 use service_common::kafka_client::producer::{Acked, ProducerRecord};
 
@@ -27,24 +27,24 @@ const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 options! {
     Options {
-        topic: Option<String> = takes("TOPIC", "The topic to produce to").needed_with(ALWAYS),
-        num_records: Option<u64> = takes("NUM-RECORDS", "How many records to send").needed_with(ALWAYS),
-        record_size: Option<usize> = takes("RECORD-SIZE", "Bytes in a record"),
-        payload_file: Option<String> = takes("PAYLOAD-FILE", "A file with payloads, of which each record gets one at random"),
-        payload_delimiter: Option<String> = takes("PAYLOAD-DELIMITER", "What stands between them (a line end)"),
+        topic: Option<String> = takes_value("TOPIC", "The topic to produce to").needed_with(ALWAYS),
+        num_records: Option<u64> = takes_value("NUM-RECORDS", "How many records to send").needed_with(ALWAYS),
+        record_size: Option<usize> = takes_value("RECORD-SIZE", "Bytes in a record"),
+        payload_file: Option<String> = takes_value("PAYLOAD-FILE", "A file with payloads, of which each record gets one at random"),
+        payload_delimiter: Option<String> = takes_value("PAYLOAD-DELIMITER", "What stands between them (a line end)"),
         payload_monotonic: bool = flag("The payloads are numbers from 0 on"),
-        throughput: Option<f64> = takes(
+        throughput: Option<f64> = takes_value(
             "THROUGHPUT",
             "So many records a second; -1: as many as there can be",
         ).needed_with(ALWAYS),
-        producer_props: Vec<String> = takes_many("PROP-NAME=PROP-VALUE", "Settings of the producer, such as bootstrap.servers"),
-        producer_config: Option<String> = takes("CONFIG-FILE", "Property file for the producer").named("producer.config"),
+        producer_props: Vec<String> = takes_values("PROP-NAME=PROP-VALUE", "Settings of the producer, such as bootstrap.servers"),
+        producer_config: Option<String> = takes_value("CONFIG-FILE", "Property file for the producer").named("producer.config"),
         print_metrics: bool = flag("Print the producer's counts at the end"),
-        transactional_id: Option<String> = takes(
+        transactional_id: Option<String> = takes_value(
             "TRANSACTIONAL-ID",
             "The transactional id where there are transactions (performance-producer-default-transactional-id)",
         ),
-        transaction_duration_ms: Option<i64> = takes(
+        transaction_duration_ms: Option<i64> = takes_value(
             "TRANSACTION-DURATION",
             "Commits each transaction when it is so old; 0: no transactions (0)",
         ),

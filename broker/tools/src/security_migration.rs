@@ -1,9 +1,9 @@
 //! `zookeeper-security-migration`: gives the znodes of a cluster the ACLs that `zookeeper.set.acl=true` gives new ones, or
 //! opens them again (Java: `ZkSecurityMigrator` of 2.7 and 3.9).
 
-use broker_common::flags::{flag, options, takes};
+use broker_common::flags::{flag, options, takes_value};
 use broker_common::join_bounded::try_join_bounded;
-use broker_common::zk::protection::acl_of;
+use broker_common::zk::protection::acl_for_path;
 use proto::zk::ErrorCode;
 use service_common::zk_client::{OwnedAcl, ZkClient};
 
@@ -34,10 +34,10 @@ const ROOTS: [&str; 15] = [
 
 options! {
     Options {
-        acl: Option<String> = takes("secure|unsecure", "What the znodes become")
+        acl: Option<String> = takes_value("secure|unsecure", "What the znodes become")
             .named("zookeeper.acl")
             .needed_with(ALWAYS),
-        connect: Option<String> = takes(
+        connect: Option<String> = takes_value(
             "urls",
             "ZooKeeper to connect to, host:port[/chroot], separated by commas (localhost:2181)",
         ).named("zookeeper.connect"),
@@ -46,8 +46,8 @@ options! {
         zk_tls_config_file: Option<String> = ZK_TLS_CONFIG_FILE,
     }
     ignored {
-        "zookeeper.session.timeout" = takes("ms", ""),
-        "zookeeper.connection.timeout" = takes("ms", ""),
+        "zookeeper.session.timeout" = takes_value("ms", ""),
+        "zookeeper.connection.timeout" = takes_value("ms", ""),
     }
 }
 
@@ -61,7 +61,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
     let acl_of = match options.acl.as_deref().unwrap_or_default() {
-        "secure" => acl_of,
+        "secure" => acl_for_path,
         "unsecure" => |_: &str| vec![OwnedAcl::OPEN],
         other => {
             return Err(Failure(format!(

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_common::clock::now_ms;
-use broker_common::flags::{Table, options, takes, usage};
+use broker_common::flags::{Table, options, takes_value, usage};
 use broker_common::names::TopicPartition;
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
@@ -58,16 +58,16 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
-        duration_filter: Option<i64> = takes("ms", "list: only transactions that run longer").only_with(&["list"]),
-        transactional_id: Option<String> = takes("id", "describe: whose transaction").needed_with(DESCRIBE),
-        topic: Option<String> = takes("name", "describe-producers, abort, find-hanging: the topic").only_with(OF_PARTITION),
-        partition: Option<i32> = takes("number", "The partition of it").only_with(OF_PARTITION),
-        broker_id: Option<i32> = takes("number", "describe-producers, find-hanging: the replica to ask").only_with(PRODUCERS),
-        start_offset: Option<i64> = takes("offset", "abort: where the transaction begins (brokers from 3.0 on)").only_with(ABORT),
-        producer_id: Option<i64> = takes("number", "abort: of an older broker, with the next two").only_with(ABORT),
-        producer_epoch: Option<i16> = takes("number", "The producer's epoch").only_with(ABORT),
-        coordinator_epoch: Option<i32> = takes("number", "The coordinator's epoch").only_with(ABORT),
-        max_transaction_timeout: Option<i64> = takes("minutes", "find-hanging: what runs longer (15)").only_with(&["find-hanging"]),
+        duration_filter: Option<i64> = takes_value("ms", "list: only transactions that run longer").only_with(&["list"]),
+        transactional_id: Option<String> = takes_value("id", "describe: whose transaction").needed_with(DESCRIBE),
+        topic: Option<String> = takes_value("name", "describe-producers, abort, find-hanging: the topic").only_with(OF_PARTITION),
+        partition: Option<i32> = takes_value("number", "The partition of it").only_with(OF_PARTITION),
+        broker_id: Option<i32> = takes_value("number", "describe-producers, find-hanging: the replica to ask").only_with(PRODUCERS),
+        start_offset: Option<i64> = takes_value("offset", "abort: where the transaction begins (brokers from 3.0 on)").only_with(ABORT),
+        producer_id: Option<i64> = takes_value("number", "abort: of an older broker, with the next two").only_with(ABORT),
+        producer_epoch: Option<i16> = takes_value("number", "The producer's epoch").only_with(ABORT),
+        coordinator_epoch: Option<i32> = takes_value("number", "The coordinator's epoch").only_with(ABORT),
+        max_transaction_timeout: Option<i64> = takes_value("minutes", "find-hanging: what runs longer (15)").only_with(&["find-hanging"]),
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::paths;
-use broker_common::zk::protection::protect;
+use broker_common::zk::protection::apply_login_and_tls;
 use proto::zk::ErrorCode;
 use proto::zk::client::Error;
 use service_common::wrong_port;
@@ -45,7 +45,7 @@ pub async fn connect_with(
     refusal: &str,
 ) -> Result<(ZkClient, ZkEvents), Failure> {
     let mut config = ClientConfig::new(hosts, session_timeout);
-    protect(&mut config, tls_file).map_err(Failure)?;
+    apply_login_and_tls(&mut config, tls_file).map_err(Failure)?;
     let (client, events) =
         ZkClient::connect(config).map_err(|error| Failure::new(error.to_string()))?;
     let mut waited = client.wait_connected(WARN_AFTER).await;

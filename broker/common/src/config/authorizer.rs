@@ -40,7 +40,7 @@ impl AccessRules {
     /// Reads the keys. `None`: there is no authorizer, and all clients may do everything.
     pub(super) fn read(settings: &Settings) -> Result<Option<Self>, ConfigError> {
         let text = |key: &str| settings.text_in(Source::Static, key).map_or("", trim);
-        let invalid = |key: &str, why: String| Err(settings.invalid(key, why));
+        let invalid = |key: &str, why: String| Err(settings.invalid_value_error(key, why));
         let class = text(CLASS);
         if class.is_empty() {
             return Ok(None);
@@ -60,7 +60,7 @@ impl AccessRules {
         let is_on = |key: &str| match text(key) {
             value if is_word(value, "true") => Ok(true),
             value if value.is_empty() || is_word(value, "false") => Ok(false),
-            _ => Err(settings.invalid(key, "it must be true or false")),
+            _ => Err(settings.invalid_value_error(key, "it must be true or false")),
         };
         let super_users = match super_users(text(SUPER_USERS)) {
             Ok(users) => Arc::new(users),
@@ -98,7 +98,7 @@ impl KafkaConfig {
         if point.protocol != SecurityProtocol::Ssl {
             return Some(Principal::anonymous());
         }
-        let (tls, rules) = self.tls_of(point).ok()?;
+        let (tls, rules) = self.read_tls_settings(point).ok()?;
         if matches!(tls.client_auth, ClientAuth::None) {
             return Some(Principal::anonymous());
         }

@@ -11,8 +11,8 @@ use super::def::Value;
 use super::keys;
 use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
-use super::settings::{ConfigError, Settings, Source, listener_key};
-use super::topic::{TopicConfig, TopicOverrides, deletes_nothing};
+use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
+use super::topic::{TopicConfig, TopicOverrides, safe_retention_value};
 
 /// Replication quotas of leaders, of followers and of moves between log directories, in bytes a second: set while a
 /// broker runs, and in no file (Java: `DynamicConfig.Broker`).
@@ -242,7 +242,7 @@ fn read<T: Field>(settings: &Settings, name: &str) -> Result<T, ConfigError> {
         Some(key) => settings.value(key)?,
         None => None,
     };
-    T::from_value(value).ok_or_else(|| settings.invalid(name, "the value does not fit"))
+    T::from_value(value).ok_or_else(|| settings.invalid_value_error(name, "the value does not fit"))
 }
 
 /// The class that replica.selector.class may name.
@@ -258,7 +258,7 @@ impl KafkaConfig {
     }
 
     /// Consumers are sent to a follower in their own rack (KIP-392).
-    pub fn reads_from_near(&self) -> bool {
+    pub fn has_rack_aware_selector(&self) -> bool {
         self.replica_selector_class.as_deref() == Some(BY_RACK)
     }
 
@@ -269,7 +269,7 @@ impl KafkaConfig {
             format!(
                 "{}: replica.selector.class={class} is a Java class, which this broker cannot load: consumers read from \
                  leaders. It knows {BY_RACK}",
-                self.settings.place("replica.selector.class")
+                self.settings.location_of("replica.selector.class")
             )
         })
     }
@@ -277,7 +277,7 @@ impl KafkaConfig {
     /// The line that names the log directories.
     pub fn place_of_log_dirs(&self) -> String {
         self.settings
-            .place(self.key_of_log_dirs().unwrap_or("log.dirs"))
+            .location_of(self.key_of_log_dirs().unwrap_or("log.dirs"))
     }
 
     /// Reads and checks everything; the error names the first value that is wrong.
@@ -328,7 +328,7 @@ impl KafkaConfig {
             let Err(why) = config.with_value(of_all, &name, &text) else {
                 continue;
             };
-            let safe = deletes_nothing(&name);
+            let safe = safe_retention_value(&name);
             let safe = safe.and_then(|safe| config.with_value(of_all, &name, safe).ok());
             lines.push(match safe {
                 Some(next) => {
@@ -359,7 +359,7 @@ impl KafkaConfig {
     }
 
     /// The configuration of a topic with these overrides.
-    pub fn topic(&self, overrides: &TopicOverrides) -> TopicConfig {
+    pub fn topic_config(&self, overrides: &TopicOverrides) -> TopicConfig {
         TopicConfig::new(&self.settings, overrides).unwrap_or_else(|_| self.topic_defaults.clone())
     }
 
@@ -374,7 +374,7 @@ impl KafkaConfig {
             "{}: zookeeper.connect={}: the chroot is all that follows the first slash, so the \
              server is {servers} and the chroot /{chroot}; write it once, after the last server: \
              host:port,host:port/chroot",
-            self.settings.place("zookeeper.connect"),
+            self.settings.location_of("zookeeper.connect"),
             self.zookeeper_connect
         ))
     }
@@ -420,7 +420,7 @@ impl KafkaConfig {
                 Some((host, max)) => Ok((&pair[..host], max)),
                 None => {
                     let problem = format!("{pair} is not host:number");
-                    Err(self.settings.invalid(KEY, problem))
+                    Err(self.settings.invalid_value_error(KEY, problem))
                 }
             })
             .collect()
@@ -441,7 +441,7 @@ impl KafkaConfig {
             if wait > limit {
                 let problem =
                     format!("it must be at least replica.fetch.wait.max.ms, which is {wait}");
-                return Err(self.settings.invalid(key, problem));
+                return Err(self.settings.invalid_value_error(key, problem));
             }
         }
         let threads = int("log.cleaner.threads")?.max(1);
@@ -449,7 +449,7 @@ impl KafkaConfig {
             let key = "log.cleaner.dedupe.buffer.size";
             let problem =
                 format!("it must be more than 1 MB for each of {threads} cleaner threads");
-            return Err(self.settings.invalid(key, problem));
+            return Err(self.settings.invalid_value_error(key, problem));
         }
         Ok(())
     }
@@ -459,16 +459,19 @@ impl KafkaConfig {
         if self.broker_id_generation_enable {
             if id < -1 || id > max {
                 let problem = format!("it must be -1 to {max} (reserved.broker.max.id)");
-                return Err(self.settings.invalid("broker.id", problem));
+                return Err(self.settings.invalid_value_error("broker.id", problem));
             }
         } else if id < 0 {
-            return Err(self.settings.invalid("broker.id", "it must be 0 or more"));
+            return Err(self
+                .settings
+                .invalid_value_error("broker.id", "it must be 0 or more"));
         }
         Ok(())
     }
 
     fn check_ranges(&self) -> Result<(), ConfigError> {
-        let invalid = |key: &str, problem: &str| Err(self.settings.invalid(key, problem));
+        let invalid =
+            |key: &str, problem: &str| Err(self.settings.invalid_value_error(key, problem));
         if self.queued_max_request_bytes != -1
             && self.queued_max_request_bytes < i64::from(self.socket_request_max_bytes)
             && self.queued_max_request_bytes != 0
@@ -502,10 +505,10 @@ impl KafkaConfig {
         self.check_against_each_other()?;
         // what counts for one listener is as valid as for all
         for name in self.settings.names() {
-            let base = listener_key(name).and_then(keys::broker_key);
+            let base = strip_listener_prefix(name).and_then(keys::broker_key);
             let text = self.settings.text(name).map_or("", |(text, _)| text);
             if let Some(Err(problem)) = base.map(|key| key.parse(text)) {
-                return Err(self.settings.invalid(name, problem));
+                return Err(self.settings.invalid_value_error(name, problem));
             }
         }
         Ok(())
@@ -516,7 +519,7 @@ impl KafkaConfig {
 fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
     let text = |key: &str| settings.text(key).map_or("", |(text, _)| trim(text));
     let on = |key: &str| is_word(text(key), "true");
-    let refuse = |key: &str, problem: &str| Err(settings.invalid(key, problem));
+    let refuse = |key: &str, problem: &str| Err(settings.invalid_value_error(key, problem));
     if !text("process.roles").is_empty() {
         return refuse(
             "process.roles",

@@ -22,7 +22,7 @@ pub enum Kind {
 
 impl Kind {
     /// The number of this type in DescribeConfigs responses (DescribeConfigsResponse.ConfigType).
-    pub fn wire(self) -> i8 {
+    pub fn wire_code(self) -> i8 {
         match self {
             Self::Bool => 1,
             Self::Str => 2,
@@ -89,7 +89,7 @@ pub enum Status {
 
 impl Status {
     /// Why a key that is set has no effect; `None` where it has one.
-    pub fn note(self) -> Option<&'static str> {
+    pub fn no_effect_reason(self) -> Option<&'static str> {
         Some(match self {
             Self::Effective | Self::Protection => return None,
             Self::Tuning => "tunes Java threads or queues that this broker does not have",
@@ -214,7 +214,7 @@ impl fmt::Display for Value {
         match self {
             Self::Bool(value) => value.fmt(f),
             Self::Number(value) => value.fmt(f),
-            Self::Double(value) => f.write_str(&java_double(*value)),
+            Self::Double(value) => f.write_str(&format_java_double(*value)),
             Self::Text(value) => f.write_str(value),
             Self::List(values) => f.write_str(&values.join(",")),
         }
@@ -222,7 +222,7 @@ impl fmt::Display for Value {
 }
 
 /// `Double.toString` for the doubles that occur in configurations.
-fn java_double(value: f64) -> String {
+fn format_java_double(value: f64) -> String {
     let size = value.abs();
     if value == 0.0 || (1e-3..1e7).contains(&size) {
         return format!("{value:?}");
@@ -250,7 +250,7 @@ impl Key {
 
     /// Java's sentence about a value that is wrong: it shows the text where that cannot be read, else
     /// what was read.
-    pub fn refusal(&self, text: &str) -> Option<String> {
+    pub fn invalid_value_message(&self, text: &str) -> Option<String> {
         let problem = self.parse(text).err()?;
         let shown = match self.read(text) {
             Ok(Value::List(items)) => items
@@ -324,11 +324,11 @@ impl Key {
             (Valid::Ratio(_, max), Value::Double(value)) if *value > max || value.is_nan() => {
                 Err(format!("Value must be no more than {max}"))
             }
-            (Valid::OneOf(allowed), Value::Text(text)) => one_of(allowed, text, false),
-            (Valid::OneOfIgnoreCase(allowed), Value::Text(text)) => one_of(allowed, text, true),
+            (Valid::OneOf(allowed), Value::Text(text)) => check_one_of(allowed, text, false),
+            (Valid::OneOfIgnoreCase(allowed), Value::Text(text)) => check_one_of(allowed, text, true),
             (Valid::OneOf(allowed), Value::List(list)) => list
                 .iter()
-                .try_for_each(|text| one_of(allowed, text, false)),
+                .try_for_each(|text| check_one_of(allowed, text, false)),
             (Valid::NonEmpty, Value::Text(text)) if text.is_empty() => {
                 Err("String must be non-empty".into())
             }
@@ -338,7 +338,7 @@ impl Key {
             (Valid::Version, Value::Text(text)) if !is_version(text) => {
                 Err(format!("Version {text} is not a valid version"))
             }
-            (Valid::ThrottledReplicas, Value::List(list)) if !throttled_replicas(list) => Err(
+            (Valid::ThrottledReplicas, Value::List(list)) if !is_throttled_replica_list(list) => Err(
                 "Each entry must be [partition]:[broker], or the list must be the single word *"
                     .into(),
             ),
@@ -347,7 +347,7 @@ impl Key {
     }
 }
 
-fn one_of(allowed: &[&str], text: &str, ignore_case: bool) -> Result<(), String> {
+fn check_one_of(allowed: &[&str], text: &str, ignore_case: bool) -> Result<(), String> {
     let found = allowed
         .iter()
         .any(|value| *value == text || (ignore_case && is_word(text, value)));
@@ -376,7 +376,7 @@ fn is_version(text: &str) -> bool {
     }
 }
 
-fn throttled_replicas(list: &[String]) -> bool {
+fn is_throttled_replica_list(list: &[String]) -> bool {
     let numbers = |text: &str| text.bytes().all(|b| b.is_ascii_digit()) && !text.is_empty();
     matches!(list, [one] if one == "*" || one.is_empty())
         || list.iter().all(|entry| {

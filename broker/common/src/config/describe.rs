@@ -11,7 +11,7 @@ use super::topic::{TopicOverrides, broker_default};
 const TOPIC_CONFIG: i8 = 1;
 
 impl Source {
-    pub fn wire(self) -> i8 {
+    pub fn wire_code(self) -> i8 {
         match self {
             Self::DynamicBroker => 2,
             Self::DynamicDefault => 3,
@@ -56,7 +56,7 @@ fn describe_topic_key(
 ) -> Described {
     let mut synonyms = Vec::new();
     if let Some(text) = overrides.get(topic.key.name) {
-        let value = Some(parsed(&topic.key, text));
+        let value = Some(normalize_value(&topic.key, text));
         synonyms.push(Synonym {
             name: topic.key.name.into(),
             value,
@@ -67,7 +67,7 @@ fn describe_topic_key(
         synonyms.extend(broker_synonyms(settings, name));
     }
     let value = match overrides.get(topic.key.name) {
-        Some(text) => Some(parsed(&topic.key, text)),
+        Some(text) => Some(normalize_value(&topic.key, text)),
         None => broker_default(settings, topic)
             .ok()
             .flatten()
@@ -79,7 +79,7 @@ fn describe_topic_key(
         source: source_of(&synonyms),
         is_sensitive: false,
         read_only: false,
-        kind: topic.key.kind.wire(),
+        kind: topic.key.kind.wire_code(),
         documentation: topic.key.doc,
         synonyms,
     }
@@ -110,10 +110,10 @@ pub fn describe_cluster_default(settings: &Settings) -> Vec<Described> {
             if !described.is_sensitive {
                 described.value = text.map(str::to_owned);
             }
-            described.source = Source::DynamicDefault.wire();
+            described.source = Source::DynamicDefault.wire_code();
             described
                 .synonyms
-                .retain(|synonym| synonym.source == Source::DynamicDefault.wire());
+                .retain(|synonym| synonym.source == Source::DynamicDefault.wire_code());
             described
         })
         .collect()
@@ -134,7 +134,7 @@ fn describe_key(settings: &Settings, key: &Key) -> Described {
         source: source_of(&synonyms),
         is_sensitive,
         read_only: key.update == Update::ReadOnly,
-        kind: key.kind.wire(),
+        kind: key.kind.wire_code(),
         documentation: key.doc,
         synonyms,
     }
@@ -157,7 +157,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> Described {
         .map(|source| Synonym {
             name: name.into(),
             value: text(source).map(str::to_owned),
-            source: source.wire(),
+            source: source.wire_code(),
         })
         .collect();
     Described {
@@ -168,7 +168,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> Described {
         source: source_of(&synonyms),
         is_sensitive: !is_rate,
         read_only: true,
-        kind: if is_rate { Kind::Long.wire() } else { 0 },
+        kind: if is_rate { Kind::Long.wire_code() } else { 0 },
         documentation: "",
         synonyms,
     }
@@ -198,7 +198,7 @@ fn broker_key_synonyms(name: &str) -> Vec<&str> {
 fn source_of(synonyms: &[Synonym]) -> i8 {
     synonyms
         .first()
-        .map_or(Source::Default.wire(), |synonym| synonym.source)
+        .map_or(Source::Default.wire_code(), |synonym| synonym.source)
 }
 
 /// The layers in which a broker key has a value under any of its names, the strongest first. As in
@@ -215,11 +215,11 @@ fn broker_synonyms(settings: &Settings, own: &str) -> Vec<Synonym> {
         names.iter().filter_map(move |name| {
             let key = keys::broker_key(name)?;
             let text = settings.text_in(source, name)?;
-            let value = (key.kind != Kind::Password).then(|| parsed(key, text));
+            let value = (key.kind != Kind::Password).then(|| normalize_value(key, text));
             Some(Synonym {
                 name: (*name).into(),
                 value,
-                source: source.wire(),
+                source: source.wire_code(),
             })
         })
     });
@@ -227,7 +227,7 @@ fn broker_synonyms(settings: &Settings, own: &str) -> Vec<Synonym> {
 }
 
 /// The text as Java prints it after parsing.
-fn parsed(key: &Key, text: &str) -> String {
+fn normalize_value(key: &Key, text: &str) -> String {
     key.parse(text)
         .map_or_else(|_| text.to_owned(), |value| value.to_string())
 }

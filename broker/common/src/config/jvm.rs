@@ -47,7 +47,9 @@ const APPLIED: [&str; 5] = [
 ];
 
 /// A note for each variable that is set to options without a meaning here.
-pub fn notes(variables: impl IntoIterator<Item = (&'static str, String)>) -> Vec<String> {
+pub fn ignored_option_notes(
+    variables: impl IntoIterator<Item = (&'static str, String)>,
+) -> Vec<String> {
     let mut notes = Vec::new();
     for (name, options) in variables {
         // docker --env-file leaves quotes around a value
@@ -91,7 +93,7 @@ mod tests {
             ("KAFKA_JMX_OPTS", String::new()),
             ("JMX_PORT", "9999".to_owned()),
         ];
-        let notes = notes(variables);
+        let notes = ignored_option_notes(variables);
         assert_eq!(notes.len(), 3);
         assert!(
             notes[0].ends_with("are ignored: -Xmx1G -Xms1G"),

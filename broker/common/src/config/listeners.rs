@@ -145,12 +145,12 @@ fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
     };
     let mut map = ProtocolMap::new();
     for entry in text.split(',').map(trim).filter(|entry| !entry.is_empty()) {
-        let (name, protocol) = entry
-            .rsplit_once(':')
-            .ok_or_else(|| settings.invalid(KEY, format!("{entry} is no NAME:PROTOCOL pair")))?;
+        let (name, protocol) = entry.rsplit_once(':').ok_or_else(|| {
+            settings.invalid_value_error(KEY, format!("{entry} is no NAME:PROTOCOL pair"))
+        })?;
         let protocol =
             SecurityProtocol::from_name(&trim(protocol).to_uppercase()).ok_or_else(|| {
-                settings.invalid(
+                settings.invalid_value_error(
                     KEY,
                     format!("{protocol} is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"),
                 )
@@ -168,15 +168,17 @@ fn parse_list(
 ) -> Result<Vec<EndPoint>, ConfigError> {
     let mut points: Vec<EndPoint> = Vec::new();
     for entry in text.split(',').map(trim).filter(|entry| !entry.is_empty()) {
-        let point =
-            parse_end_point(entry, map).map_err(|problem| settings.invalid(key, problem))?;
+        let point = parse_end_point(entry, map)
+            .map_err(|problem| settings.invalid_value_error(key, problem))?;
         if points.iter().any(|other| other.name == point.name) {
-            return Err(settings.invalid(key, "Each listener must have a different name"));
+            return Err(
+                settings.invalid_value_error(key, "Each listener must have a different name")
+            );
         }
         points.push(point);
     }
     if points.is_empty() {
-        return Err(settings.invalid(key, "at least one listener must be given"));
+        return Err(settings.invalid_value_error(key, "at least one listener must be given"));
     }
     Ok(points)
 }
@@ -191,7 +193,10 @@ pub(crate) struct Listeners {
 }
 
 /// The key and the text that `listeners` or, without it, the keys of old versions give.
-fn legacy<'a>(settings: &'a Settings, keys: (&'a str, &str, &str)) -> (&'a str, String) {
+fn listeners_or_legacy_keys<'a>(
+    settings: &'a Settings,
+    keys: (&'a str, &str, &str),
+) -> (&'a str, String) {
     let (list, host, port) = keys;
     if let Some((text, _)) = settings.text(list) {
         return (list, text.to_owned());
@@ -205,16 +210,18 @@ fn legacy<'a>(settings: &'a Settings, keys: (&'a str, &str, &str)) -> (&'a str, 
 impl Listeners {
     pub(crate) fn read(settings: &Settings) -> Result<Self, ConfigError> {
         let map = protocol_map(settings)?;
-        let (key, text) = legacy(settings, ("listeners", "host.name", "port"));
+        let (key, text) = listeners_or_legacy_keys(settings, ("listeners", "host.name", "port"));
         let bound = parse_list(settings, key, &text, &map)?;
         let mut ports = HashSet::new();
         for point in &bound {
             if point.port != 0 && !ports.insert((point.port, is_v6(&point.host))) {
-                return Err(settings.invalid(key, "Each listener must have a different port"));
+                return Err(
+                    settings.invalid_value_error(key, "Each listener must have a different port")
+                );
             }
         }
-        let advertised = Self::advertised(settings, &map, &bound)?;
-        let inter_broker = Self::inter_broker(settings, &advertised)?;
+        let advertised = Self::read_advertised(settings, &map, &bound)?;
+        let inter_broker = Self::read_inter_broker_name(settings, &advertised)?;
         for point in &bound {
             tls::check(settings, point, point.name == inter_broker)?;
             sasl::check(settings, point, point.name == inter_broker)?;
@@ -226,7 +233,7 @@ impl Listeners {
         })
     }
 
-    fn advertised(
+    fn read_advertised(
         settings: &Settings,
         map: &ProtocolMap,
         bound: &[EndPoint],
@@ -239,7 +246,7 @@ impl Listeners {
                 "advertised.host.name",
                 "advertised.port",
             );
-            let (key, text) = legacy(settings, keys);
+            let (key, text) = listeners_or_legacy_keys(settings, keys);
             (
                 if set { key } else { "advertised.host.name" },
                 parse_list(settings, key, &text, map)?,
@@ -250,39 +257,43 @@ impl Listeners {
         for point in &points {
             if !bound.iter().any(|other| other.name == point.name) {
                 let problem = format!("{} is not among the names in listeners", point.name);
-                return Err(settings.invalid(key, problem));
+                return Err(settings.invalid_value_error(key, problem));
             }
-            if let Some(why) = unreachable(&point.host) {
+            if let Some(why) = unreachable_reason(&point.host) {
                 let problem = format!(
                     "clients cannot connect to {}, {why}: set advertised.listeners={}://ADDRESS:{} \
                      with an address of this host that clients reach",
                     point.host, point.name, point.port
                 );
-                return Err(settings.invalid(key, problem));
+                return Err(settings.invalid_value_error(key, problem));
             }
             let port_of_listener = bound.iter().any(|o| o.name == point.name && o.port == 0);
             if point.port == 0 && !port_of_listener {
-                return Err(
-                    settings.invalid(key, "clients cannot connect to port 0: give the port")
-                );
+                return Err(settings
+                    .invalid_value_error(key, "clients cannot connect to port 0: give the port"));
             }
         }
         Ok(points)
     }
 
-    fn inter_broker(settings: &Settings, points: &[EndPoint]) -> Result<String, ConfigError> {
+    fn read_inter_broker_name(
+        settings: &Settings,
+        points: &[EndPoint],
+    ) -> Result<String, ConfigError> {
         const NAME: &str = "inter.broker.listener.name";
         const PROTOCOL: &str = "security.inter.broker.protocol";
         if let Some((name, _)) = settings.text(NAME) {
             if settings.is_set(PROTOCOL) {
-                return Err(settings.invalid(
+                return Err(settings.invalid_value_error(
                     NAME,
                     format!("only one of {NAME} and {PROTOCOL} may be set"),
                 ));
             }
             let name = trim(name).to_uppercase();
             if !points.iter().any(|point| point.name == name) {
-                return Err(settings.invalid(NAME, "it must be a name in advertised.listeners"));
+                return Err(
+                    settings.invalid_value_error(NAME, "it must be a name in advertised.listeners")
+                );
             }
             return Ok(name);
         }
@@ -299,7 +310,7 @@ impl Listeners {
         } else {
             "listeners"
         };
-        Err(settings.invalid(key, problem))
+        Err(settings.invalid_value_error(key, problem))
     }
 }
 
@@ -308,7 +319,7 @@ fn is_v6(host: &str) -> bool {
 }
 
 /// Why no client can ever connect to this host.
-fn unreachable(host: &str) -> Option<&'static str> {
+fn unreachable_reason(host: &str) -> Option<&'static str> {
     match host.parse::<IpAddr>() {
         Ok(ip) if ip.is_unspecified() => Some("the address that means all interfaces"),
         Ok(ip) if ip.is_multicast() => Some("a multicast address"),

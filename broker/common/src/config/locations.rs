@@ -20,11 +20,11 @@ pub(super) fn log_dirs(settings: &Settings) -> Result<Vec<String>, ConfigError> 
         .map(str::to_owned)
         .collect();
     if dirs.is_empty() {
-        return Err(settings.invalid(key, "at least one log directory must be given"));
+        return Err(settings.invalid_value_error(key, "at least one log directory must be given"));
     }
     for (at, dir) in dirs.iter().enumerate() {
         if dirs[..at].contains(dir) {
-            return Err(settings.invalid(key, format!("{dir} is given twice")));
+            return Err(settings.invalid_value_error(key, format!("{dir} is given twice")));
         }
     }
     Ok(dirs)
@@ -35,7 +35,7 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
     const KEY: &str = "zookeeper.connect";
     let Some((text, _)) = settings.text(KEY) else {
         let problem = "add a line such as zookeeper.connect=localhost:2181";
-        return Err(settings.missing(KEY, problem));
+        return Err(settings.missing_key_error(KEY, problem));
     };
     let text = trim(text);
     let (servers, chroot) = match text.find('/') {
@@ -45,25 +45,25 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
     let servers = servers.split(',').map(trim);
     let servers: Vec<&str> = servers.filter(|server| !server.is_empty()).collect();
     if servers.is_empty() {
-        return Err(settings.invalid(KEY, "no server is named: write host:port"));
+        return Err(settings.invalid_value_error(KEY, "no server is named: write host:port"));
     }
     for server in &servers {
         let wrong = |c: char| !(c.is_alphanumeric() || ".-_:[]%".contains(c));
         if server.contains(wrong) {
             let problem = format!("{server} is not host:port (commas stand between servers)");
-            return Err(settings.invalid(KEY, problem));
+            return Err(settings.invalid_value_error(KEY, problem));
         }
         let port = server
             .rsplit_once(':')
             .filter(|(host, _)| !host.ends_with(':'))
             .map(|(_, port)| port);
         if port.is_some_and(|port| !port.ends_with(']') && port.parse::<u16>().is_err()) {
-            return Err(settings.invalid(KEY, format!("{server} is not host:port")));
+            return Err(settings.invalid_value_error(KEY, format!("{server} is not host:port")));
         }
     }
     let chroot = chroot.trim_end_matches('/');
     if chroot.contains("//") {
-        return Err(settings.invalid(KEY, format!("{chroot} is no valid chroot path")));
+        return Err(settings.invalid_value_error(KEY, format!("{chroot} is no valid chroot path")));
     }
     Ok(servers.join(",") + chroot)
 }

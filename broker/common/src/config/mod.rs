@@ -23,5 +23,5 @@ pub use authorizer::AccessRules;
 pub use broker::{KafkaConfig, REPLICATION_RATES};
 pub use listeners::{EndPoint, SecurityProtocol, default_protocol_map, parse_end_point};
 pub use sasl::SaslSettings;
-pub use settings::{ConfigError, Settings, Source, listener_key};
+pub use settings::{ConfigError, Settings, Source, strip_listener_prefix};
 pub use topic::{TopicConfig, TopicOverrides, TopicRefusal};

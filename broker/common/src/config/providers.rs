@@ -128,7 +128,7 @@ fn next_variable(text: &str) -> Option<(&str, Variable<'_>, &str)> {
 }
 
 /// A sentence for a value that still has a variable: it is taken as it stands there.
-pub fn unresolved(value: &str) -> Option<String> {
+pub fn unresolved_variable_warning(value: &str) -> Option<String> {
     let (before, variable, after) = next_variable(value)?;
     let text = &value[before.len()..value.len() - after.len()];
     let provider = variable.provider;
@@ -169,14 +169,18 @@ impl Provider {
     }
 
     fn allows(&self, path: &Path) -> bool {
-        let path = plain(path);
+        let path = normalize_path(path);
         let allowed = self.paths.as_ref();
-        allowed.is_none_or(|allowed| allowed.iter().any(|folder| path.starts_with(plain(folder))))
+        allowed.is_none_or(|allowed| {
+            allowed
+                .iter()
+                .any(|folder| path.starts_with(normalize_path(folder)))
+        })
     }
 }
 
 /// Without `.` and `..` (`Path.normalize`).
-fn plain(path: &Path) -> PathBuf {
+fn normalize_path(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {
         match part {
@@ -253,12 +257,12 @@ mod tests {
         let why = all.expand("${file:/no/such:x}").unwrap_err();
         assert!(why.starts_with("/no/such cannot be read"), "{why}");
         assert!(all.expand("${env:a:b}").is_err());
-        let why = unresolved("/a/${env:DATA}").unwrap();
+        let why = unresolved_variable_warning("/a/${env:DATA}").unwrap();
         assert!(
             why.starts_with("nothing stands for ${env:DATA}, so"),
             "{why}"
         );
-        assert_eq!(unresolved("${x} $HOME"), None);
+        assert_eq!(unresolved_variable_warning("${x} $HOME"), None);
     }
 
     #[test]

@@ -105,11 +105,11 @@ fn max_session(
     };
     match text.parse::<i64>() {
         Ok(ms) => Ok((ms > 0).then(|| Duration::from_millis(ms.unsigned_abs()))),
-        Err(_) => Err(settings.invalid(&key, "write milliseconds, or 0 for no limit")),
+        Err(_) => Err(settings.invalid_value_error(&key, "write milliseconds, or 0 for no limit")),
     }
 }
 
-fn names(mechanisms: &[Mechanism]) -> String {
+fn join_names(mechanisms: &[Mechanism]) -> String {
     let names: Vec<&str> = mechanisms.iter().map(|one| one.name()).collect();
     names.join(", ")
 }
@@ -126,9 +126,9 @@ fn mechanisms(settings: &Settings, listener: &str) -> Result<Vec<Mechanism>, Con
             let problem = format!(
                 "listener {listener} needs mechanisms that this version serves: write {MECHANISMS}= and those of {} that \
                  clients use",
-                names(&Mechanism::ALL)
+                join_names(&Mechanism::ALL)
             );
-            settings.invalid(name, problem)
+            settings.invalid_value_error(name, problem)
         })
     };
     words.map(read).collect()
@@ -159,23 +159,23 @@ pub(super) fn check(
                 "a Java class decides who may log in, and this broker cannot load it. For OAUTHBEARER {} is built in",
                 Handler::provider_class("Validator")
             );
-            return Err(settings.invalid(&key, problem));
+            return Err(settings.invalid_value_error(&key, problem));
         }
     }
     if is_for_brokers {
-        let mechanism = between_brokers(settings);
+        let mechanism = inter_broker_mechanism(settings);
         if !mechanism.is_some_and(|mechanism| served.contains(&mechanism)) {
             let problem = format!(
                 "brokers log in at listener {name} with it: write one of its mechanisms, {}",
-                names(&served)
+                join_names(&served)
             );
-            return Err(settings.invalid(BETWEEN_BROKERS, problem));
+            return Err(settings.invalid_value_error(BETWEEN_BROKERS, problem));
         }
     }
     Ok(())
 }
 
-fn between_brokers(settings: &Settings) -> Option<Mechanism> {
+fn inter_broker_mechanism(settings: &Settings) -> Option<Mechanism> {
     let text = |source| settings.text_in(source, BETWEEN_BROKERS);
     Mechanism::by_name(trim(
         text(Source::Static).or_else(|| text(Source::Default))?,
@@ -209,7 +209,9 @@ impl KafkaConfig {
         let key = key_of_mechanism(listener, mechanism, JAAS);
         if let Some(text) = self.settings.text_in(Source::Static, &key) {
             let module = parse_value(&key, text).map_err(|error| {
-                let invalid = self.settings.invalid(&key, error.cause.to_string());
+                let invalid = self
+                    .settings
+                    .invalid_value_error(&key, error.cause.to_string());
                 invalid.to_string()
             });
             return Ok(vec![module?]);
@@ -220,7 +222,7 @@ impl KafkaConfig {
     }
 
     /// SASL of a listener. Reads the JAAS file.
-    pub fn sasl_of(&self, listener: &EndPoint) -> Result<SaslSettings, String> {
+    pub fn read_sasl_settings(&self, listener: &EndPoint) -> Result<SaslSettings, String> {
         let name = &listener.name;
         let mechanisms = mechanisms(&self.settings, name).map_err(|error| error.to_string())?;
         let mut users = BTreeMap::new();
@@ -234,10 +236,10 @@ impl KafkaConfig {
             }
         }
         let has_oauth = mechanisms.contains(&Mechanism::OauthBearer);
-        let oauth = has_oauth.then(|| self.validator(name)).transpose()?;
+        let oauth = has_oauth.then(|| self.oauth_validator(name)).transpose()?;
         let mut warnings = Vec::from_iter(oauth.as_ref().and_then(|one| oauth_warning(name, one)));
         let has_kerberos = mechanisms.contains(&Mechanism::Gssapi);
-        let kerberos = has_kerberos.then(|| self.kerberos_of(name)).transpose()?;
+        let kerberos = has_kerberos.then(|| self.read_kerberos(name)).transpose()?;
         let mut max_sessions = Vec::new();
         for mechanism in mechanisms.iter().copied() {
             let limit = max_session(&self.settings, name, mechanism);
@@ -263,7 +265,7 @@ impl KafkaConfig {
         })
     }
 
-    fn kerberos_of(&self, listener: &str) -> Result<(Account, Rules), String> {
+    fn read_kerberos(&self, listener: &str) -> Result<(Account, Rules), String> {
         let rules = self.kerberos_rules(listener)?;
         let modules = self.login_modules(listener, Mechanism::Gssapi)?;
         let module = modules.iter().find(|module| Account::is_module(module));
@@ -274,7 +276,7 @@ impl KafkaConfig {
                 "{}: GSSAPI of listener {listener} needs a keytab: write {key}={class} required {options}; or give that \
                  to the section KafkaServer of the JAAS file in KAFKA_OPTS. Without Kerberos write {MECHANISMS}= and \
                  the mechanisms that clients use",
-                self.settings.place(MECHANISMS)
+                self.settings.location_of(MECHANISMS)
             ));
         };
         account.check()?;
@@ -289,10 +291,11 @@ impl KafkaConfig {
         };
         let items = text.split(',').map(trim).filter(|item| !item.is_empty());
         let items: Vec<String> = items.map(str::to_owned).collect();
-        Rules::parse_kafka(&items).map_err(|why| self.settings.invalid(&key, why).to_string())
+        Rules::parse_kafka(&items)
+            .map_err(|why| self.settings.invalid_value_error(&key, why).to_string())
     }
 
-    fn validator(&self, listener: &str) -> Result<Validator, String> {
+    fn oauth_validator(&self, listener: &str) -> Result<Validator, String> {
         let mechanism = Mechanism::OauthBearer;
         let modules = self.login_modules(listener, mechanism)?;
         let mut get = |key: &str| self.sasl_text(listener, mechanism, key);
@@ -311,7 +314,7 @@ impl KafkaConfig {
             || key_of_mechanism(listener, mechanism, key),
             |(key, _)| key,
         );
-        format!("{}: {key}: {why}", self.settings.place(&key))
+        format!("{}: {key}: {why}", self.settings.location_of(&key))
     }
 
     /// The rules of delegation tokens. `None`: there is no secret, and so there are no tokens.
@@ -339,7 +342,7 @@ impl KafkaConfig {
 
     fn peer_login(&self, listener: &EndPoint) -> Result<Login, String> {
         let name = &listener.name;
-        let mechanism = between_brokers(&self.settings)
+        let mechanism = inter_broker_mechanism(&self.settings)
             .ok_or_else(|| format!("{BETWEEN_BROKERS} is missing: listener {name} needs it"))?;
         let modules = self.login_modules(name, mechanism)?;
         let mut get = |key: &str| self.sasl_text(name, mechanism, key);
@@ -360,9 +363,9 @@ impl KafkaConfig {
             );
             if self.settings.is_set(&key) {
                 let why = format!("it needs {options}");
-                return self.settings.invalid(&key, why).to_string();
+                return self.settings.invalid_value_error(&key, why).to_string();
             }
-            self.settings.missing(&key, why).to_string()
+            self.settings.missing_key_error(&key, why).to_string()
         })
     }
 
@@ -425,7 +428,7 @@ mod tests {
                      listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
                      required username=\"me\" password=\"hush\" user_me=\"hush\" user_a=\"b\";";
         let config = config(lines).unwrap();
-        let sasl = config.sasl_of(&config.listeners[0]).unwrap();
+        let sasl = config.read_sasl_settings(&config.listeners[0]).unwrap();
         assert_eq!(sasl.users().collect::<Vec<_>>(), ["a", "me"]);
         assert_eq!(sasl.password_of("me"), Some("hush"));
         let security = config.read_peer_security().unwrap();
@@ -440,7 +443,7 @@ mod tests {
                      listener.name.sasl_plaintext.oauthbearer.connections.max.reauth.ms=0\n\
                      delegation.token.master.key=hush \nsuper.user=User:a";
         let config = config(lines).unwrap();
-        let sasl = config.sasl_of(&config.listeners[0]).unwrap();
+        let sasl = config.read_sasl_settings(&config.listeners[0]).unwrap();
         let limits: Vec<_> = sasl
             .mechanisms
             .iter()
@@ -486,7 +489,8 @@ mod tests {
             "{error}"
         );
         assert!(!error.contains("hush"), "{error}");
-        let shown = config.settings.warnings().join("\n") + &config.settings.in_force().join("\n");
+        let shown = config.settings.warnings().join("\n")
+            + &config.settings.effective_value_lines().join("\n");
         assert!(!shown.contains("hush"), "{shown}");
     }
 }

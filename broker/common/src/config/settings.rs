@@ -69,9 +69,9 @@ impl Settings {
     }
 
     /// Replaces variables by the values of their providers.
-    pub fn expanded(mut self) -> Result<Self, ConfigError> {
-        let found = Providers::new(|key| self.written(key));
-        let providers = found.map_err(|(key, why)| self.invalid(&key, why))?;
+    pub fn expand_variables(mut self) -> Result<Self, ConfigError> {
+        let found = Providers::new(|key| self.static_text(key));
+        let providers = found.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
         let expand = |entry: &Property| {
             let value = providers.expand(&entry.value);
             value.map_err(|why| (entry.key.clone(), why))
@@ -80,7 +80,7 @@ impl Settings {
         let done = file
             .replace_values(expand)
             .and_then(|()| overrides.replace_values(expand));
-        done.map_err(|(key, why)| self.invalid(&key, why))?;
+        done.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
         (self.file, self.overrides) = (file, overrides);
         Ok(self)
     }
@@ -111,12 +111,14 @@ impl Settings {
         match source {
             Source::DynamicBroker => self.dynamic_broker.get(name).map(String::as_str),
             Source::DynamicDefault => self.dynamic_default.get(name).map(String::as_str),
-            Source::Static => self.written(name).or_else(|| self.written(twin(name)?)),
+            Source::Static => self
+                .static_text(name)
+                .or_else(|| self.static_text(synonym_of(name)?)),
             Source::Default => keys::broker_key(name).and_then(|key| key.default),
         }
     }
 
-    fn written(&self, name: &str) -> Option<&str> {
+    fn static_text(&self, name: &str) -> Option<&str> {
         self.overrides.value(name).or_else(|| self.file.value(name))
     }
 
@@ -136,7 +138,7 @@ impl Settings {
     }
 
     /// Where to change a key: file and line.
-    pub fn place(&self, name: &str) -> String {
+    pub fn location_of(&self, name: &str) -> String {
         if self.dynamic_broker.contains_key(name) || self.dynamic_default.contains_key(name) {
             return "dynamic broker configuration (kafka-configs)".into();
         }
@@ -145,7 +147,7 @@ impl Settings {
                 .location_of(name)
                 .or_else(|| self.file.location_of(name))
         };
-        let place = place(name).or_else(|| place(twin(name)?));
+        let place = place(name).or_else(|| place(synonym_of(name)?));
         place.map_or_else(|| self.file.source().to_string(), |place| place.to_string())
     }
 
@@ -162,31 +164,31 @@ impl Settings {
         };
         key.parse(text)
             .map(Some)
-            .map_err(|problem| self.invalid(key.name, problem))
+            .map_err(|problem| self.invalid_value_error(key.name, problem))
     }
 
     /// A number that is set for one listener: `listener.name.NAME.KEY`.
-    pub fn of_listener(&self, listener: &str, key: &str) -> Option<i32> {
+    pub fn listener_number(&self, listener: &str, key: &str) -> Option<i32> {
         let name = format!("listener.name.{}.{key}", listener.to_lowercase());
         trim(self.text(&name)?.0).parse().ok()
     }
 
-    pub fn invalid(&self, name: &str, problem: impl Into<String>) -> ConfigError {
+    pub fn invalid_value_error(&self, name: &str, problem: impl Into<String>) -> ConfigError {
         let value = match self.text(name) {
             Some((text, _)) => text,
             None => keys::broker_key(name)
                 .and_then(|key| key.default)
                 .unwrap_or(""),
         };
-        let key = keys::broker_key(listener_key(name).unwrap_or(name));
+        let key = keys::broker_key(strip_listener_prefix(name).unwrap_or(name));
         let secret = key.is_some_and(|key| key.kind == Kind::Password);
         let mut problem = problem.into();
-        for what in self.misreadings(name) {
+        for what in self.lint_warnings(name) {
             problem.push_str("; ");
             problem.push_str(&what);
         }
         ConfigError::Invalid {
-            place: self.place(name),
+            place: self.location_of(name),
             key: name.to_owned(),
             value: if secret {
                 "[hidden]".into()
@@ -197,17 +199,17 @@ impl Settings {
         }
     }
 
-    pub fn missing(&self, name: &str, problem: impl Into<String>) -> ConfigError {
+    pub fn missing_key_error(&self, name: &str, problem: impl Into<String>) -> ConfigError {
         let mut problem = problem.into();
         let written = self.names().into_iter();
         let unknown = written.filter(|name| keys::broker_key(name).is_none());
         let all = self.file.iter();
         let hidden = all.filter(|property| intended_key(property).as_deref() == Some(name));
         if let Some(property) = hidden.last() {
-            let place = self.place(&property.key);
+            let place = self.location_of(&property.key);
             problem = format!("{place}: {}", invisible_key_warning(property, name));
         } else if let Some(meant) = nearest_key(name, unknown) {
-            let place = self.place(meant);
+            let place = self.location_of(meant);
             problem = format!("{place} has {meant}, which is not a key of Kafka; {problem}");
         }
         ConfigError::Missing {
@@ -219,8 +221,8 @@ impl Settings {
 
     /// Warnings about a value from the file or the command line that is read differently from how it looks;
     /// none for secrets.
-    fn misreadings(&self, name: &str) -> Vec<String> {
-        let key = keys::broker_key(listener_key(name).unwrap_or(name));
+    fn lint_warnings(&self, name: &str) -> Vec<String> {
+        let key = keys::broker_key(strip_listener_prefix(name).unwrap_or(name));
         let is_dynamic = |layer: &BTreeMap<String, String>| layer.contains_key(name);
         let kind = key.map(|key| key.kind);
         if kind == Some(Kind::Password)
@@ -254,12 +256,12 @@ impl Settings {
     }
 
     /// A line for each key that a change of the dynamic layers does not put in force at once.
-    pub fn changes_since(&self, before: &Self) -> Vec<String> {
+    pub fn deferred_change_notes(&self, before: &Self) -> Vec<String> {
         let text =
             |settings: &Self, name: &str| settings.text(name).map(|(text, _)| text.to_owned());
         let mut lines = Vec::new();
         for name in self.names().union(&before.names()) {
-            let Some(key) = keys::broker_key(listener_key(name).unwrap_or(name)) else {
+            let Some(key) = keys::broker_key(strip_listener_prefix(name).unwrap_or(name)) else {
                 continue;
             };
             let now = text(self, name);
@@ -271,7 +273,7 @@ impl Settings {
                 lines.push(format!("{name}={now} counts from the next start on"));
             } else if IN_FILE.contains(&key.name) || key.status == Status::Protection {
                 lines.push(format!("{name} counts only in server.properties, at start"));
-            } else if let Some(note) = key.status.note() {
+            } else if let Some(note) = key.status.no_effect_reason() {
                 lines.push(format!("{name} has no effect: it {note}"));
             }
         }
@@ -291,8 +293,8 @@ impl Settings {
             ));
         }
         for name in self.names() {
-            let place = self.place(name);
-            let found = match keys::broker_key(listener_key(name).unwrap_or(name)) {
+            let place = self.location_of(name);
+            let found = match keys::broker_key(strip_listener_prefix(name).unwrap_or(name)) {
                 _ if authorizer::KEYS.contains(&name) => {
                     Vec::from_iter(self.warning_without_authorizer(name))
                 }
@@ -309,10 +311,13 @@ impl Settings {
         let mut found = Vec::new();
         // other kinds are refused
         if matches!(key.kind, Kind::Str | Kind::List) {
-            found = self.misreadings(name);
-            found.extend(providers::unresolved(text));
+            found = self.lint_warnings(name);
+            found.extend(providers::unresolved_variable_warning(text));
         }
-        let note = key.status.note().filter(|_| key.default != Some(text));
+        let note = key
+            .status
+            .no_effect_reason()
+            .filter(|_| key.default != Some(text));
         found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
         found
     }
@@ -345,7 +350,7 @@ impl Settings {
             .chain(authorizer::KEYS);
         hidden.or_else(|| {
             Some(
-                match nearest_key(listener_key(name).unwrap_or(name), known) {
+                match nearest_key(strip_listener_prefix(name).unwrap_or(name), known) {
                     Some(key) => {
                         format!(
                             "{name} is not a key of Kafka and has no effect: did you mean {key}?"
@@ -358,14 +363,18 @@ impl Settings {
     }
 
     /// A line for each value that counts and does something: those that are set, and defaults that operators ask for.
-    pub fn in_force(&self) -> Vec<String> {
+    pub fn effective_value_lines(&self) -> Vec<String> {
         let effective = keys::broker_keys()
             .filter(|key| matches!(key.status, Status::Effective | Status::Protection));
         let shown = effective.filter_map(|key| {
             let name = key.name;
             match self.text(name) {
                 Some(_) if key.kind == Kind::Password => Some(format!("{name}=[hidden]")),
-                Some((text, _)) => Some(format!("{name}={} ({})", trim(text), self.place(name))),
+                Some((text, _)) => Some(format!(
+                    "{name}={} ({})",
+                    trim(text),
+                    self.location_of(name)
+                )),
                 None if DEFAULTS.contains(&name) => Some(format!(
                     "{name}={} (default)",
                     key.default.unwrap_or_default()
@@ -379,7 +388,11 @@ impl Settings {
             .filter(|name| self.has_authorizer() && keys::broker_key(name).is_none());
         let of_authorizer = of_authorizer.filter_map(|name| {
             let (text, _) = self.text(name)?;
-            Some(format!("{name}={} ({})", trim(text), self.place(name)))
+            Some(format!(
+                "{name}={} ({})",
+                trim(text),
+                self.location_of(name)
+            ))
         });
         shown.chain(of_authorizer).collect()
     }
@@ -417,7 +430,7 @@ const IN_FILE: &[&str] = &[
 ];
 
 /// Either gives the other's value where only one is written (KafkaConfig.populateSynonyms).
-fn twin(name: &str) -> Option<&'static str> {
+fn synonym_of(name: &str) -> Option<&'static str> {
     match name {
         "broker.id" => Some("node.id"),
         "node.id" => Some("broker.id"),
@@ -427,7 +440,7 @@ fn twin(name: &str) -> Option<&'static str> {
 
 /// `max.connections` of `listener.name.external.max.connections`, and `sasl.jaas.config` of
 /// `listener.name.external.plain.sasl.jaas.config`.
-pub fn listener_key(name: &str) -> Option<&str> {
+pub fn strip_listener_prefix(name: &str) -> Option<&str> {
     let (_, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
     let of_mechanism = key
         .split_once('.')
@@ -454,7 +467,7 @@ mod tests {
             let settings = settings(text, &[]);
             (
                 settings.text(name).map(|(t, _)| t.to_owned()),
-                settings.place(name),
+                settings.location_of(name),
             )
         };
         let place = "server.properties, line 1".to_owned();
@@ -494,13 +507,13 @@ mod tests {
             "log.preallocate has no effect: it gives new files their full size at once, which helps on Windows and does \
              nothing for the file systems of Linux",
         ];
-        assert_eq!(next.changes_since(&before), lines);
-        assert!(next.changes_since(&next).is_empty());
+        assert_eq!(next.deferred_change_notes(&before), lines);
+        assert!(next.deferred_change_notes(&next).is_empty());
         let back = [
             "background.threads=10 counts from the next start on",
             lines[1],
         ];
-        assert_eq!(before.changes_since(&next), back);
+        assert_eq!(before.deferred_change_notes(&next), back);
     }
 
     #[test]
@@ -562,9 +575,11 @@ mod tests {
                 "{part}: {warnings:?}"
             );
         }
-        let missing = settings.missing("broker.id", "add it").to_string();
+        let missing = settings
+            .missing_key_error("broker.id", "add it")
+            .to_string();
         assert!(missing.ends_with("with the key broker.id"), "{missing}");
-        let error = settings.invalid("listeners", "no").to_string();
+        let error = settings.invalid_value_error("listeners", "no").to_string();
         assert!(error.ends_with("listeners=${env:X}: no"), "{error}");
     }
 
@@ -574,7 +589,7 @@ mod tests {
                      config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
                      log.dirs=${env:PATH}\n";
         let settings = settings(lines, &["broker.rack=${env:PATH}"])
-            .expanded()
+            .expand_variables()
             .unwrap();
         let path = std::env::var("PATH").unwrap();
         for name in ["log.dirs", "broker.rack"] {
@@ -586,7 +601,7 @@ mod tests {
             "{warnings:?}"
         );
         let settings = self::settings("config.providers=x\n", &[]);
-        let error = settings.expanded().unwrap_err().to_string();
+        let error = settings.expand_variables().unwrap_err().to_string();
         assert!(
             error.starts_with("server.properties, line 1: config.providers=x: "),
             "{error}"
@@ -615,7 +630,9 @@ mod tests {
                 "{warning}"
             );
         }
-        let error = settings.missing("zookeeper.connect", "add it").to_string();
+        let error = settings
+            .missing_key_error("zookeeper.connect", "add it")
+            .to_string();
         assert!(error.contains("line 2 has zookeeper.conect"), "{error}");
     }
 }

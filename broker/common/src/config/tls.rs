@@ -15,7 +15,7 @@ const RULES: &str = "ssl.principal.mapping.rules";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// The key that is set for this listener, or else the one for all.
-fn name_for(settings: &Settings, listener: &str, key: &str) -> String {
+fn effective_key_name(settings: &Settings, listener: &str, key: &str) -> String {
     let own = format!("listener.name.{}.{key}", listener.to_lowercase());
     match settings.text_in(Source::Static, &own) {
         Some(_) => own,
@@ -28,14 +28,15 @@ fn read(
     listener: &EndPoint,
 ) -> Result<(TlsSettings, PrincipalRules), ConfigError> {
     let text = |key: &str| {
-        let name = name_for(settings, &listener.name, key);
+        let name = effective_key_name(settings, &listener.name, key);
         // clients with a login need no certificate, unless the listener itself asks for one
         let is_for_others = listener.protocol.has_sasl() && key == CLIENT_AUTH && name == key;
         let text = settings.text_in(Source::Static, &name).map(str::to_owned);
         text.filter(|_| !is_for_others)
     };
-    let invalid =
-        |key: &str, why: String| settings.invalid(&name_for(settings, &listener.name, key), why);
+    let invalid = |key: &str, why: String| {
+        settings.invalid_value_error(&effective_key_name(settings, &listener.name, key), why)
+    };
     let tls = ssl::settings(text).map_err(|(key, why)| invalid(key, why))?;
     let rules = text(RULES).unwrap_or_else(|| "DEFAULT".to_owned());
     let rules = PrincipalRules::parse(&rules).map_err(|why| invalid(RULES, why))?;
@@ -55,7 +56,7 @@ pub(super) fn check(
     let name = &listener.name;
     if tls.key_store.is_none() {
         let why = format!("listener {name} needs the private key and certificate of this broker");
-        return Err(settings.missing("ssl.keystore.location", why));
+        return Err(settings.missing_key_error("ssl.keystore.location", why));
     }
     let wanted_for = match tls.client_auth {
         _ if is_for_brokers => "brokers check each other's certificates with it",
@@ -64,14 +65,14 @@ pub(super) fn check(
     };
     if tls.trust_store.is_none() {
         let why = format!("listener {name} needs the certificates to trust: {wanted_for}");
-        return Err(settings.missing("ssl.truststore.location", why));
+        return Err(settings.missing_key_error("ssl.truststore.location", why));
     }
     Ok(())
 }
 
 impl KafkaConfig {
     /// The TLS of a listener, and its rules for principals.
-    pub fn tls_of(
+    pub fn read_tls_settings(
         &self,
         listener: &EndPoint,
     ) -> Result<(TlsSettings, PrincipalRules), ConfigError> {
@@ -84,7 +85,9 @@ impl KafkaConfig {
             return Ok(None);
         }
         let name = &listener.name;
-        let (settings, _) = self.tls_of(listener).map_err(|e| e.to_string())?;
+        let (settings, _) = self
+            .read_tls_settings(listener)
+            .map_err(|e| e.to_string())?;
         let connector = Connector::new("connections to other brokers", settings)
             .map_err(|why| format!("listener {name}, for connections to other brokers: {why}"))?;
         Ok(Some(Arc::new(connector)))

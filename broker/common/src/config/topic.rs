@@ -85,7 +85,7 @@ pub(crate) fn broker_default(
 }
 
 /// A replacement that deletes no records, for a retention value that cannot be read.
-pub(crate) fn deletes_nothing(name: &str) -> Option<&'static str> {
+pub(crate) fn safe_retention_value(name: &str) -> Option<&'static str> {
     match name.strip_prefix("log.").unwrap_or(name) {
         "cleanup.policy" => Some(""),
         "retention.bytes" | "retention.ms" => Some("-1"),
@@ -109,7 +109,7 @@ impl Reader<'_> {
         let topic = keys::topic_key(name).ok_or_else(|| invalid("not a topic key".into()))?;
         if let Some(text) = self.overrides.get(name) {
             let read = topic.key.parse(text).ok();
-            let value = read.or_else(|| topic.key.parse(deletes_nothing(name)?).ok());
+            let value = read.or_else(|| topic.key.parse(safe_retention_value(name)?).ok());
             if let Some(value) = value {
                 return Ok(value);
             }
@@ -167,7 +167,7 @@ impl TopicConfig {
             overrides,
         };
         let Value::List(policies) = r.value("cleanup.policy")? else {
-            return Err(settings.invalid("log.cleanup.policy", "it must be a list"));
+            return Err(settings.invalid_value_error("log.cleanup.policy", "it must be a list"));
         };
         let config = Self {
             cleanup_compact: policies.iter().any(|policy| policy == "compact"),
@@ -213,7 +213,7 @@ impl TopicConfig {
                     .is_some_and(|(text, _)| trim(text) == "0")
                 {
                     let problem = "it must be more than 0, or -1 for no limit";
-                    return Err(settings.invalid(name, problem));
+                    return Err(settings.invalid_value_error(name, problem));
                 }
             }
         }
@@ -225,7 +225,7 @@ impl TopicConfig {
                 let synonyms = keys::topic_key(name).map_or(&[][..], |key| key.synonyms);
                 let set = synonyms.iter().find(|name| settings.is_set(name));
                 let problem = format!("it must be {least} or more");
-                return Err(settings.invalid(set.unwrap_or(&name), problem));
+                return Err(settings.invalid_value_error(set.unwrap_or(&name), problem));
             }
         }
         // any negative age means no limit (KafkaConfig.getLogRetentionTimeMillis)
@@ -235,10 +235,10 @@ impl TopicConfig {
 
     /// A line for each override that cannot be read, which only those have that were written to
     /// ZooKeeper past the brokers.
-    pub fn unreadable(overrides: &TopicOverrides) -> impl Iterator<Item = String> {
+    pub fn invalid_override_warnings(overrides: &TopicOverrides) -> impl Iterator<Item = String> {
         overrides.iter().filter_map(|(name, text)| {
             let problem = keys::topic_key(name)?.key.parse(text).err()?;
-            let instead = match deletes_nothing(name) {
+            let instead = match safe_retention_value(name) {
                 Some(_) => "it deletes nothing until it is corrected",
                 None => "the broker's value counts until it is corrected",
             };
@@ -254,7 +254,7 @@ impl TopicConfig {
                 let why = format!("Unknown topic config name: {name}");
                 return Err(TopicRefusal::Whole(why));
             };
-            if let Some(why) = topic.key.refusal(text) {
+            if let Some(why) = topic.key.invalid_value_message(text) {
                 return Err(TopicRefusal::Value(why));
             }
         }
@@ -337,7 +337,8 @@ mod tests {
         assert_eq!(kept.segment_ms, 5);
 
         let owned = |(k, v): &(&str, &str)| ((*k).to_owned(), (*v).to_owned());
-        let lines = TopicConfig::unreadable(&wrong.iter().map(owned).collect()).collect::<Vec<_>>();
+        let lines = TopicConfig::invalid_override_warnings(&wrong.iter().map(owned).collect())
+            .collect::<Vec<_>>();
         assert_eq!(lines.len(), 3, "{lines:?}");
         assert_eq!(
             lines[2],

@@ -6,7 +6,7 @@ pub use service_common::http::decode;
 pub use crate::names::encode;
 
 /// A number as Java prints it.
-pub fn double(value: f64) -> String {
+pub fn format_double(value: f64) -> String {
     if value.is_infinite() {
         return if value > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
     }
@@ -55,7 +55,7 @@ mod tests {
             (f64::INFINITY, "Infinity"),
             (f64::NAN, "NaN"),
         ] {
-            assert_eq!(double(value), text);
+            assert_eq!(format_double(value), text);
         }
     }
 }

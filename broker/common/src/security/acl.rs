@@ -218,7 +218,7 @@ impl AclEntry {
     pub const WILDCARD_HOST: &str = "*";
     pub const WILDCARD_PRINCIPAL: &str = "User:*";
 
-    pub(super) fn is_for(&self, principal: &Principal, host: &str) -> bool {
+    pub(super) fn applies_to(&self, principal: &Principal, host: &str) -> bool {
         (self.principal == *principal || self.principal.as_str() == Self::WILDCARD_PRINCIPAL)
             && (*self.host == *host || *self.host == *Self::WILDCARD_HOST)
     }

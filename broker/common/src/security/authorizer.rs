@@ -29,7 +29,7 @@ struct Named {
 
 impl Named {
     /// All that are about a name.
-    fn of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a AclEntry> {
+    fn matching_acls<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a AclEntry> {
         let lengths = self.prefix_lengths.range(..=name.len());
         let prefixes = lengths.filter_map(|length| self.prefixed.get(name.get(..*length)?));
         let literal = [Resource::WILDCARD, name].into_iter();
@@ -115,7 +115,7 @@ pub struct Authorizer {
 
 impl Authorizer {
     /// All operations that the principal may use on the resource.
-    pub fn operations(
+    pub fn allowed_operations(
         &self,
         principal: &Principal,
         host: &str,
@@ -128,13 +128,13 @@ impl Authorizer {
         let named = self.by_type(resource_type);
         let mut entries = named
             .into_iter()
-            .flat_map(|named| named.of(name))
+            .flat_map(|named| named.matching_acls(name))
             .peekable();
         if entries.peek().is_none() && self.allows_without_acl {
             return Operations::EVERY;
         }
         let (mut allowed, mut denied) = (Operations::default(), Operations::default());
-        for entry in entries.filter(|entry| entry.is_for(principal, host)) {
+        for entry in entries.filter(|entry| entry.applies_to(principal, host)) {
             match entry.permission {
                 Permission::Allow => allowed.add(entry.operations()),
                 Permission::Deny => denied.add(entry.operations()),
@@ -152,15 +152,15 @@ impl Authorizer {
         (resource_type, name): (ResourceType, &str),
     ) -> bool {
         let entries = self.by_type(resource_type).into_iter();
-        let hosts = entries.flat_map(|named| named.of(name).map(|entry| &*entry.host));
+        let hosts = entries.flat_map(|named| named.matching_acls(name).map(|entry| &*entry.host));
         hosts.chain([AclEntry::WILDCARD_HOST]).any(|host| {
-            let operations = self.operations(principal, host, resource_type, name);
+            let operations = self.allowed_operations(principal, host, resource_type, name);
             operations.contains(operation)
         })
     }
 
     /// The ACL that denies an operation, with its resource.
-    pub fn denial(
+    pub fn find_denying_acl(
         &self,
         (principal, host): (&Principal, &str),
         operation: Operation,
@@ -181,7 +181,7 @@ impl Authorizer {
                 .map(move |entry| (resource.clone(), entry))
         });
         entries.find(|(_, entry)| {
-            entry.is_for(principal, host) && entry.operations().contains(operation)
+            entry.applies_to(principal, host) && entry.operations().contains(operation)
         })
     }
 
@@ -202,7 +202,7 @@ impl Authorizer {
                 entries.iter().any(|entry| {
                     entry.permission == permission
                         && entry.operations().contains(operation)
-                        && entry.is_for(principal, host)
+                        && entry.applies_to(principal, host)
                 })
             });
             names.map(|(name, _)| name.clone()).collect()

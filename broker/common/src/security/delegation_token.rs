@@ -94,7 +94,7 @@ impl TokenRules {
     }
 
     /// Returns the token's new expiry time, or `None` if it is to be deleted.
-    pub fn change(
+    pub fn new_expiry(
         &self,
         token: &DelegationToken,
         client: &Principal,
@@ -220,7 +220,7 @@ mod tests {
                 Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH),
             ),
         ] {
-            let changed = rules().change(&token, &Principal::user(client), change, now_ms);
+            let changed = rules().new_expiry(&token, &Principal::user(client), change, now_ms);
             assert_eq!(changed, expected, "{client} {change:?}");
         }
     }

@@ -22,7 +22,7 @@ pub use authorizer::{Acls, Authorizer};
 pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};
 pub use peer_access::PeerAccess;
 pub use principal::{Principal, super_users};
-pub use refusals::{RefusalLog, remedy};
+pub use refusals::{RefusalLog, grant_advice};
 pub use scram_users::{ScramUsers, credential_from_text, credential_to_text};
 pub use ssl_rules::PrincipalRules;
 

@@ -25,7 +25,7 @@ impl PeerAccess {
     pub fn new(principal: Principal, address: std::net::IpAddr) -> Self {
         Self {
             principal,
-            host: java_address(address),
+            host: format_java_address(address),
             generation: 0,
             known: HashMap::new(),
             names: 0,
@@ -40,7 +40,7 @@ impl PeerAccess {
         &self.host
     }
 
-    pub fn operations(
+    pub fn allowed_operations(
         &mut self,
         authorizer: &Authorizer,
         resource_type: ResourceType,
@@ -55,7 +55,8 @@ impl PeerAccess {
         if let Some(operations) = known.get(name) {
             return *operations;
         }
-        let operations = authorizer.operations(&self.principal, &self.host, resource_type, name);
+        let operations =
+            authorizer.allowed_operations(&self.principal, &self.host, resource_type, name);
         if name.len() > MAX_REMEMBERED_BYTES {
             return operations;
         }
@@ -86,7 +87,7 @@ impl PeerAccess {
 }
 
 /// `InetAddress.getHostAddress`: ACLs compare it as text.
-fn java_address(address: std::net::IpAddr) -> String {
+fn format_java_address(address: std::net::IpAddr) -> String {
     match address.to_canonical() {
         std::net::IpAddr::V4(v4) => v4.to_string(),
         std::net::IpAddr::V6(v6) => v6.segments().map(|part| format!("{part:x}")).join(":"),

@@ -38,7 +38,7 @@ impl RefusalLog {
 
 /// Tells an administrator how to allow a refused operation. Clients choose names: what a shell could misread is quoted, and a name
 /// that no command can have gets none.
-pub fn remedy(
+pub fn grant_advice(
     authorizer: &Authorizer,
     (principal, host): (&Principal, &str),
     operation: Operation,
@@ -50,38 +50,38 @@ pub fn remedy(
     if is_odd(name) || is_odd(principal.as_str()) || name == Resource::WILDCARD {
         return "no ACL can be for this name alone".to_owned();
     }
-    match authorizer.denial((principal, host), operation, (resource_type, name)) {
+    match authorizer.find_denying_acl((principal, host), operation, (resource_type, name)) {
         Some((resource, entry)) => {
             let AclEntry {
                 principal, host, ..
             } = &entry;
             format!(
                 "an ACL denies it, which this removes: {tool} --remove --deny-principal {} --deny-host {} --operation {} {}",
-                quoted(principal.as_str()),
-                quoted(host),
+                shell_quote(principal.as_str()),
+                shell_quote(host),
                 entry.operation.name(),
-                named(&resource)
+                resource_options(&resource)
             )
         }
         None => {
             let resource = Resource::new(resource_type, PatternType::Literal, name);
             // all clients without a name are this principal
             let from = match *principal == Principal::anonymous() {
-                true => format!(" --allow-host {}", quoted(host)),
+                true => format!(" --allow-host {}", shell_quote(host)),
                 false => String::new(),
             };
             format!(
                 "to allow it: {tool} --add --allow-principal {}{from} --operation {} {}",
-                quoted(principal.as_str()),
+                shell_quote(principal.as_str()),
                 operation.name(),
-                named(&resource)
+                resource_options(&resource)
             )
         }
     }
 }
 
 /// The options that name a resource.
-fn named(resource: &Resource) -> String {
+fn resource_options(resource: &Resource) -> String {
     let option = match resource.resource_type {
         ResourceType::Cluster => return "--cluster".to_owned(),
         ResourceType::Group => "--group",
@@ -94,11 +94,11 @@ fn named(resource: &Resource) -> String {
         PatternType::Prefixed => " --resource-pattern-type prefixed",
         _ => "",
     };
-    format!("{option} {}{pattern}", quoted(&resource.name))
+    format!("{option} {}{pattern}", shell_quote(&resource.name))
 }
 
 /// An argument as a shell reads it.
-fn quoted(text: &str) -> String {
+fn shell_quote(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.:/@=,+".contains(c);
     match text.chars().all(is_plain) {
         true => text.to_owned(),
@@ -130,7 +130,7 @@ mod tests {
         let alice = Principal::user("alice");
         let told = |authorizer: &Authorizer, resource_type, name| {
             let user = (&alice, "10.0.0.1");
-            remedy(
+            grant_advice(
                 authorizer,
                 user,
                 Operation::Read,
@@ -158,7 +158,7 @@ mod tests {
         }
         let anonymous = Principal::anonymous();
         let group = (ResourceType::Group, "g");
-        let nameless = remedy(
+        let nameless = grant_advice(
             &authorizer,
             (&anonymous, "::1"),
             Operation::Read,

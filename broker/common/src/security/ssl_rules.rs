@@ -65,8 +65,8 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
         return Ok((Some(Rule::Default), after));
     }
     let parts = text.strip_prefix("RULE:").and_then(|rest| {
-        let (pattern, rest) = until_slash(rest)?;
-        let (replacement, rest) = until_slash(rest)?;
+        let (pattern, rest) = split_at_slash(rest)?;
+        let (replacement, rest) = split_at_slash(rest)?;
         Some((pattern, replacement, rest))
     });
     let Some((pattern, replacement, after)) = parts else {
@@ -92,7 +92,7 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
 }
 
 /// Splits at the first `/` without `\` in front.
-fn until_slash(text: &str) -> Option<(&str, &str)> {
+fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut escaped = false;
     let at = text.find(|c| {
         let found = c == '/' && !escaped;

@@ -52,7 +52,8 @@ fn denials_win_and_imply_nothing() {
             vec![allow("User:a", All), deny("User:a", Describe)],
         ),
     ]);
-    let may = |user: &str, name: &str| all.operations(&Principal::user(user), "h", TOPIC, name);
+    let may =
+        |user: &str, name: &str| all.allowed_operations(&Principal::user(user), "h", TOPIC, name);
     assert_eq!(may("a", "t"), Operations::of(&[Write, Describe]));
     assert_eq!(may("b", "t"), Operations::of(&[Read, Describe]));
     assert!(may("a", "p-x").contains(Alter) && !may("a", "p-x").contains(Describe));
@@ -68,7 +69,8 @@ fn super_users_need_no_acl_and_the_first_acl_shuts_others_out() {
     )]);
     all.super_users = Arc::new(super_users("User:root; User:CN=b,OU=c;").unwrap());
     all.allows_without_acl = true;
-    let may = |user: &str, name: &str| all.operations(&Principal::user(user), "h", TOPIC, name);
+    let may =
+        |user: &str, name: &str| all.allowed_operations(&Principal::user(user), "h", TOPIC, name);
     assert_eq!(may("CN=b,OU=c", "t"), Operations::EVERY);
     assert_eq!(may("x", "other"), Operations::EVERY);
     assert_eq!(may("x", "t"), Operations::default());
@@ -87,15 +89,18 @@ fn a_connection_remembers_until_acls_change() {
     assert_eq!(access.host(), "0:0:0:0:0:0:0:1");
     assert!(
         access
-            .operations(&all, TOPIC, "t")
+            .allowed_operations(&all, TOPIC, "t")
             .contains(Operation::Read)
     );
     all.acls
         .set(&Resource::new(TOPIC, PatternType::Literal, "t"), Vec::new());
     all.generation += 1;
-    assert_eq!(access.operations(&all, TOPIC, "t"), Operations::default());
+    assert_eq!(
+        access.allowed_operations(&all, TOPIC, "t"),
+        Operations::default()
+    );
     for n in 0..5000 {
-        access.operations(&all, TOPIC, &n.to_string());
+        access.allowed_operations(&all, TOPIC, &n.to_string());
     }
     let line = access.log_line(false, Operation::Write, (TOPIC, "t"), "PRODUCE", 1);
     let expected = "Principal = User:a is Denied Operation = Write from host = 0:0:0:0:0:0:0:1 \

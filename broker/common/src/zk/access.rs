@@ -61,7 +61,7 @@ impl ZkError {
         }
     }
 
-    pub fn is(&self, code: ErrorCode) -> bool {
+    pub fn has_code(&self, code: ErrorCode) -> bool {
         self.code() == Some(code)
     }
 }
@@ -98,7 +98,7 @@ impl ZkAccess {
     ) -> Result<(), ZkError> {
         let client = self.client()?;
         let (path, data) = (format!("/config/{entity}"), json::encode_config(config));
-        let notification = notification(entity);
+        let notification = config_change_op(entity);
         let set = Op::SetData {
             path: path.clone(),
             data: Some(data.clone().into()),
@@ -163,7 +163,7 @@ impl ZkAccess {
                 done => {
                     return done
                         .map(drop)
-                        .map_err(|error| topic_failed(error, assignment.len()));
+                        .map_err(|error| topic_write_error(error, assignment.len()));
                 }
             }
         }
@@ -181,7 +181,7 @@ impl ZkAccess {
         let path = paths::topic(name);
         let set = client.set_data(&path, Some(&assignment), version).await;
         set.map(drop)
-            .map_err(|error| topic_failed(error, assignment.len()))
+            .map_err(|error| topic_write_error(error, assignment.len()))
     }
 
     pub async fn read_topic(&self, name: &str) -> Result<Option<(TopicAssignment, i32)>, ZkError> {
@@ -234,7 +234,7 @@ impl ZkAccess {
 }
 
 /// Why a topic's assignment of this length was not written.
-pub fn topic_failed(error: Error, length: usize) -> ZkError {
+pub fn topic_write_error(error: Error, length: usize) -> ZkError {
     // paths, rights and a configuration are in the request too
     if error.is_connection_loss() && length > MOST_AT_ONCE - 4096 {
         ZkError::TooLong(length)
@@ -244,7 +244,7 @@ pub fn topic_failed(error: Error, length: usize) -> ZkError {
 }
 
 /// Tells all brokers that an entity's configuration has changed.
-pub fn notification(entity: &str) -> Op {
+pub fn config_change_op(entity: &str) -> Op {
     Op::Create {
         path: format!("{}/config_change_", paths::CONFIG_CHANGES),
         data: Some(json::encode_config_change(entity).into()),
@@ -333,7 +333,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
     // from the bottom up until something is there, then down again
     let mut missing = ends.len();
     while missing > 0 {
-        let (part, data) = part_of(path, ends[missing - 1], data);
+        let (part, data) = path_prefix_and_data(path, ends[missing - 1], data);
         match retry(|| client.create(part, data, &acl, CreateMode::Persistent)).await {
             Ok(_) => break,
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => break,
@@ -349,7 +349,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
         }
     }
     for end in &ends[missing.min(ends.len())..] {
-        let (part, data) = part_of(path, *end, data);
+        let (part, data) = path_prefix_and_data(path, *end, data);
         match retry(|| client.create(part, data, &acl, CreateMode::Persistent)).await {
             Err(error) if error.code() != Some(ErrorCode::NodeExists) => return Err(error),
             _ => {}
@@ -358,6 +358,10 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
     Ok(())
 }
 
-fn part_of<'a>(path: &'a str, end: usize, data: Option<&'a [u8]>) -> (&'a str, Option<&'a [u8]>) {
+fn path_prefix_and_data<'a>(
+    path: &'a str,
+    end: usize,
+    data: Option<&'a [u8]>,
+) -> (&'a str, Option<&'a [u8]>) {
     (&path[..end], if end == path.len() { data } else { None })
 }

@@ -86,7 +86,7 @@ async fn read(
 
 /// Changes the ACLs of a resource, and returns them. The last one takes the znode with it. Where another program was
 /// quicker, `edit` gets what that one wrote (AclAuthorizer.updateResourceAcls).
-pub async fn change(
+pub async fn update_acls(
     client: &ZkClient,
     resource: &Resource,
     mut edit: impl FnMut(&mut Vec<AclEntry>),
@@ -118,7 +118,7 @@ pub async fn change(
                 version,
             },
         };
-        match client.multi(&[written, notification(resource)]).await {
+        match client.multi(&[written, acl_change_op(resource)]).await {
             Ok(_) => return Ok(entries),
             Err(Error::Multi {
                 code: ErrorCode::NodeExists | ErrorCode::BadVersion,
@@ -138,7 +138,7 @@ pub async fn change(
     }
 }
 
-fn notification(resource: &Resource) -> Op {
+fn acl_change_op(resource: &Resource) -> Op {
     Op::Create {
         path: change_path(resource),
         data: Some(encode_change(resource).into()),

@@ -25,10 +25,10 @@ pub struct JsonError {
 }
 
 fn parse(what: &'static str, data: &[u8]) -> Result<Value, JsonError> {
-    serde_json::from_slice(data).map_err(|_| error(what, data))
+    serde_json::from_slice(data).map_err(|_| json_error(what, data))
 }
 
-fn error(what: &'static str, data: &[u8]) -> JsonError {
+fn json_error(what: &'static str, data: &[u8]) -> JsonError {
     const MAX_QUOTED_BYTES: usize = 200;
     let text = String::from_utf8_lossy(&data[..data.len().min(MAX_QUOTED_BYTES)]).into_owned();
     JsonError { what, text }
@@ -103,7 +103,7 @@ impl BrokerInfo {
             _ => -1,
         };
         Ok(Self {
-            end_points: end_points.ok_or_else(|| error(WHAT, data))?,
+            end_points: end_points.ok_or_else(|| json_error(WHAT, data))?,
             jmx_port: json.get("jmx_port").and_then(int).unwrap_or(-1),
             rack: json.get("rack").and_then(Value::as_str).map(str::to_owned),
             timestamp_ms: timestamp,
@@ -187,7 +187,7 @@ impl TopicAssignment {
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a topic's assignment";
         let json = parse(WHAT, data)?;
-        let bad = || error(WHAT, data);
+        let bad = || json_error(WHAT, data);
         let id = match json.get("topic_id").and_then(Value::as_str) {
             Some(text) => Some(text.parse().map_err(|_| bad())?),
             None => None,
@@ -281,7 +281,7 @@ impl LeaderAndIsr {
                 before: before(),
             })
         };
-        read().ok_or_else(|| error(WHAT, data))
+        read().ok_or_else(|| json_error(WHAT, data))
     }
 }
 
@@ -301,7 +301,7 @@ pub fn decode_controller(data: &[u8]) -> Result<i32, JsonError> {
     parse(WHAT, data)?
         .get("brokerid")
         .and_then(int)
-        .ok_or_else(|| error(WHAT, data))
+        .ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /cluster/id.
@@ -315,7 +315,7 @@ pub fn decode_cluster_id(data: &[u8]) -> Result<String, JsonError> {
     json.get("id")
         .and_then(Value::as_str)
         .map(str::to_owned)
-        .ok_or_else(|| error(WHAT, data))
+        .ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /config/*/NAME.
@@ -359,7 +359,7 @@ pub fn decode_config_change(data: &[u8]) -> Result<String, JsonError> {
             .map(|(t, name)| format!("{t}/{name}")),
         _ => text("entity_path").map(str::to_owned),
     };
-    entity.ok_or_else(|| error(WHAT, data))
+    entity.ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /feature, version 2, enabled, without finalized features.
@@ -388,11 +388,11 @@ pub fn decode_partitions(data: &[u8]) -> Result<Vec<(String, i32)>, JsonError> {
     let list = json
         .get("partitions")
         .and_then(Value::as_array)
-        .ok_or_else(|| error(WHAT, data))?;
+        .ok_or_else(|| json_error(WHAT, data))?;
     list.iter()
         .map(read)
         .collect::<Option<_>>()
-        .ok_or_else(|| error(WHAT, data))
+        .ok_or_else(|| json_error(WHAT, data))
 }
 
 /// /admin/reassign_partitions: the replicas that partitions are to have.
@@ -415,7 +415,7 @@ pub fn decode_reassignment(data: &[u8]) -> Result<BTreeMap<TopicPartition, Vec<i
     };
     let list = json.get("partitions").and_then(Value::as_array);
     let read = list.and_then(|list| list.iter().map(read).collect());
-    read.ok_or_else(|| error(WHAT, data))
+    read.ok_or_else(|| json_error(WHAT, data))
 }
 
 /// The broker in a znode of /log_dir_event_notification.
@@ -424,7 +424,7 @@ pub fn decode_log_dir_event(data: &[u8]) -> Result<i32, JsonError> {
     parse(WHAT, data)?
         .get("broker")
         .and_then(int)
-        .ok_or_else(|| error(WHAT, data))
+        .ok_or_else(|| json_error(WHAT, data))
 }
 
 /// A block of producer ids: first and last.
@@ -452,7 +452,7 @@ pub fn decode_producer_id_block(data: &[u8]) -> Result<(i32, i64, i64), JsonErro
             number("block_end")?,
         ))
     };
-    read().ok_or_else(|| error(WHAT, data))
+    read().ok_or_else(|| json_error(WHAT, data))
 }
 
 #[cfg(test)]

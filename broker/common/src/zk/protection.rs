@@ -37,7 +37,7 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
         &config.zookeeper_connect,
         config.zookeeper_session_timeout(),
     );
-    client.tls = connector(config)?.map(Arc::new);
+    client.tls = tls_connector(config)?.map(Arc::new);
     log_in(&mut client)?;
     let settings = &config.settings;
     if config.zookeeper_set_acl {
@@ -49,9 +49,11 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
                  -Djava.security.auth.login.config=FILE in KAFKA_OPTS, or set zookeeper.ssl.client.enable=true and \
                  {key_store}"
             );
-            return Err(settings.invalid("zookeeper.set.acl", why).to_string());
+            return Err(settings
+                .invalid_value_error("zookeeper.set.acl", why)
+                .to_string());
         }
-        client.acls = Some(acl_of);
+        client.acls = Some(acl_for_path);
     }
     Ok(client)
 }
@@ -64,17 +66,20 @@ fn log_in(client: &mut ClientConfig) -> Result<(), String> {
 
 /// Gives a tool's session its login, and the TLS of the file that `--zk-tls-config-file` names. What a tool with a user
 /// writes is protected, as `zookeeper.set.acl` does it.
-pub fn protect(client: &mut ClientConfig, tls_file: Option<&str>) -> Result<(), String> {
+pub fn apply_login_and_tls(
+    client: &mut ClientConfig,
+    tls_file: Option<&str>,
+) -> Result<(), String> {
     log_in(client)?;
     let mut has_certificate = false;
     if let Some(file) = tls_file {
-        let settings = tls_of_file(file)?;
+        let settings = read_tls_file(file)?;
         has_certificate = settings.key_store.is_some();
         let connector = Connector::new("connections to ZooKeeper", settings)?;
         client.tls = Some(Arc::new(connector));
     }
     if client.has_login() || has_certificate {
-        client.acls = Some(acl_of);
+        client.acls = Some(acl_for_path);
     }
     Ok(())
 }
@@ -84,7 +89,7 @@ pub fn protect(client: &mut ClientConfig, tls_file: Option<&str>) -> Result<(), 
     clippy::disallowed_methods,
     reason = "reads the file that the user names"
 )]
-fn tls_of_file(file: &str) -> Result<Settings, String> {
+fn read_tls_file(file: &str) -> Result<Settings, String> {
     let text = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
     let properties = Properties::parse(file, &text).map_err(|error| error.to_string())?;
     let text = |key: &str| {
@@ -119,14 +124,14 @@ pub async fn open_secrets(config: &KafkaConfig, client: &ZkClient) -> Option<Str
         format!(
             "{}: zookeeper.set.acl=true does not change existing znodes: each client of ZooKeeper may still change {}. \
              Protect them with: zookeeper-security-migration.sh --zookeeper.acl=secure --zookeeper.connect={}",
-            config.settings.place("zookeeper.set.acl"),
+            config.settings.location_of("zookeeper.set.acl"),
             open.join(" and "),
             config.zookeeper_connect
         )
     })
 }
 
-fn connector(config: &KafkaConfig) -> Result<Option<Connector>, String> {
+fn tls_connector(config: &KafkaConfig) -> Result<Option<Connector>, String> {
     if !config.zookeeper_ssl_client_enable {
         return Ok(None);
     }
@@ -138,27 +143,27 @@ fn connector(config: &KafkaConfig) -> Result<Option<Connector>, String> {
             .is_some_and(|(text, _)| is_word(trim(text), "true"))
         {
             let why = "revoked certificates are not looked up: set it to false";
-            return Err(settings.invalid(key, why).to_string());
+            return Err(settings.invalid_value_error(key, why).to_string());
         }
     }
     let text = |key: &str| {
         let own = OF_TLS.into_iter().find(|own| *own == name(key))?;
         settings.text(own).map(|(text, _)| text.to_owned())
     };
-    let tls =
-        ssl::settings(text).map_err(|(key, why)| settings.invalid(&name(key), why).to_string())?;
+    let tls = ssl::settings(text)
+        .map_err(|(key, why)| settings.invalid_value_error(&name(key), why).to_string())?;
     if tls.trust_store.is_none() {
         let why = "ZooKeeper's certificates are checked with it";
-        let missing = settings.missing("zookeeper.ssl.truststore.location", why);
+        let missing = settings.missing_key_error("zookeeper.ssl.truststore.location", why);
         return Err(missing.to_string());
     }
-    let place = settings.place("zookeeper.ssl.client.enable");
+    let place = settings.location_of("zookeeper.ssl.client.enable");
     let connector = Connector::new("connections to ZooKeeper", tls);
     connector.map(Some).map_err(|why| format!("{place}: {why}"))
 }
 
 /// ACL of a new znode: all may read what is no secret, and consumers of old write their own.
-pub fn acl_of(path: &str) -> Vec<OwnedAcl> {
+pub fn acl_for_path(path: &str) -> Vec<OwnedAcl> {
     if path == paths::CONSUMERS {
         return vec![OwnedAcl::OPEN];
     }
@@ -215,7 +220,7 @@ mod tests {
     #[test]
     fn secrets_are_for_brokers_alone() {
         let world = |path: &str| {
-            let acl = acl_of(path);
+            let acl = acl_for_path(path);
             let of_all = acl.iter().filter(|acl| acl.scheme == "world");
             of_all.map(|acl| acl.perms).sum::<i32>()
         };

@@ -21,7 +21,7 @@ pub enum Names {
 }
 
 impl Names {
-    async fn below(&self, client: &ZkClient, path: &str) -> Result<Vec<String>, Error> {
+    async fn resolve_below(&self, client: &ZkClient, path: &str) -> Result<Vec<String>, Error> {
         match self {
             Self::Nobody => Ok(Vec::new()),
             Self::One(name) => Ok(vec![name.clone()]),
@@ -31,22 +31,28 @@ impl Names {
 }
 
 /// The paths of the entities below `users`, `clients` or `ips` that match `names`.
-pub async fn of_one(client: &ZkClient, kind: &str, names: &Names) -> Result<Vec<String>, Error> {
-    let names = names.below(client, &format!("/config/{kind}")).await?;
+pub async fn list_entity_paths(
+    client: &ZkClient,
+    kind: &str,
+    names: &Names,
+) -> Result<Vec<String>, Error> {
+    let names = names
+        .resolve_below(client, &format!("/config/{kind}"))
+        .await?;
     let paths = names.into_iter().map(|name| format!("{kind}/{name}"));
     Ok(paths.collect())
 }
 
 /// The clients that users have limits for, by path.
-pub async fn of_both(
+pub async fn list_user_client_paths(
     client: &ZkClient,
     users: &Names,
     clients: &Names,
 ) -> Result<Vec<String>, Error> {
-    let users = of_one(client, "users", users).await?;
+    let users = list_entity_paths(client, "users", users).await?;
     let of_user = move |user: String| async move {
         let path = format!("/config/{user}/clients");
-        let names = clients.below(client, &path).await?;
+        let names = clients.resolve_below(client, &path).await?;
         let paths = names
             .into_iter()
             .map(|name| format!("{user}/clients/{name}"));
@@ -75,9 +81,9 @@ pub async fn read(
 
 /// The quotas of all users, clients and addresses.
 pub async fn read_all(client: &ZkClient) -> Result<Vec<(String, Config)>, Error> {
-    let mut entities = of_both(client, &Names::All, &Names::All).await?;
+    let mut entities = list_user_client_paths(client, &Names::All, &Names::All).await?;
     for kind in ["users", "clients", "ips"] {
-        entities.extend(of_one(client, kind, &Names::All).await?);
+        entities.extend(list_entity_paths(client, kind, &Names::All).await?);
     }
     read(client, entities).await
 }
@@ -90,12 +96,12 @@ impl ZkAccess {
         }
         let client = self.client()?;
         loop {
-            let Some(gone) = left_empty(&client, entity).await? else {
+            let Some(gone) = find_empty_znodes(&client, entity).await? else {
                 return self.set_config(entity, config).await;
             };
             let delete = |path| Op::Delete { path, version: -1 };
             let mut steps: Vec<Op> = gone.into_iter().map(delete).collect();
-            steps.push(access::notification(entity));
+            steps.push(access::config_change_op(entity));
             match retry(|| client.multi(&steps)).await {
                 // another client has changed something there meanwhile, or no broker has run yet
                 Err(Error::Multi {
@@ -109,7 +115,7 @@ impl ZkAccess {
 }
 
 /// The znodes that go with an entity for which nothing is set any more, lowest first; `None`: there are others below it.
-async fn left_empty(client: &ZkClient, entity: &str) -> Result<Option<Vec<String>>, Error> {
+async fn find_empty_znodes(client: &ZkClient, entity: &str) -> Result<Option<Vec<String>>, Error> {
     let mut gone: Vec<String> = Vec::new();
     let mut path = format!("/config/{entity}");
     // not the kinds themselves, such as /config/users
@@ -132,7 +138,7 @@ async fn left_empty(client: &ZkClient, entity: &str) -> Result<Option<Vec<String
 }
 
 /// `users/U/clients/C` as its names, each where it is one.
-pub fn names_of(entity: &str) -> Vec<(&str, &str)> {
+pub fn split_entity_path(entity: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = entity.split('/').collect();
     let pairs = parts.chunks_exact(2).map(|pair| (pair[0], pair[1]));
     pairs.collect()

@@ -1,7 +1,7 @@
 //! The command line of the broker itself: `server.properties [--override property=value]*` (Java: `Kafka.getPropsFromArgs`).
 
-use broker_common::arguments::{Tool, on_standard_error, parse_with_words, pass_over};
-use broker_common::flags::{flag, options, takes};
+use broker_common::arguments::{Tool, check_extra_words, on_standard_error, parse_with_words};
+use broker_common::flags::{flag, options, takes_value};
 
 pub(crate) const USAGE: &str =
     "kafka-server-start.sh [-daemon | --check] server.properties [--override property=value]*";
@@ -14,7 +14,7 @@ const TOOL: Tool = Tool {
 
 options! {
     Options {
-        overrides: Vec<String> = takes(
+        overrides: Vec<String> = takes_value(
             "property=value",
             "Optional property that should override values set in server.properties file",
         ).named("override"),
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
 pub(crate) fn parse(args: Vec<String>) -> Result<Arguments, i32> {
     let (options, mut words) = parse_with_words::<Options>(&TOOL, args)?;
     let file = (!words.is_empty()).then(|| words.remove(0));
-    pass_over(&words)?;
+    check_extra_words(&words)?;
     Ok(Arguments {
         file,
         overrides: options.overrides,

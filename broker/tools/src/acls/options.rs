@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::security::{
     AclEntry, Operation, Operations, PatternType, Permission, Principal, Resource, ResourceType,
 };
@@ -13,30 +13,30 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
-        authorizer: Option<String> = takes("class", "Not needed: there is one authorizer that keeps its ACLs in ZooKeeper"),
-        authorizer_properties: Vec<String> = takes(
+        authorizer: Option<String> = takes_value("class", "Not needed: there is one authorizer that keeps its ACLs in ZooKeeper"),
+        authorizer_properties: Vec<String> = takes_value(
             "zookeeper.connect=host:port",
             "ZooKeeper, in the place of --bootstrap-server: before the first broker starts",
         ),
         add: bool = flag("Add ACLs"),
         remove: bool = flag("Remove ACLs. Without a principal all of the resources"),
         list: bool = flag("List the ACLs of the resources, or all"),
-        topic: Vec<String> = takes("topic", "A topic, or * for all"),
-        group: Vec<String> = takes("group", "A consumer group, or * for all"),
+        topic: Vec<String> = takes_value("topic", "A topic, or * for all"),
+        group: Vec<String> = takes_value("group", "A consumer group, or * for all"),
         cluster: bool = flag("The cluster"),
-        transactional_id: Vec<String> = takes("transactional-id", "A transactional id, or * for all"),
-        delegation_token: Vec<String> = takes("delegation-token", "A delegation token, or * for all"),
-        user_principal: Vec<String> = takes("user-principal", "A user for whom others may create or describe tokens"),
-        resource_pattern_type: Option<String> = takes(
+        transactional_id: Vec<String> = takes_value("transactional-id", "A transactional id, or * for all"),
+        delegation_token: Vec<String> = takes_value("delegation-token", "A delegation token, or * for all"),
+        user_principal: Vec<String> = takes_value("user-principal", "A user for whom others may create or describe tokens"),
+        resource_pattern_type: Option<String> = takes_value(
             "ANY|MATCH|LITERAL|PREFIXED",
             "How names are meant (LITERAL). With --list and --remove also ANY, and MATCH for all patterns that a name matches",
         ),
-        operation: Vec<String> = takes("operation", "What is allowed or denied (All), such as Read or Write"),
-        allow_principal: Vec<String> = takes("allow-principal", "Who may do it: User:NAME, or User:* for all"),
-        deny_principal: Vec<String> = takes("deny-principal", "Who may not, whatever allows it"),
-        allow_host: Vec<String> = takes("allow-host", "The address from which it is allowed (*)"),
-        deny_host: Vec<String> = takes("deny-host", "The address from which it is denied (*)"),
-        principal: Vec<String> = takes("principal", "With --list: only ACLs of this principal"),
+        operation: Vec<String> = takes_value("operation", "What is allowed or denied (All), such as Read or Write"),
+        allow_principal: Vec<String> = takes_value("allow-principal", "Who may do it: User:NAME, or User:* for all"),
+        deny_principal: Vec<String> = takes_value("deny-principal", "Who may not, whatever allows it"),
+        allow_host: Vec<String> = takes_value("allow-host", "The address from which it is allowed (*)"),
+        deny_host: Vec<String> = takes_value("deny-host", "The address from which it is denied (*)"),
+        principal: Vec<String> = takes_value("principal", "With --list: only ACLs of this principal"),
         producer: bool = flag("What a producer needs: Write, Describe and Create on --topic"),
         consumer: bool = flag("What a consumer needs: Read and Describe on --topic, Read on --group"),
         idempotent: bool = flag("With --producer: IdempotentWrite on the cluster"),

@@ -27,7 +27,7 @@ pub(super) async fn add(
     resource: &Resource,
     added: &[AclEntry],
 ) -> Result<(), Failure> {
-    acls::change(client, resource, |entries| {
+    acls::update_acls(client, resource, |entries| {
         entries.extend(added.iter().cloned());
     })
     .await?;
@@ -42,7 +42,7 @@ pub(super) async fn remove(client: &ZkClient, filters: &[AclFilter]) -> Result<(
                 .any(|filter| filter.matches(&resource, entry))
         };
         if entries.iter().any(is_meant) {
-            acls::change(client, &resource, |entries| {
+            acls::update_acls(client, &resource, |entries| {
                 entries.retain(|entry| !is_meant(entry));
             })
             .await?;

@@ -173,7 +173,7 @@ impl Run<'_> {
 
     async fn inspect(&mut self, topic: &MetadataResponseTopic) -> Result<Source, Failure> {
         let name = name_of(topic);
-        if !names::TopicPartition::new(name, 0).names_a_folder() {
+        if !names::TopicPartition::new(name, 0).is_valid_folder_name() {
             return Err(Failure::of_code(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
         }
         if topic.partitions.is_empty() {

@@ -279,7 +279,7 @@ fn read(dir: &Path) -> Result<Option<Manifest>, Failure> {
     }
     let manifest: Manifest = serde_json::from_str(&text).map_err(damaged)?;
     let mut names = manifest.topics.iter().map(|topic| &topic.name);
-    match names.find(|name| !TopicPartition::new(name, 0).names_a_folder()) {
+    match names.find(|name| !TopicPartition::new(name, 0).is_valid_folder_name()) {
         Some(name) => Err(refused(format!("{name:?} is not the name of a topic"))),
         None => Ok(Some(manifest)),
     }

@@ -20,7 +20,7 @@ mod segments;
 use std::path::Path;
 use std::time::Duration;
 
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 use service_common::local_time::LocalTime;
 
 use super::Failure;
@@ -44,22 +44,22 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(CONNECTING),
         command_config: Option<String> = COMMAND_CONFIG,
-        timeout: Option<u64> = takes("ms", "Time to wait for a leader or coordinator (default: 60000)"),
-        to: Option<String> = takes("folder", "Add the new records to the backup in this folder"),
-        topic: Option<String> = takes("regex", "Back up only these topics").only_with(&["to"]),
-        from: Option<String> = takes("folder", "Backup to read").needed_with(&["list", "restore"]),
+        timeout: Option<u64> = takes_value("ms", "Time to wait for a leader or coordinator (default: 60000)"),
+        to: Option<String> = takes_value("folder", "Add the new records to the backup in this folder"),
+        topic: Option<String> = takes_value("regex", "Back up only these topics").only_with(&["to"]),
+        from: Option<String> = takes_value("folder", "Backup to read").needed_with(&["list", "restore"]),
         list: bool = flag("List the topics of the backup"),
-        restore: Option<String> = takes("topic", "Print the plan to restore this topic"),
-        new_name: Option<String> = takes("topic", "Restore under this name").named("as").only_with(RESTORE),
-        generation: Option<u32> = takes(
+        restore: Option<String> = takes_value("topic", "Print the plan to restore this topic"),
+        new_name: Option<String> = takes_value("topic", "Restore under this name").named("as").only_with(RESTORE),
+        generation: Option<u32> = takes_value(
             "number",
             "Generation to restore, for a topic that was deleted and created again",
         ).only_with(RESTORE),
-        replication_factor: Option<i16> = takes(
+        replication_factor: Option<i16> = takes_value(
             "count",
             "Replicas of the restored topic (default: as in the backup)",
         ).only_with(RESTORE),
-        config: Vec<String> = takes(
+        config: Vec<String> = takes_value(
             "name=value",
             "Configuration of the restored topic, in the place of the backup's",
         ).only_with(RESTORE),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE, ZOOKEEPER};
 
@@ -38,33 +38,33 @@ impl fmt::Display for Kind {
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        bootstrap_controller: Option<String> = takes("controller to connect to", "Only for clusters in KRaft mode"),
+        bootstrap_controller: Option<String> = takes_value("controller to connect to", "Only for clusters in KRaft mode"),
         zookeeper: Option<String> = ZOOKEEPER,
         command_config: Option<String> = COMMAND_CONFIG,
         alter: bool = flag("Change a configuration").only_with(&["alter"]),
         describe: bool = flag("Show configurations").only_with(&["describe"]),
         all: bool = flag("With --describe: those that nobody has changed, too"),
-        entity_type: Vec<String> = takes(
+        entity_type: Vec<String> = takes_value(
             "type",
             "topics, brokers, broker-loggers, users, clients or ips; users and clients may stand together",
         ),
-        entity_name: Vec<String> = takes("name", "Name of the topic, user, client or IP, or id of the broker"),
+        entity_name: Vec<String> = takes_value("name", "Name of the topic, user, client or IP, or id of the broker"),
         entity_default: bool = flag("What counts for all brokers, users, clients or IPs without one of their own")
-            .empties("entity-name"),
-        add_config: Option<String> = takes(
+            .clears_option("entity-name"),
+        add_config: Option<String> = takes_value(
             "k1=v1,k2=[v1,v2,v2],k3=v3",
             "Configurations to set; brackets around a value with commas",
         ).only_with(&["alter"]),
-        add_config_file: Option<String> = takes("file", "Property file with configurations to set")
+        add_config_file: Option<String> = takes_value("file", "Property file with configurations to set")
             .only_with(&["alter"]),
-        delete_config: Vec<String> = takes("k1,k2", "Configurations to go back to their defaults")
+        delete_config: Vec<String> = takes_value("k1,k2", "Configurations to go back to their defaults")
             .only_with(&["alter"]),
-        topic: Option<String> = takes("topic", "A topic"),
-        client: Option<String> = takes("client id", "A client"),
-        user: Option<String> = takes("principal", "A user"),
-        broker: Option<String> = takes("broker id", "A broker"),
-        broker_logger: Option<String> = takes("broker id", "A broker, for the levels of its log"),
-        ip: Option<String> = takes("ip", "An IP address"),
+        topic: Option<String> = takes_value("topic", "A topic"),
+        client: Option<String> = takes_value("client id", "A client"),
+        user: Option<String> = takes_value("principal", "A user"),
+        broker: Option<String> = takes_value("broker id", "A broker"),
+        broker_logger: Option<String> = takes_value("broker id", "A broker, for the levels of its log"),
+        ip: Option<String> = takes_value("ip", "An IP address"),
         client_defaults: bool = flag("All clients"),
         user_defaults: bool = flag("All users"),
         broker_defaults: bool = flag("All brokers"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use broker_common::quota::text::double;
+use broker_common::quota::text::format_double;
 use proto::kafka::Str;
 use proto::kafka::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
@@ -71,7 +71,7 @@ pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Resu
     for entry in find(cluster, entities).await? {
         let values = entry.values.iter();
         let values: Vec<String> = values
-            .map(|v| format!("{}={}", v.key, double(v.value)))
+            .map(|v| format!("{}={}", v.key, format_double(v.value)))
             .collect();
         println!(
             "Quota configs for {} are {}",

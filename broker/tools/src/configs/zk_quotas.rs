@@ -32,11 +32,13 @@ pub(super) async fn through(
         })
     };
     let paths = match (names(Kind::User), names(Kind::Client)) {
-        (Some(users), Some(clients)) => quotas::of_both(client, &users, &clients).await,
+        (Some(users), Some(clients)) => {
+            quotas::list_user_client_paths(client, &users, &clients).await
+        }
         _ => {
             let kind = entities.kind();
             let names = names(kind).unwrap_or(Names::All);
-            quotas::of_one(client, &kind.to_string(), &names).await
+            quotas::list_entity_paths(client, &kind.to_string(), &names).await
         }
     };
     let mut paths = paths.map_err(|e| failed(ZkError::from(e)))?;
@@ -82,17 +84,19 @@ fn take_credentials(added: &mut BTreeMap<String, String>) -> Result<BTreeMap<Str
 
 /// As Java calls it.
 fn whose(path: &str) -> String {
-    let parts = quotas::names_of(path).into_iter().map(|(kind, name)| {
-        let kind = match kind {
-            "users" => "user-principal",
-            "clients" => "client-id",
-            other => other,
-        };
-        match name {
-            DEFAULT_ENTITY => format!("default {kind}"),
-            name => format!("{kind} '{}'", text::decode(name)),
-        }
-    });
+    let parts = quotas::split_entity_path(path)
+        .into_iter()
+        .map(|(kind, name)| {
+            let kind = match kind {
+                "users" => "user-principal",
+                "clients" => "client-id",
+                other => other,
+            };
+            match name {
+                DEFAULT_ENTITY => format!("default {kind}"),
+                name => format!("{kind} '{}'", text::decode(name)),
+            }
+        });
     parts.collect::<Vec<_>>().join(", ")
 }
 

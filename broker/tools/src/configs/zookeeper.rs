@@ -107,7 +107,9 @@ pub(super) fn check_deleted(
 async fn check_broker(client: &ZkClient, name: &str, changes: &Changes) -> Result<(), End> {
     let keys: Vec<&str> = changes.added.keys().map(String::as_str).collect();
     for (key, value) in &changes.added {
-        if let Some(why) = keys::broker_key(key).and_then(|known| known.refusal(value)) {
+        if let Some(why) =
+            keys::broker_key(key).and_then(|known| known.invalid_value_message(value))
+        {
             return Err(End::Refused(why));
         }
     }

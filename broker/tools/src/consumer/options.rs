@@ -1,6 +1,6 @@
 //! The flags of `kafka-console-consumer`, and which of them go together.
 
-use broker_common::flags::{flag, options, takes};
+use broker_common::flags::{flag, options, takes_value};
 
 use crate::Failure;
 use crate::options::BOOTSTRAP_SERVER;
@@ -11,14 +11,14 @@ pub(super) const ABOUT: &str =
 
 options! {
     Options {
-        topic: Option<String> = takes("topic", "The topic to read"),
-        include: Option<String> = takes("Java regex", "Regular expression of the topics to read"),
-        whitelist: Option<String> = takes("Java regex", "The old name of --include"),
-        zookeeper: Option<String> = takes(
+        topic: Option<String> = takes_value("topic", "The topic to read"),
+        include: Option<String> = takes_value("Java regex", "Regular expression of the topics to read"),
+        whitelist: Option<String> = takes_value("Java regex", "The old name of --include"),
+        zookeeper: Option<String> = takes_value(
             "urls",
             "ZooKeeper to find brokers and keep offsets in, host:port[/chroot] (as up to 1.1)",
         ),
-        blacklist: Option<String> = takes(
+        blacklist: Option<String> = takes_value(
             "Java regex",
             "With --zookeeper: regular expression of the topics to leave out",
         ),
@@ -26,48 +26,48 @@ options! {
             "With --zookeeper: delete what is known of the group before the start",
         ),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        partition: Option<i32> = takes(
+        partition: Option<i32> = takes_value(
             "partition",
             "The partition to read, from its end unless --offset says otherwise",
         ),
-        offset: Option<String> = takes(
+        offset: Option<String> = takes_value(
             "consume offset",
             "The offset to begin at: a number, earliest or latest",
         ),
         from_beginning: bool = flag(
             "Begin with the earliest message where the group has no offset yet",
         ),
-        max_messages: Option<i64> = takes("num_messages", "Stop after so many messages"),
-        timeout_ms: Option<i64> = takes(
+        max_messages: Option<i64> = takes_value("num_messages", "Stop after so many messages"),
+        timeout_ms: Option<i64> = takes_value(
             "timeout_ms",
             "Stop when no message has come for so many milliseconds",
         ),
         skip_message_on_error: bool = flag(
             "Pass over a message that can't be shown instead of stopping",
         ),
-        group: Option<String> = takes("consumer group id", "The group to read as a member of"),
-        isolation_level: Option<String> = takes("String", "read_committed or read_uncommitted"),
-        consumer_property: Vec<String> = takes("consumer_prop", "key=value for the consumer"),
-        consumer_config: Option<String> = takes("config file", "Property file for the consumer")
+        group: Option<String> = takes_value("consumer group id", "The group to read as a member of"),
+        isolation_level: Option<String> = takes_value("String", "read_committed or read_uncommitted"),
+        consumer_property: Vec<String> = takes_value("consumer_prop", "key=value for the consumer"),
+        consumer_config: Option<String> = takes_value("config file", "Property file for the consumer")
             .named("consumer.config"),
-        formatter: Option<String> = takes(
+        formatter: Option<String> = takes_value(
             "class",
             "DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter, ChecksumMessageFormatter; for \
              Kafka's own topics org.apache.kafka.tools.consumer.OffsetsMessageFormatter, \
              .GroupMetadataMessageFormatter and .TransactionLogMessageFormatter",
         ),
-        property: Vec<String> = takes(
+        property: Vec<String> = takes_value(
             "prop",
             "key=value for the formatter: print.timestamp, print.key, print.offset, print.partition, print.headers, \
              print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer, \
              value.deserializer, headers.deserializer",
         ),
-        formatter_config: Option<String> = takes("config file", "Property file for the formatter"),
-        key_deserializer: Option<String> = takes("deserializer for key", "Deserializer of keys"),
-        value_deserializer: Option<String> = takes("deserializer for values", "Deserializer of values"),
+        formatter_config: Option<String> = takes_value("config file", "Property file for the formatter"),
+        key_deserializer: Option<String> = takes_value("deserializer for key", "Deserializer of keys"),
+        value_deserializer: Option<String> = takes_value("deserializer for values", "Deserializer of values"),
         enable_systest_events: bool = flag("Say on standard output that the consumer has stopped"),
         csv_reporter_enabled: bool = flag(""),
-        metrics_dir: Option<String> = takes("metrics directory", ""),
+        metrics_dir: Option<String> = takes_value("metrics directory", ""),
     }
     // of 0.9 to 1.1: there is no other
     ignored {

@@ -16,7 +16,7 @@ mod zookeeper;
 
 use std::time::Duration;
 
-use broker_common::flags::{Table, flag, options, takes, takes_many, usage};
+use broker_common::flags::{Table, flag, options, takes_value, takes_values, usage};
 use facts::{Facts, Kind, Machine, Unanswered};
 use finding::{Finding, Level};
 use serde_json::json;
@@ -34,27 +34,27 @@ const WAIT_INTERVAL: Duration = Duration::from_secs(2);
 
 options! {
     Options {
-        config: Vec<String> = takes_many(
+        config: Vec<String> = takes_values(
             "file",
             "zoo.cfg and server.properties of this machine's servers; without it those of the installation",
         ),
-        files: Vec<String> = takes_many(
+        files: Vec<String> = takes_values(
             "file",
             "Compares these files alone (zoo.cfg, server.properties, myid of several machines). Asks no server",
         ),
-        ssh: Option<String> = takes(
+        ssh: Option<String> = takes_value(
             "hosts",
             "Looks at these machines, separated by commas: each has the same installation, and takes ssh without a password",
         ),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
-        restart: Option<i32> = takes(
+        restart: Option<i32> = takes_value(
             "broker id",
             "Checks only whether this broker can stop now without stopping a partition",
         ),
         wait: bool = flag("With --restart: waits until the broker can stop"),
         json: bool = flag("One JSON object instead of text"),
-        bundle: Option<String> = takes(
+        bundle: Option<String> = takes_value(
             "file",
             "Also writes a .tar.gz with findings, configuration and the ends of this machine's logs, without passwords",
         ),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use broker_common::clock::now_ms;
 use broker_common::join_bounded::join_bounded;
 use broker_common::zk::paths;
-use broker_common::zk::protection::protect;
+use broker_common::zk::protection::apply_login_and_tls;
 use proto::properties::Properties;
 use proto::quorum::QuorumServer;
 use proto::zk::ErrorCode;
@@ -247,7 +247,7 @@ async fn session(
     mut config: ClientConfig,
     tls_file: Option<&str>,
 ) -> Result<Option<ZkClient>, String> {
-    protect(&mut config, tls_file)?;
+    apply_login_and_tls(&mut config, tls_file)?;
     let (client, _) = ZkClient::connect(config).map_err(|error| error.to_string())?;
     match client.wait_connected(ANSWER_TIMEOUT).await {
         Ok(()) => Ok(Some(client)),

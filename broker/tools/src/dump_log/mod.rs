@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use broker_common::flags::{flag, may_take, options, takes};
+use broker_common::flags::{flag, may_take, options, takes_value};
 
 use self::indexes::Indexes;
 use self::records::{Decoder, Shown};
@@ -25,14 +25,14 @@ const STRINGS: &str = "org.apache.kafka.tools.api.StringDecoder";
 
 options! {
     Options {
-        files: Option<String> = takes(
+        files: Option<String> = takes_value(
             "file1, file2, ...",
             "The files: data (.log), indexes, producer snapshots, leader-epoch-checkpoint",
         ).needed_with(ALWAYS),
         deep_iteration: bool = flag("Show each record, and not each batch alone"),
         print_data_log: bool = flag("Show keys and values too"),
         skip_record_metadata: bool = flag("Of records show keys and values alone"),
-        max_bytes: Option<u64> = takes("size", "Read no more of a data file"),
+        max_bytes: Option<u64> = takes_value("size", "Read no more of a data file"),
         key_decoder_class: Option<String> = may_take(
             "class",
             STRINGS,
@@ -48,7 +48,7 @@ options! {
     }
     ignored {
         // batches of any size are read
-        "max-message-size" = takes("size", ""),
+        "max-message-size" = takes_value("size", ""),
     }
 }
 

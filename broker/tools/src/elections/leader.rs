@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::Duration;
 
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::names::TopicPartition;
 
 use super::{elect, listed, partitions};
@@ -50,16 +50,16 @@ impl FromStr for ElectionType {
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        admin_config: Option<String> = takes("config file", "Property file for the connection")
+        admin_config: Option<String> = takes_value("config file", "Property file for the connection")
             .named("admin.config"),
-        path_to_json_file: Option<String> = takes(
+        path_to_json_file: Option<String> = takes_value(
             "Path to JSON file",
             "File with partitions: {\"partitions\":[{\"topic\":\"foo\",\"partition\":1}]}",
         ),
-        topic: Option<String> = takes("topic name", "The topic of one partition"),
-        partition: Option<i32> = takes("partition id", "The partition of --topic"),
+        topic: Option<String> = takes_value("topic name", "The topic of one partition"),
+        partition: Option<i32> = takes_value("partition id", "The partition of --topic"),
         all_topic_partitions: bool = flag("All partitions that need another leader"),
-        election_type: Option<ElectionType> = takes(
+        election_type: Option<ElectionType> = takes_value(
             "election type",
             "preferred: the first of the assigned replicas; unclean: any live one where there is no leader",
         ),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use broker_common::flags::{options, takes};
+use broker_common::flags::{options, takes_value};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::{TopicAssignment, encode_partitions};
 use broker_common::zk::paths;
@@ -30,11 +30,11 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         zookeeper: Option<String> = ZOOKEEPER,
-        admin_config: Option<String> = takes(
+        admin_config: Option<String> = takes_value(
             "config file",
             "Property file for the connection to --bootstrap-server",
         ).named("admin.config"),
-        path_to_json_file: Option<String> = takes(
+        path_to_json_file: Option<String> = takes_value(
             "list of partitions for which preferred replica leader election needs to be triggered",
             "File with partitions: {\"partitions\":[{\"topic\":\"foo\",\"partition\":1}]}; without it all are meant",
         ),

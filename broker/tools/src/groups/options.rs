@@ -1,6 +1,6 @@
 //! The flags of `kafka-consumer-groups`, and which of them go together.
 
-use broker_common::flags::{Table, flag, may_take, options, takes};
+use broker_common::flags::{Table, flag, may_take, options, takes_value};
 
 use crate::Failure;
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, items};
@@ -12,31 +12,31 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
-        zookeeper: Option<String> = takes(
+        zookeeper: Option<String> = takes_value(
             "urls",
             "ZooKeeper with the groups of the old consumers, host:port[/chroot] (as from 0.9 to 1.1)",
         ),
-        group: Vec<String> = takes("consumer group", "The group; may be given several times"),
+        group: Vec<String> = takes_value("consumer group", "The group; may be given several times"),
         all_groups: bool = flag("All groups"),
-        topic: Vec<String> = takes("topic", "A topic, or topic:0,1,2; may be given several times"),
+        topic: Vec<String> = takes_value("topic", "A topic, or topic:0,1,2; may be given several times"),
         all_topics: bool = flag("All topics that the group has offsets of"),
         list: bool = flag("List all groups"),
         describe: bool = flag("Describe groups, and how far behind they are"),
         delete: bool = flag("Delete groups"),
         reset_offsets: bool = flag("Set the offsets of groups without active members"),
         delete_offsets: bool = flag("Delete offsets of a group"),
-        timeout: Option<u64> = takes("timeout (ms)", "Milliseconds that a request may take"),
+        timeout: Option<u64> = takes_value("timeout (ms)", "Milliseconds that a request may take"),
         dry_run: bool = flag("Only show what --reset-offsets would do"),
         execute: bool = flag("Do what --reset-offsets shows"),
         export: bool = flag("Show as lines of CSV"),
-        to_offset: Option<i64> = takes("offset", "Reset to this offset"),
-        from_file: Option<String> = takes("path to CSV file", "Reset to the offsets of a CSV file"),
-        to_datetime: Option<String> = takes("datetime", "Reset to a time: YYYY-MM-DDTHH:mm:SS.sss"),
-        by_duration: Option<String> = takes("duration", "Reset to so long ago: PnDTnHnMnS"),
+        to_offset: Option<i64> = takes_value("offset", "Reset to this offset"),
+        from_file: Option<String> = takes_value("path to CSV file", "Reset to the offsets of a CSV file"),
+        to_datetime: Option<String> = takes_value("datetime", "Reset to a time: YYYY-MM-DDTHH:mm:SS.sss"),
+        by_duration: Option<String> = takes_value("duration", "Reset to so long ago: PnDTnHnMnS"),
         to_earliest: bool = flag("Reset to the earliest offset"),
         to_latest: bool = flag("Reset to the latest offset"),
         to_current: bool = flag("Reset to the committed offset"),
-        shift_by: Option<i64> = takes("number-of-offsets", "Shift the committed offset by n"),
+        shift_by: Option<i64> = takes_value("number-of-offsets", "Shift the committed offset by n"),
         members: bool = flag("Describe the members"),
         verbose: bool = flag("With --members, also what they are assigned"),
         offsets: bool = flag("Describe the offsets (also without this flag)"),

@@ -1,6 +1,6 @@
 //! The flags of `kafka-console-producer`.
 
-use broker_common::flags::{flag, may_take, options, takes};
+use broker_common::flags::{flag, may_take, options, takes_value};
 use service_common::kafka_client::Security;
 use service_common::kafka_client::producer::ProducerOptions;
 
@@ -11,58 +11,58 @@ use crate::settings::Settings;
 
 options! {
     Options {
-        topic: Option<String> = takes("topic", "The topic to produce to"),
+        topic: Option<String> = takes_value("topic", "The topic to produce to"),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        broker_list: Option<String> = takes("broker-list", "The old name of --bootstrap-server"),
+        broker_list: Option<String> = takes_value("broker-list", "The old name of --bootstrap-server"),
         sync: bool = flag("Wait for the answer to each message before the next is sent"),
         compression_codec: Option<String> = may_take(
             "codec",
             "gzip",
             "none, gzip, snappy, lz4 or zstd; gzip when no value follows",
         ),
-        batch_size: Option<u64> = takes("size", "Bytes in a batch"),
-        max_partition_memory_bytes: Option<u64> = takes(
+        batch_size: Option<u64> = takes_value("size", "Bytes in a batch"),
+        max_partition_memory_bytes: Option<u64> = takes_value(
             "memory in bytes per partition",
             "Bytes in a batch; stands over --batch-size",
         ),
-        message_send_max_retries: Option<u32> = takes("Integer", "How often a batch is sent again"),
-        retry_backoff_ms: Option<u64> = takes("Long", "Milliseconds before a batch is sent again"),
-        request_required_acks: Option<String> = takes("request required acks", "0, 1, -1 or all"),
-        request_timeout_ms: Option<u64> = takes(
+        message_send_max_retries: Option<u32> = takes_value("Integer", "How often a batch is sent again"),
+        retry_backoff_ms: Option<u64> = takes_value("Long", "Milliseconds before a batch is sent again"),
+        request_required_acks: Option<String> = takes_value("request required acks", "0, 1, -1 or all"),
+        request_timeout_ms: Option<u64> = takes_value(
             "request timeout ms",
             "Milliseconds that a broker may take to answer",
         ),
-        max_block_ms: Option<u64> = takes("ms", "Milliseconds to wait for the topic's metadata")
+        max_block_ms: Option<u64> = takes_value("ms", "Milliseconds to wait for the topic's metadata")
             .or_named("metadata-fetch-timeout-ms"),
-        max_memory_bytes: Option<u64> = takes(
+        max_memory_bytes: Option<u64> = takes_value(
             "total memory in bytes",
             "Bytes that may wait to be sent",
         ),
-        property: Vec<String> = takes(
+        property: Vec<String> = takes_value(
             "prop",
             "key=value for the reader of lines: parse.key, key.separator, parse.headers, headers.delimiter, \
              headers.separator, headers.key.separator, ignore.error, null.marker",
         ),
-        reader_config: Option<String> = takes("config file", "Property file for the reader of lines"),
-        line_reader: Option<String> = takes(
+        reader_config: Option<String> = takes_value("config file", "Property file for the reader of lines"),
+        line_reader: Option<String> = takes_value(
             "reader_class",
             "The class that reads lines; only Kafka's own LineMessageReader",
         ),
-        producer_property: Vec<String> = takes("producer_prop", "key=value for the producer"),
-        producer_config: Option<String> = takes("config file", "Property file for the producer")
+        producer_property: Vec<String> = takes_value("producer_prop", "key=value for the producer"),
+        producer_config: Option<String> = takes_value("config file", "Property file for the producer")
             .named("producer.config"),
-        value_serializer: Option<String> = takes("encoder_class", ""),
-        key_serializer: Option<String> = takes("encoder_class", ""),
+        value_serializer: Option<String> = takes_value("encoder_class", ""),
+        key_serializer: Option<String> = takes_value("encoder_class", ""),
     }
     ignored {
-        "timeout" = takes("timeout_ms", "Milliseconds that a message waits for others at most"),
+        "timeout" = takes_value("timeout_ms", "Milliseconds that a message waits for others at most"),
         // metadata is asked for again when it turns out to be old
-        "metadata-expiry-ms" = takes("ms", ""),
-        "socket-buffer-size" = takes("size", ""),
+        "metadata-expiry-ms" = takes_value("ms", ""),
+        "socket-buffer-size" = takes_value("size", ""),
         // of 0.8.2: there is one producer, whose queue --max-memory-bytes bounds, and a full one makes the reader wait
         "new-producer" = flag(""),
-        "queue-size" = takes("queue_size", ""),
-        "queue-enqueuetimeout-ms" = takes("ms", ""),
+        "queue-size" = takes_value("queue_size", ""),
+        "queue-enqueuetimeout-ms" = takes_value("ms", ""),
     }
 }
 

@@ -14,7 +14,7 @@ mod zookeeper;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use broker_common::assign::{AssignError, Candidate, Start, assign};
+use broker_common::assign::{AssignError, Candidate, Start, assign_replicas};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
 
@@ -269,7 +269,7 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
             index: random(brokers.len())?,
             shift: random(brokers.len())?,
         };
-        let made = assign(&brokers, partitions.len(), factor, 0, start).map_err(|error| {
+        let made = assign_replicas(&brokers, partitions.len(), factor, 0, start).map_err(|error| {
             Failure::new(match error {
                 AssignError::Racks => "Not all brokers have rack information. Add --disable-rack-aware in command line \
                                        to make replica assignment without rack information."

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER};
 
@@ -18,29 +18,29 @@ options! {
         ),
         cancel: bool = flag("Stop a reassignment: partitions go back to where they were"),
         list: bool = flag("List the reassignments that are under way"),
-        reassignment_json_file: Option<String> = takes(
+        reassignment_json_file: Option<String> = takes_value(
             "manual assignment json file path",
             "File with partitions and their new replicas, and folders if these are to change: \
              {\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"replicas\":[1,2],\
              \"log_dirs\":[\"any\",\"/data/2\"]}],\"version\":1}",
         ).needed_with(&["execute", "verify", "cancel"]),
-        topics_to_move_json_file: Option<String> = takes(
+        topics_to_move_json_file: Option<String> = takes_value(
             "topics to reassign json file path",
             "File with topics for --generate: {\"topics\":[{\"topic\":\"foo\"},{\"topic\":\"foo1\"}],\"version\":1}",
         ).needed_with(&["generate"]),
-        broker_list: Option<String> = takes("brokerlist", "Brokers for --generate: 0,1,2")
+        broker_list: Option<String> = takes_value("brokerlist", "Brokers for --generate: 0,1,2")
             .needed_with(&["generate"]),
         disable_rack_aware: bool = flag("Assign replicas without regard to racks")
             .only_with(&["generate"]),
-        throttle: Option<i64> = takes(
+        throttle: Option<i64> = takes_value(
             "throttle",
             "Bytes a second that the reassignment may take between brokers",
         ).only_with(&["execute"]),
-        replica_alter_log_dirs_throttle: Option<i64> = takes(
+        replica_alter_log_dirs_throttle: Option<i64> = takes_value(
             "replicaAlterLogDirsThrottle",
             "Bytes a second that moves between a broker's log directories may take",
         ).only_with(&["execute"]),
-        timeout: Option<i64> = takes(
+        timeout: Option<i64> = takes_value(
             "timeout",
             "Milliseconds that moves between log directories may take to begin",
         ).only_with(&["execute", "cancel"]),

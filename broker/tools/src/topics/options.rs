@@ -1,6 +1,6 @@
 //! The flags of `kafka-topics`, and which of them go together.
 
-use broker_common::flags::{Table, flag, options, takes};
+use broker_common::flags::{Table, flag, options, takes_value};
 
 use crate::Failure;
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, items};
@@ -15,23 +15,23 @@ options! {
         delete: bool = flag("Delete topics"),
         alter: bool = flag("Change the number of partitions or the configuration"),
         describe: bool = flag("Describe topics"),
-        topic: Option<String> = takes("topic", "The topic; a regular expression except with --create"),
-        topic_id: Option<String> = takes("topic-id", "Describe the topic with this id"),
-        config: Vec<String> = takes(
+        topic: Option<String> = takes_value("topic", "The topic; a regular expression except with --create"),
+        topic_id: Option<String> = takes_value("topic-id", "Describe the topic with this id"),
+        config: Vec<String> = takes_value(
             "name=value",
             "A configuration of the topic; may be given several times",
         ).only_with(&["alter", "create"]),
-        delete_config: Vec<String> = takes(
+        delete_config: Vec<String> = takes_value(
             "name",
             "A configuration to go back to its default (only with --zookeeper)",
         ).or_named("deleteConfig").only_with(&["alter"]),
-        partitions: Option<i32> = takes("# of partitions", "Number of partitions")
+        partitions: Option<i32> = takes_value("# of partitions", "Number of partitions")
             .only_with(&["alter", "create"]),
-        replication_factor: Option<i32> = takes(
+        replication_factor: Option<i32> = takes_value(
             "replication factor",
             "Number of replicas of each partition",
         ).only_with(&["create"]),
-        replica_assignment: Option<String> = takes(
+        replica_assignment: Option<String> = takes_value(
             "assignment",
             "Brokers of each partition: b1:b2,b1:b3,...",
         ).only_with(&["alter", "create"]),
@@ -52,7 +52,7 @@ options! {
         if_not_exists: bool = flag("No error when the topic exists already").only_with(&["create"]),
         disable_rack_aware: bool = flag("Assign replicas without regard to racks"),
         exclude_internal: bool = flag("Leave out Kafka's own topics").only_with(&["list", "describe"]),
-        partition_size_limit_per_response: Option<i32> = takes(
+        partition_size_limit_per_response: Option<i32> = takes_value(
             "count",
             "Partitions in one answer to describe",
         ),

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
-use broker_common::assign::{Candidate, Start, assign};
+use broker_common::assign::{Candidate, Start, assign_replicas};
 use broker_common::config::TopicConfig;
 use broker_common::names::LONGEST_TOPIC;
 use broker_common::names::is_internal;
-use broker_common::zk::access::topic_failed;
+use broker_common::zk::access::topic_write_error;
 use broker_common::zk::json::{
     Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment, decode_config, encode_config,
     encode_config_change,
@@ -129,7 +129,7 @@ impl ZooKeeper {
                     (count(options.partitions), count(options.replication_factor));
                 let brokers = self.candidates(options).await?;
                 let start = random_start(brokers.len());
-                assign(&brokers, partitions, factor, 0, start)
+                assign_replicas(&brokers, partitions, factor, 0, start)
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
@@ -392,7 +392,7 @@ impl ZooKeeper {
                     index,
                     shift: index,
                 };
-                assign(&brokers, wanted - have, first.replicas.len(), have, start)
+                assign_replicas(&brokers, wanted - have, first.replicas.len(), have, start)
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
@@ -461,7 +461,7 @@ impl From<Error> for Failed {
 
 /// Why ZooKeeper did not take a topic's assignment.
 fn not_taken(error: Error, assignment: &[u8]) -> Failure {
-    Failure::new(topic_failed(error, assignment.len()).to_string())
+    Failure::new(topic_write_error(error, assignment.len()).to_string())
 }
 
 fn validate(configs: &BTreeMap<String, String>) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use broker_common::flags::{flag, options, takes};
+use broker_common::flags::{flag, options, takes_value};
 use serde_json::json;
 use service_common::kafka_client::consumer::{Consumer, Subscription};
 use service_common::kafka_client::offsets::TopicPartition;
@@ -23,23 +23,23 @@ const RANGE: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
 
 options! {
     Options {
-        topic: Option<String> = takes("TOPIC", "The topic to read").needed_with(ALWAYS),
-        group_id: Option<String> = takes("GROUP_ID", "The group to read as a member of").needed_with(ALWAYS),
-        bootstrap_server: Option<String> = takes("HOST1:PORT1[,HOST2:PORT2[...]]", "Brokers to connect to"),
-        broker_list: Option<String> = takes("HOST1:PORT1[,HOST2:PORT2[...]]", "The old name of --bootstrap-server"),
-        group_instance_id: Option<String> = takes("GROUP_INSTANCE_ID", "A name that lasts, of this member"),
-        max_messages: Option<i64> = takes("MAX-MESSAGES", "How many to read; -1: until a signal comes (-1)"),
-        session_timeout: Option<u64> = takes("TIMEOUT_MS", "The session's timeout in milliseconds (30000)"),
+        topic: Option<String> = takes_value("TOPIC", "The topic to read").needed_with(ALWAYS),
+        group_id: Option<String> = takes_value("GROUP_ID", "The group to read as a member of").needed_with(ALWAYS),
+        bootstrap_server: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "Brokers to connect to"),
+        broker_list: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "The old name of --bootstrap-server"),
+        group_instance_id: Option<String> = takes_value("GROUP_INSTANCE_ID", "A name that lasts, of this member"),
+        max_messages: Option<i64> = takes_value("MAX-MESSAGES", "How many to read; -1: until a signal comes (-1)"),
+        session_timeout: Option<u64> = takes_value("TIMEOUT_MS", "The session's timeout in milliseconds (30000)"),
         verbose: bool = flag("Print each record"),
         enable_autocommit: bool = flag("Commit by the clock, and not what each answer brought"),
-        reset_policy: Option<String> = takes("RESET_POLICY", "Where to begin without an offset: earliest, latest or none (earliest)"),
-        assignment_strategy: Option<String> = takes("ASSIGNMENT_STRATEGY", "Only RangeAssignor"),
-        group_protocol: Option<String> = takes("GROUP_PROTOCOL", "Only classic"),
-        consumer_config: Option<String> = takes("CONFIG_FILE", "Property file for the consumer").named("consumer.config"),
+        reset_policy: Option<String> = takes_value("RESET_POLICY", "Where to begin without an offset: earliest, latest or none (earliest)"),
+        assignment_strategy: Option<String> = takes_value("ASSIGNMENT_STRATEGY", "Only RangeAssignor"),
+        group_protocol: Option<String> = takes_value("GROUP_PROTOCOL", "Only classic"),
+        consumer_config: Option<String> = takes_value("CONFIG_FILE", "Property file for the consumer").named("consumer.config"),
     }
     ignored {
         // of the other group protocol
-        "group-remote-assignor" = takes("GROUP_REMOTE_ASSIGNOR", ""),
+        "group-remote-assignor" = takes_value("GROUP_REMOTE_ASSIGNOR", ""),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `kafka-verifiable-producer`: sends numbers, and prints which arrived.
 
 use broker_common::clock::now_ms;
-use broker_common::flags::{options, takes};
+use broker_common::flags::{options, takes_value};
 use bytes::Bytes;
 use serde_json::json;
 use service_common::kafka_client::producer::ProducerRecord;
@@ -18,19 +18,19 @@ const ABOUT: &str = "This tool produces increasing integers to the specified top
 
 options! {
     Options {
-        topic: Option<String> = takes("TOPIC", "The topic to produce to").needed_with(ALWAYS),
-        bootstrap_server: Option<String> = takes("HOST1:PORT1[,HOST2:PORT2[...]]", "Brokers to connect to"),
-        broker_list: Option<String> = takes("HOST1:PORT1[,HOST2:PORT2[...]]", "The old name of --bootstrap-server"),
-        max_messages: Option<i64> = takes("MAX-MESSAGES", "How many to send; -1: until a signal comes (-1)"),
-        throughput: Option<i64> = takes("THROUGHPUT", "So many a second; -1: as many as there can be (-1)"),
-        acks: Option<i16> = takes("ACKS", "0, 1 or -1 (-1)"),
-        producer_config: Option<String> = takes("CONFIG_FILE", "Property file for the producer").named("producer.config"),
-        message_create_time: Option<i64> = takes(
+        topic: Option<String> = takes_value("TOPIC", "The topic to produce to").needed_with(ALWAYS),
+        bootstrap_server: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "Brokers to connect to"),
+        broker_list: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "The old name of --bootstrap-server"),
+        max_messages: Option<i64> = takes_value("MAX-MESSAGES", "How many to send; -1: until a signal comes (-1)"),
+        throughput: Option<i64> = takes_value("THROUGHPUT", "So many a second; -1: as many as there can be (-1)"),
+        acks: Option<i16> = takes_value("ACKS", "0, 1 or -1 (-1)"),
+        producer_config: Option<String> = takes_value("CONFIG_FILE", "Property file for the producer").named("producer.config"),
+        message_create_time: Option<i64> = takes_value(
             "CREATETIME",
             "The first record's time in milliseconds; those of others follow as they are sent",
         ),
-        value_prefix: Option<i32> = takes("VALUE-PREFIX", "A number to stand before each value, with a dot between them"),
-        repeating_keys: Option<u64> = takes("REPEATING-KEYS", "Keys are numbers from 0 on that begin anew there"),
+        value_prefix: Option<i32> = takes_value("VALUE-PREFIX", "A number to stand before each value, with a dot between them"),
+        repeating_keys: Option<u64> = takes_value("REPEATING-KEYS", "Keys are numbers from 0 on that begin anew there"),
     }
 }
 

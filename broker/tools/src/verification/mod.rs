@@ -7,7 +7,7 @@ mod compare;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
-use broker_common::flags::{options, takes};
+use broker_common::flags::{options, takes_value};
 use broker_common::join_bounded::join_bounded;
 use broker_common::names::TopicPartition;
 use proto::kafka::messages::fetch::{
@@ -32,21 +32,21 @@ const WITH_STATE: i16 = 15;
 
 options! {
     Options {
-        broker_list: Option<String> = takes(
+        broker_list: Option<String> = takes_value(
             "hostname:port,...,hostname:port",
             "Brokers to connect to",
         ).needed_with(ALWAYS),
-        fetch_size: Option<i32> = takes("bytes", "Bytes that a request fetches of a partition (1048576)"),
-        max_wait_ms: Option<i32> = takes("ms", "Longest wait of a request (1000)"),
-        topics_include: Option<String> = takes(
+        fetch_size: Option<i32> = takes_value("bytes", "Bytes that a request fetches of a partition (1048576)"),
+        max_wait_ms: Option<i32> = takes_value("ms", "Longest wait of a request (1000)"),
+        topics_include: Option<String> = takes_value(
             "Java regex (String)",
             "Regular expression of the topics to compare; all without it",
         ).or_named("topic-white-list"),
-        time: Option<i64> = takes(
+        time: Option<i64> = takes_value(
             "timestamp/-1(latest)/-2(earliest)",
             "Where to begin: a time in milliseconds, -1 for the end, -2 for the start (-1)",
         ),
-        report_interval_ms: Option<u64> = takes("ms", "Time between two reports (30000)"),
+        report_interval_ms: Option<u64> = takes_value("ms", "Time between two reports (30000)"),
     }
 }
 

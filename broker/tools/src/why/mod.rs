@@ -3,7 +3,7 @@
 
 mod local;
 
-use broker_common::flags::{Table, flag, options, takes, takes_many, usage};
+use broker_common::flags::{Table, flag, options, takes_value, takes_values, usage};
 use service_common::history::{Answer, Entry, Question, text};
 
 use super::Failure;
@@ -21,22 +21,22 @@ const SAME_CHANGE_MS: u64 = 10_000;
 
 options! {
     Options {
-        session: Option<String> = takes("id", "Why this ZooKeeper session ended"),
-        znode: Option<String> = takes("path", "Why this znode is gone"),
+        session: Option<String> = takes_value("id", "Why this ZooKeeper session ended"),
+        znode: Option<String> = takes_value("path", "Why this znode is gone"),
         leader: bool = flag("Why the leader of the ZooKeeper ensemble changed"),
         controller: bool = flag("Why the controller changed"),
-        topic: Option<String> = takes(
+        topic: Option<String> = takes_value(
             "name",
             "Why leaders of this topic moved, its ISRs shrank, its segments are kept or deleted, or its deletion waits",
         ),
-        partition: Option<String> = takes("number", "Only this partition of --topic"),
-        group: Option<String> = takes("name", "Why this group rebalanced"),
-        last: Option<usize> = takes("count", "Prints up to this number of events, the newest (default: 20)"),
-        config: Vec<String> = takes_many(
+        partition: Option<String> = takes_value("number", "Only this partition of --topic"),
+        group: Option<String> = takes_value("name", "Why this group rebalanced"),
+        last: Option<usize> = takes_value("count", "Prints up to this number of events, the newest (default: 20)"),
+        config: Vec<String> = takes_values(
             "file",
             "zoo.cfg and server.properties of this machine's servers; without it those of the installation",
         ),
-        ssh: Option<String> = takes(
+        ssh: Option<String> = takes_value(
             "hosts",
             "Asks these machines, separated by commas: each has the same installation, and takes ssh without a password",
         ),

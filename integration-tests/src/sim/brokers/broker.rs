@@ -172,7 +172,7 @@ impl World {
             task: Task::new(member.run()),
             session: 0,
             clock: clock.clone(),
-            shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::by_hand(clock)),
+            shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
             fence: Fence::new(id),
             image: ClusterImage::default(),
             epoch: -1,

@@ -23,12 +23,12 @@ use tracing::warn;
 use crate::clock::now_ms;
 use crate::config::{EndPoint, KafkaConfig, SecurityProtocol};
 use crate::net::Net;
-use crate::start_error::{StartError, failed};
+use crate::start_error::{StartError, to_start_error};
 use crate::zk::json::BrokerInfo;
 use crate::zk::{access, paths};
 
 /// The advertised addresses: this host's name for empty hosts, bound ports for 0.
-fn published(config: &KafkaConfig, net: &Net) -> Result<Vec<EndPoint>, StartError> {
+fn advertised_end_points(config: &KafkaConfig, net: &Net) -> Result<Vec<EndPoint>, StartError> {
     let mut end_points = Vec::new();
     for point in &config.advertised_listeners {
         let host = if point.host.is_empty() {
@@ -53,7 +53,7 @@ fn published(config: &KafkaConfig, net: &Net) -> Result<Vec<EndPoint>, StartErro
 /// The registration of this broker in ZooKeeper.
 pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo, StartError> {
     Ok(BrokerInfo {
-        end_points: published(config, net)?,
+        end_points: advertised_end_points(config, net)?,
         jmx_port: -1,
         rack: config.broker_rack.clone(),
         timestamp_ms: now_ms(),
@@ -102,13 +102,13 @@ pub(crate) async fn check_end_points(
 ) -> Result<(), StartError> {
     let (id, info) = own;
     let live = access::children(client, paths::BROKER_IDS, false).await;
-    let others = live.map_err(failed)?.into_iter();
+    let others = live.map_err(to_start_error)?.into_iter();
     for other in others
         .filter_map(|name| name.parse().ok())
         .filter(|other| *other != id)
     {
         let node = access::get(client, &paths::broker_id(other), false).await;
-        let Some((data, _)) = node.map_err(failed)? else {
+        let Some((data, _)) = node.map_err(to_start_error)? else {
             continue;
         };
         // the controller warns about a registration that cannot be read
@@ -148,7 +148,7 @@ enum Way {
     Elsewhere,
 }
 
-async fn way_to(address: SocketAddr, net: &Net) -> Way {
+async fn probe_address(address: SocketAddr, net: &Net) -> Way {
     if !is_of_this_machine(address.ip()).await {
         return Way::Elsewhere;
     }
@@ -177,7 +177,7 @@ pub(crate) async fn check_advertised(
 ) -> Result<Vec<EndPoint>, StartError> {
     let mut doubtful = Vec::new();
     let (key, place) = advertised_key(config);
-    for point in published(config, net)? {
+    for point in advertised_end_points(config, net)? {
         let is_for_brokers = point.name == config.inter_broker_listener;
         let addresses = match tokio::net::lookup_host((point.host.as_str(), point.port)).await {
             Ok(addresses) => addresses,
@@ -200,7 +200,7 @@ pub(crate) async fn check_advertised(
         };
         let mut ways = Vec::new();
         for address in addresses {
-            ways.push(way_to(address, net).await);
+            ways.push(probe_address(address, net).await);
         }
         if ways.contains(&Way::Here) {
             continue;
@@ -236,7 +236,7 @@ pub(crate) async fn dial_advertised(
             // this broker has no certificates or no user for it
             _ => continue,
         };
-        let Err(why) = answers(&point, &cluster_id, security).await else {
+        let Err(why) = check_broker_answers(&point, &cluster_id, security).await else {
             continue;
         };
         let (key, place) = advertised_key(&config);
@@ -249,7 +249,11 @@ pub(crate) async fn dial_advertised(
 }
 
 /// Whether a broker of this cluster answers there.
-async fn answers(point: &EndPoint, cluster_id: &str, security: Security) -> Result<(), String> {
+async fn check_broker_answers(
+    point: &EndPoint,
+    cluster_id: &str,
+    security: Security,
+) -> Result<(), String> {
     const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
     let options = Options {
         client_id: "advertised.listeners".into(),

@@ -76,12 +76,12 @@ const CLASSES: &[(&str, &str)] = &[
 ];
 
 /// The logger of a `tracing` target.
-pub fn name_of(target: &str) -> &str {
+pub fn logger_name(target: &str) -> &str {
     logging::find_by_module(CLASSES, target).unwrap_or(target)
 }
 
 /// Every logger by its name, with its level as Kafka calls it.
-pub fn all(levels: &LogConfig) -> BTreeMap<&'static str, Level> {
+pub fn logger_levels(levels: &LogConfig) -> BTreeMap<&'static str, Level> {
     let mut all: BTreeMap<_, _> = CLASSES
         .iter()
         .rev()
@@ -92,7 +92,7 @@ pub fn all(levels: &LogConfig) -> BTreeMap<&'static str, Level> {
 }
 
 /// The level of this name; Kafka's FATAL is our ERROR.
-pub fn level(name: &str) -> Option<Level> {
+pub fn parse_level(name: &str) -> Option<Level> {
     match name {
         "FATAL" | "ERROR" => Some(Level::ERROR),
         "WARN" => Some(Level::WARN),
@@ -105,10 +105,10 @@ pub fn level(name: &str) -> Option<Level> {
 
 /// Gives a logger another level, until the broker ends or the level of logging.yaml is wanted (`None`).
 pub fn set(logger: &str, level: Option<Level>) {
-    logging::change_levels(|now, written| change(now, written, logger, level));
+    logging::change_levels(|now, written| apply_level(now, written, logger, level));
 }
 
-fn change(now: &mut LogConfig, written: &LogConfig, logger: &str, level: Option<Level>) {
+fn apply_level(now: &mut LogConfig, written: &LogConfig, logger: &str, level: Option<Level>) {
     if logger == ROOT {
         return now.set_level(level.unwrap_or(written.level()));
     }
@@ -136,7 +136,7 @@ mod tests {
     fn a_loggers_level_is_its_own() {
         let written = LogConfig::from_yaml("levels:\n  broker::net: warn\n").unwrap();
         let mut now = written.clone();
-        change(
+        apply_level(
             &mut now,
             &written,
             "kafka.server.KafkaApis",
@@ -147,21 +147,24 @@ mod tests {
             Level::DEBUG
         );
         assert_eq!(now.effective_level("broker::handlers::fetch"), Level::INFO);
-        assert_eq!(all(&now)["kafka.server.KafkaApis"], Level::DEBUG);
-        change(&mut now, &written, "kafka.server.KafkaApis", None);
+        assert_eq!(logger_levels(&now)["kafka.server.KafkaApis"], Level::DEBUG);
+        apply_level(&mut now, &written, "kafka.server.KafkaApis", None);
         assert_eq!(
             now.effective_level("broker::handlers::metadata"),
             Level::INFO
         );
-        change(
+        apply_level(
             &mut now,
             &written,
             "kafka.network.SocketServer",
             Some(Level::TRACE),
         );
-        change(&mut now, &written, "kafka.network.SocketServer", None);
-        assert_eq!(all(&now)["kafka.network.SocketServer"], Level::WARN);
-        change(&mut now, &written, ROOT, Some(Level::ERROR));
+        apply_level(&mut now, &written, "kafka.network.SocketServer", None);
+        assert_eq!(
+            logger_levels(&now)["kafka.network.SocketServer"],
+            Level::WARN
+        );
+        apply_level(&mut now, &written, ROOT, Some(Level::ERROR));
         assert_eq!(now.effective_level("elsewhere"), Level::ERROR);
     }
 
@@ -178,7 +181,7 @@ mod tests {
             ),
             ("hyper::proto", "hyper::proto"),
         ] {
-            assert_eq!(name_of(target), logger);
+            assert_eq!(logger_name(target), logger);
         }
     }
 }

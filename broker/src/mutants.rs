@@ -59,13 +59,13 @@ pub fn set(mutant: Option<Mutant>) {
 
 /// Whether this bug is in.
 #[cfg(debug_assertions)]
-pub(crate) fn is(mutant: Mutant) -> bool {
+pub(crate) fn is_active(mutant: Mutant) -> bool {
     ACTIVE.get() == Some(mutant)
 }
 
 /// Never.
 #[cfg(not(debug_assertions))]
 #[inline(always)]
-pub(crate) const fn is(_: Mutant) -> bool {
+pub(crate) const fn is_active(_: Mutant) -> bool {
     false
 }

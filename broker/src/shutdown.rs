@@ -68,7 +68,7 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
                 return info!("Controlled shutdown request returned successfully");
             }
             // a follower may catch up meanwhile
-            Ok(left) if others_live(broker, &left) => {
+            Ok(left) if has_other_live_replica(broker, &left) => {
                 info!("Remaining partitions to move: {}", left.len());
             }
             Ok(left) => {
@@ -84,7 +84,7 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
 }
 
 /// Whether another replica of one of these lives, in sync or not.
-fn others_live(broker: &Broker, partitions: &[TopicPartition]) -> bool {
+fn has_other_live_replica(broker: &Broker, partitions: &[TopicPartition]) -> bool {
     let image = broker.metadata.load();
     partitions.iter().any(|at| {
         let known = image.partition(&at.topic, at.partition);
@@ -96,7 +96,7 @@ fn others_live(broker: &Broker, partitions: &[TopicPartition]) -> bool {
 /// The leaderships that have not moved.
 async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {
     let config = broker.config();
-    let timeouts = Timeouts::of(&config);
+    let timeouts = Timeouts::from_config(&config);
     if broker.is_controller() {
         return tokio::time::timeout(timeouts.answer, ask_own_controller(broker))
             .await
@@ -104,7 +104,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
     }
     let image = broker.metadata.load_full();
     let controller = image.controller_id.and_then(|id| image.nodes.get(&id));
-    let point = controller.and_then(|node| node.on(&config.inter_broker_listener));
+    let point = controller.and_then(|node| node.end_point(&config.inter_broker_listener));
     let point = point.ok_or("there is no controller")?;
     let port = u16::try_from(point.port).map_err(|e| e.to_string())?;
     let options = service_common::kafka_client::Options {

@@ -37,7 +37,7 @@ use crate::service::coordinators::{attach_groups, attach_transactions};
 use crate::service::{Broker, isr_sender};
 use crate::shard::{BootNotes, IdNotes, LogDirs, LogManager, LogManagerSettings};
 use crate::shutdown::shut_down;
-use crate::start_error::{StartError, failed};
+use crate::start_error::{StartError, to_start_error};
 use crate::txn::{ProducerIds, ZkBlocks};
 use crate::zk::json::{self, BrokerInfo};
 use crate::zk::protection::{client_config, open_secrets};
@@ -48,9 +48,9 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
     let name = file.display().to_string();
     let text =
         std::fs::read(file).map_err(|e| StartError(format!("{name} cannot be read: {e}")))?;
-    let properties = Properties::parse(&name, &text).map_err(failed)?;
-    let settings = Settings::new(properties, overrides).map_err(failed)?;
-    KafkaConfig::new(settings.expand_variables().map_err(failed)?).map_err(failed)
+    let properties = Properties::parse(&name, &text).map_err(to_start_error)?;
+    let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
+    KafkaConfig::new(settings.expand_variables().map_err(to_start_error)?).map_err(to_start_error)
 }
 
 /// Describes the result of a start with this file: every warning, then the values that count. Opens no port and
@@ -94,7 +94,10 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     ));
     let dirs = config.log_dirs.iter();
     let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
-    [others, volatile.chain(left_behind(config)).collect()]
+    [
+        others,
+        volatile.chain(old_log_dir_warnings(config)).collect(),
+    ]
 }
 
 /// Describes the records that a power cut of all machines would lose, which no replica prevents.
@@ -125,7 +128,7 @@ fn power_cut_line(config: &KafkaConfig) -> String {
 }
 
 /// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
-fn left_behind(config: &KafkaConfig) -> Vec<String> {
+fn old_log_dir_warnings(config: &KafkaConfig) -> Vec<String> {
     let text = config
         .key_of_log_dirs()
         .and_then(|key| config.settings.text(key));
@@ -169,7 +172,7 @@ fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<String> {
 }
 
 /// An error with the line to change.
-fn at(place: String) -> impl Fn(crate::shard::StartError) -> StartError {
+fn error_at(place: String) -> impl Fn(crate::shard::StartError) -> StartError {
     move |error| StartError(format!("{place}: {error}"))
 }
 
@@ -183,7 +186,7 @@ pub fn serve(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
         .thread_name("background")
         .enable_all()
         .build()
-        .map_err(failed)?;
+        .map_err(to_start_error)?;
     let done = runtime.block_on(run(config, dump));
     runtime.shutdown_timeout(Duration::from_secs(1));
     done
@@ -191,7 +194,7 @@ pub fn serve(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
 
 /// Runs a broker until a signal stops it, which may be before it serves.
 async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
-    let mut signals = StopSignals::listen().map_err(failed)?;
+    let mut signals = StopSignals::listen().map_err(to_start_error)?;
     let prepared = tokio::select! {
         prepared = prepare(config) => prepared?,
         signal = signals.wait() => {
@@ -219,13 +222,13 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
     net.serve(&broker, &net_stopped);
     let membership = tokio::spawn(membership.run(events));
     let end = tokio::select! {
-        started = started(&broker, is_started) => {
+        started = wait_until_started(&broker, is_started) => {
             started?;
             let config = Arc::clone(&broker.config());
             tokio::spawn(dial_advertised(config, broker.cluster_id.clone(), doubtful));
             tokio::select! {
                 signal = signals.wait() => Ok(signal),
-                why = all_dirs_failed(&broker, failures) => Err(why),
+                why = watch_dir_failures(&broker, failures) => Err(why),
             }
         }
         signal = signals.wait() => Ok(signal),
@@ -240,7 +243,7 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
 
 /// Reports each log directory that fails to the controller; returns when none is left
 /// (ReplicaManager.handleLogDirFailure, LogManager.handleLogDirFailure).
-async fn all_dirs_failed(
+async fn watch_dir_failures(
     broker: &Arc<Broker>,
     mut failures: watch::Receiver<BTreeSet<PathBuf>>,
 ) -> StartError {
@@ -305,7 +308,7 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
         };
         let is_held = matches!(error, crate::shard::StartError::Locked { .. });
         if !is_held || begun.elapsed() >= SHUTDOWN_TIMEOUT {
-            return Err(at(config.place_of_log_dirs())(error));
+            return Err(error_at(config.place_of_log_dirs())(error));
         }
         if !warned {
             warn!(
@@ -326,7 +329,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
     warn_of(&config);
     info!("starting");
     let mut log_dirs = open_dirs(&config).await?;
-    let net = Net::bind(&config).map_err(failed)?;
+    let net = Net::bind(&config).map_err(to_start_error)?;
     let doubtful = check_advertised(&config, &net).await?;
     let first_dir = log_dirs
         .paths()
@@ -347,21 +350,25 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
         id,
         ids,
         was_other,
-    } = identify(&config, &client, &mut log_dirs, &info).await?;
+    } = resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     check_end_points(&config, &client, (id, &info)).await?;
-    let dynamic = configs::load_broker(&client, id).await.map_err(failed)?;
+    let dynamic = configs::load_broker(&client, id)
+        .await
+        .map_err(to_start_error)?;
     let config = configs::with_dynamic(&config, dynamic);
     info!("{}", power_cut_line(&config));
-    let overrides = configs::load_topics(&client).await.map_err(failed)?;
-    let quotas = quotas::read_all(&client).await.map_err(failed)?;
-    let mut boot = BootNotes::read(&log_dirs).map_err(failed)?;
+    let overrides = configs::load_topics(&client)
+        .await
+        .map_err(to_start_error)?;
+    let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
+    let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     if was_other {
-        boot.distrust();
+        boot.assume_lost_records();
     }
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
     service_common::history::open(&first_dir, &format!("broker {id}"));
-    let failures = logs.failures();
-    boot.leave_out(failures.clone());
+    let failures = logs.watch_failed_dirs();
+    boot.set_failed_dirs(failures.clone());
     let (sender, commands) = mpsc::channel(16);
     let broker = Arc::new(Broker::new(
         id,
@@ -370,8 +377,8 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
         (logs.shards().clone(), Some(logs)),
         sender,
     ));
-    let shards = broker.shards().threads().runtimes();
-    broker.metrics.handlers.watch(shards);
+    let shards = broker.shards().threads().runtime_metrics();
+    broker.metrics.handlers.set_runtimes(shards);
     let _ = broker
         .metrics
         .zookeeper_latency
@@ -381,21 +388,23 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
     if let Some(line) = open_secrets(&broker.config(), &client).await {
         warn!(target: service_common::logging::STARTUP, "{line}");
     }
-    if let Some(line) = users::unknown_own_user(&broker) {
+    if let Some(line) = users::unknown_own_user_warning(&broker) {
         warn!(target: service_common::logging::STARTUP, "{line}");
     }
     for (entity, config) in &quotas {
         configs::set_quotas(&broker, entity, config).await;
     }
     acls::load(&broker, &client).await?;
-    tokens::load(&broker, &client).await.map_err(failed)?;
+    tokens::load(&broker, &client)
+        .await
+        .map_err(to_start_error)?;
     let access = broker.clone();
     let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
     let (groups, transactions) = (attach_groups(&broker), attach_transactions(&broker));
     broker
         .replicas
-        .listen(vec![Box::new(groups), Box::new(transactions)]);
+        .set_listeners(vec![Box::new(groups), Box::new(transactions)]);
     let fetchers = Fetchers::new(id, broker.clone(), broker.shards().clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
     isr_sender::start(&broker);
@@ -428,7 +437,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
 }
 
 /// Waits for the registration, and logs that the broker serves.
-async fn started(
+async fn wait_until_started(
     broker: &Arc<Broker>,
     is_started: oneshot::Receiver<Result<(), String>>,
 ) -> Result<(), StartError> {
@@ -445,7 +454,7 @@ async fn started(
     info!(target: service_common::logging::STARTUP, "[KafkaServer id={id}] started");
     monitor::serve::start(broker).await;
     if let Some(ids) = broker.producer_ids.get() {
-        ids.prepare().await;
+        ids.prefetch_block().await;
     }
     warn_of_internal_topics(broker).await;
     Ok(())
@@ -483,7 +492,7 @@ async fn join_cluster(
             .map_err(unreachable)?;
         access::create_all(&client, &format!("/{chroot}"), None)
             .await
-            .map_err(failed)?;
+            .map_err(to_start_error)?;
         client.close().await;
     }
     session_task::close_old(client_config, first_dir, left())
@@ -505,7 +514,7 @@ struct Identity {
 }
 
 /// Cluster and broker id, checked against what the log directories remember.
-async fn identify(
+async fn resolve_identity(
     config: &KafkaConfig,
     client: &ZkClient,
     log_dirs: &mut LogDirs,
@@ -514,16 +523,16 @@ async fn identify(
     let own = match log_dirs.check_broker_id(config.broker_id, config.broker_id_former) {
         Err(error) => {
             let place = config.settings.location_of("broker.id");
-            let why = former_id::explain(client, error, info).await;
+            let why = former_id::explain_id_mismatch(client, error, info).await;
             return Err(StartError(format!("{place}: {why}")));
         }
         Ok(own) => own,
     };
     let new = crate::controller::driver::new_topic_id().to_string();
-    let known = log_dirs.cluster_id().map_err(failed)?;
+    let known = log_dirs.cluster_id().map_err(to_start_error)?;
     let had = access::get(client, paths::CLUSTER_ID, false)
         .await
-        .map_err(failed)?;
+        .map_err(to_start_error)?;
     let is_new = known.is_none();
     if let (None, Some(known)) = (had, known) {
         // Java makes a new id, and then refuses because it differs
@@ -545,21 +554,21 @@ async fn identify(
         Some(&json::encode_cluster_id(&new)),
     )
     .await
-    .map_err(failed)?;
+    .map_err(to_start_error)?;
     let node = access::get(client, paths::CLUSTER_ID, false)
         .await
-        .map_err(failed)?;
+        .map_err(to_start_error)?;
     let (data, stat) =
         node.ok_or_else(|| StartError("/cluster/id is gone right after it was made".into()))?;
-    let cluster_id = json::decode_cluster_id(&data).map_err(failed)?;
+    let cluster_id = json::decode_cluster_id(&data).map_err(to_start_error)?;
     info!("Cluster ID = {cluster_id}");
     log_dirs
         .check_cluster_id(&cluster_id, stat.ctime)
-        .map_err(at(config.settings.location_of("zookeeper.connect")))?;
+        .map_err(error_at(config.settings.location_of("zookeeper.connect")))?;
     let former = config.broker_id_former;
     let heir = own.filter(|id| *id != former && log_dirs.has_partitions_of(former));
     if let Some(id) = heir {
-        let taken = former_id::take_over(client, former, id, log_dirs, info).await;
+        let taken = former_id::take_over_replicas(client, former, id, log_dirs, info).await;
         taken.map_err(|why| {
             let place = config.settings.location_of("broker.id.former");
             StartError(format!("{place}: broker.id.former={former}: {why}"))
@@ -594,11 +603,11 @@ async fn identify(
 async fn generate_broker_id(config: &KafkaConfig, client: &ZkClient) -> Result<i32, StartError> {
     access::create_all(client, paths::BROKER_SEQUENCE, None)
         .await
-        .map_err(failed)?;
+        .map_err(to_start_error)?;
     let stat = client
         .set_data(paths::BROKER_SEQUENCE, Some(b""), -1)
         .await
-        .map_err(failed)?;
+        .map_err(to_start_error)?;
     Ok(config.reserved_broker_max_id.saturating_add(stat.version))
 }
 
@@ -607,7 +616,7 @@ async fn open_logs(
     (id, config): (i32, &KafkaConfig),
     overrides: &BTreeMap<String, TopicOverrides>,
 ) -> Result<LogManager, StartError> {
-    let settings = LogManagerSettings::of(config, id);
+    let settings = LogManagerSettings::from_config(config, id);
     let (config, overrides) = (config.clone(), overrides.clone());
     let opening = tokio::task::spawn_blocking(move || {
         LogManager::start(log_dirs, &settings, |topic| {
@@ -615,10 +624,13 @@ async fn open_logs(
                 .get(topic)
                 .map(|overrides| config.topic_config(overrides));
             let values = values.as_ref().unwrap_or(&config.topic_defaults);
-            LogConfig::of(values, config.producer_id_expiration_ms.into())
+            LogConfig::from_topic(values, config.producer_id_expiration_ms.into())
         })
     });
-    opening.await.map_err(failed)?.map_err(failed)
+    opening
+        .await
+        .map_err(to_start_error)?
+        .map_err(to_start_error)
 }
 
 /// Groups wait as long as their topic cannot be made; the one who starts brokers should know.
@@ -648,48 +660,4 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn says_what_a_power_cut_takes() {
-        let line = |lines: &str| {
-            let text = format!("zookeeper.connect=a:1\n{lines}");
-            let file = Properties::parse("f", text.as_bytes()).unwrap();
-            power_cut_line(&KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap())
-        };
-        for (lines, said) in [
-            ("", "the last half minute are lost, those of acks=all too"),
-            ("log.flush.before.ack=true", "nothing that acks=all has"),
-            (
-                "log.flush.interval.messages=1",
-                "nothing that was acknowledged",
-            ),
-            ("log.flush.interval.messages=500", "up to 500 records"),
-            // nobody looks for those that are due
-            ("log.flush.interval.ms=1000", "the last half minute"),
-            (
-                "log.flush.interval.ms=1000\nlog.flush.scheduler.interval.ms=3000",
-                "up to 3000 ms",
-            ),
-        ] {
-            assert!(line(lines).contains(said), "{lines}: {}", line(lines));
-        }
-    }
-
-    #[test]
-    fn a_default_is_not_blamed_on_the_file() {
-        let warning = |line: &str| {
-            let text = format!("zookeeper.connect=a:1\n{line}");
-            let file = Properties::parse("f", text.as_bytes()).unwrap();
-            let config = KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap();
-            volatile_warning(&config.log_dirs[0], &config).unwrap_or_default()
-        };
-        let unset = warning("");
-        let begin = "f: log.dirs is not set, and its default /tmp/kafka-logs is in ";
-        assert!(unset.starts_with(begin), "{unset}");
-        let old = warning("log.dir=/tmp/a");
-        assert!(old.starts_with("f, line 2: log.dir=/tmp/a is in "), "{old}");
-        assert_eq!(warning("log.dirs=/no-such-folder"), "");
-    }
-}
+mod tests;

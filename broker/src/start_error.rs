@@ -5,6 +5,6 @@
 #[error("{0}")]
 pub struct StartError(pub(crate) String);
 
-pub(crate) fn failed(error: impl ToString) -> StartError {
+pub(crate) fn to_start_error(error: impl ToString) -> StartError {
     StartError(error.to_string())
 }

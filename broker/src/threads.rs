@@ -104,20 +104,20 @@ impl Threads {
     }
 
     /// A place on the thread whose turn it is; `None` after the end.
-    pub fn next(&self) -> Option<ThreadSlot> {
+    pub fn next_slot(&self) -> Option<ThreadSlot> {
         let mut pool = self.lock();
         let at = pool.next;
         pool.next = at.wrapping_add(1);
-        pool.seat(at)
+        pool.slot_at(at)
     }
 
     /// A place on the thread of this number, counted around; `None` after the end.
-    pub fn seat(&self, number: usize) -> Option<ThreadSlot> {
-        self.lock().seat(number)
+    pub fn slot_at(&self, number: usize) -> Option<ThreadSlot> {
+        self.lock().slot_at(number)
     }
 
     /// The runtimes' metrics, which show how busy the threads are.
-    pub fn runtimes(&self) -> Vec<RuntimeMetrics> {
+    pub fn runtime_metrics(&self) -> Vec<RuntimeMetrics> {
         let pool = self.lock();
         let threads = pool.threads.iter();
         threads.map(|t| t.seat.runtime.metrics()).collect()
@@ -139,7 +139,7 @@ impl Threads {
 }
 
 impl Pool {
-    fn seat(&self, number: usize) -> Option<ThreadSlot> {
+    fn slot_at(&self, number: usize) -> Option<ThreadSlot> {
         let at = number.checked_rem(self.threads.len())?;
         Some(self.threads[at].seat.clone())
     }
@@ -192,24 +192,24 @@ mod tests {
     #[test]
     fn tasks_take_their_turns_and_stay_when_their_thread_is_given_up() {
         let threads = Threads::start(PURPOSE, 2).unwrap();
-        let turns = [(); 3].map(|()| name_of(threads.next().unwrap()));
+        let turns = [(); 3].map(|()| name_of(threads.next_slot().unwrap()));
         assert_eq!(turns, ["test-0", "test-1", "test-0"]);
 
         let (go, gone) = oneshot::channel();
         let (reply, answer) = oneshot::channel();
-        threads.seat(1).unwrap().spawn(async move {
+        threads.slot_at(1).unwrap().spawn(async move {
             gone.await.unwrap();
             let _ = reply.send(std::thread::current().name() == Some("test-1"));
         });
         threads.resize(1).unwrap();
         assert_eq!(threads.count(), 1);
-        assert_eq!(name_of(threads.seat(1).unwrap()), "test-0");
+        assert_eq!(name_of(threads.slot_at(1).unwrap()), "test-0");
         go.send(()).unwrap();
         assert!(answer.blocking_recv().unwrap());
 
         threads.resize(3).unwrap();
-        assert_eq!(name_of(threads.seat(2).unwrap()), "test-2");
+        assert_eq!(name_of(threads.slot_at(2).unwrap()), "test-2");
         threads.join();
-        assert!(threads.next().is_none());
+        assert!(threads.next_slot().is_none());
     }
 }

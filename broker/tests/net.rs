@@ -40,7 +40,7 @@ fn start(extra: &str) -> Server {
     let logs =
         LogManager::start(dirs, &LogManagerSettings::default(), |_| Default::default()).unwrap();
     net.serve(
-        &Arc::new(Broker::detached(0, config, logs.shards().clone())),
+        &Arc::new(Broker::without_zookeeper(0, config, logs.shards().clone())),
         &stopped,
     );
     Server {

@@ -44,7 +44,7 @@ pub(super) struct Sender {
 
 impl Batch {
     /// Sends a partition's leader to `brokers`, and its metadata to all brokers.
-    pub(super) fn leader_and_isr(
+    pub(super) fn add_leader_and_isr(
         &mut self,
         brokers: &[i32],
         tp: &TopicPartition,
@@ -52,18 +52,23 @@ impl Batch {
         context: &ClusterState,
     ) {
         for broker in brokers {
-            self.assign(*broker, tp, is_new);
+            self.add_leader_and_isr_for(*broker, tp, is_new);
         }
-        self.metadata(context.brokers.keys().copied(), [tp.clone()]);
+        self.add_update_metadata(context.brokers.keys().copied(), [tp.clone()]);
     }
 
     /// Sends one broker a partition's leader, which the other brokers know already.
-    pub(super) fn assign(&mut self, broker: i32, tp: &TopicPartition, is_new: bool) {
+    pub(super) fn add_leader_and_isr_for(
+        &mut self,
+        broker: i32,
+        tp: &TopicPartition,
+        is_new: bool,
+    ) {
         let partitions = self.leader_and_isr.entry(broker).or_default();
         *partitions.entry(tp.clone()).or_default() |= is_new;
     }
 
-    pub(super) fn metadata(
+    pub(super) fn add_update_metadata(
         &mut self,
         brokers: impl IntoIterator<Item = i32>,
         partitions: impl IntoIterator<Item = TopicPartition>,
@@ -72,7 +77,7 @@ impl Batch {
         self.metadata_of.extend(partitions);
     }
 
-    pub(super) fn stop(&mut self, broker: i32, tp: &TopicPartition, delete: bool) {
+    pub(super) fn add_stop_replica(&mut self, broker: i32, tp: &TopicPartition, delete: bool) {
         *self
             .stop
             .entry(broker)
@@ -91,7 +96,7 @@ impl Batch {
     ) {
         for (broker, partitions) in &self.leader_and_isr {
             if let Some(live) = context.brokers.get(broker) {
-                let request = leader_and_isr(sender, context, live, partitions);
+                let request = leader_and_isr_request(sender, context, live, partitions);
                 out.push(Effect::Send(*broker, ControlRequest::LeaderAndIsr(request)));
             }
         }
@@ -101,7 +106,7 @@ impl Batch {
             .filter_map(|id| context.brokers.get(id))
             .collect();
         if !to.is_empty() {
-            let mut request = metadata(sender, context, &self.metadata_of, deleting);
+            let mut request = update_metadata_request(sender, context, &self.metadata_of, deleting);
             for broker in to {
                 request.broker_epoch = broker.epoch;
                 out.push(Effect::Send(
@@ -112,7 +117,7 @@ impl Batch {
         }
         for (broker, partitions) in &self.stop {
             if let Some(live) = context.brokers.get(broker) {
-                let request = stop_replica(sender, context, live, partitions, deleting);
+                let request = stop_replica_request(sender, context, live, partitions, deleting);
                 out.push(Effect::Send(*broker, ControlRequest::StopReplica(request)));
             }
         }
@@ -120,7 +125,7 @@ impl Batch {
 }
 
 /// Items of a request by topic, in order.
-fn by_topic<T, S>(
+fn group_by_topic<T, S>(
     items: impl Iterator<Item = (TopicPartition, T)>,
     begin: impl Fn(&str) -> S,
     add: impl Fn(&mut S, i32, T),
@@ -145,7 +150,7 @@ fn topic_id(context: &ClusterState, topic: &str) -> Uuid {
         .unwrap_or(Uuid::ZERO)
 }
 
-fn leader_and_isr(
+fn leader_and_isr_request(
     sender: &Sender,
     context: &ClusterState,
     to: &LiveBroker,
@@ -172,7 +177,7 @@ fn leader_and_isr(
         Some((tp.clone(), state))
     });
     let mut leaders = BTreeSet::new();
-    let topic_states = by_topic(
+    let topic_states = group_by_topic(
         known.inspect(|(_, state)| {
             leaders.insert(state.leader);
         }),
@@ -209,7 +214,7 @@ fn live_leader(sender: &Sender, broker: &LiveBroker) -> Option<LeaderAndIsrLiveL
     })
 }
 
-fn metadata(
+fn update_metadata_request(
     sender: &Sender,
     context: &ClusterState,
     partitions: &BTreeSet<TopicPartition>,
@@ -246,7 +251,7 @@ fn metadata(
     UpdateMetadataRequest {
         controller_id: sender.id,
         controller_epoch: sender.epoch,
-        topic_states: by_topic(
+        topic_states: group_by_topic(
             known,
             |name| UpdateMetadataTopicState {
                 topic_name: name.into(),
@@ -280,7 +285,7 @@ fn metadata_broker(broker: &LiveBroker) -> UpdateMetadataBroker {
     }
 }
 
-fn stop_replica(
+fn stop_replica_request(
     sender: &Sender,
     context: &ClusterState,
     to: &LiveBroker,
@@ -308,7 +313,7 @@ fn stop_replica(
         controller_id: sender.id,
         controller_epoch: sender.epoch,
         broker_epoch: to.epoch,
-        topic_states: by_topic(
+        topic_states: group_by_topic(
             states,
             |name| StopReplicaTopicState {
                 topic_name: name.into(),

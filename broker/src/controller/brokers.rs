@@ -14,7 +14,7 @@ use super::machine::Controller;
 use crate::names::TopicPartition;
 
 impl Controller {
-    pub(super) fn brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
+    pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
         let mut now: BTreeMap<i32, LiveBroker> =
             now.into_iter().map(|broker| (broker.id, broker)).collect();
         // one whose process has died is away, until it registers anew
@@ -50,28 +50,28 @@ impl Controller {
             })
             .cloned()
             .collect();
-        self.brokers_gone(&gone, &come, out);
+        self.on_brokers_left(&gone, &come, out);
         for (id, broker) in &now {
             if let Some(old) = self.context.brokers.get_mut(id) {
                 old.info = broker.info.clone();
             }
         }
-        self.brokers_come(come, out);
+        self.on_brokers_joined(come, out);
         if !updated.is_empty() {
             self.batch
-                .metadata(self.context.brokers.keys().copied(), []);
+                .add_update_metadata(self.context.brokers.keys().copied(), []);
             // what was on its way to the former address may be lost
             self.send_everything(&updated, out);
             updated
                 .iter()
-                .for_each(|id| self.deletions.broker_gone(*id));
+                .for_each(|id| self.deletions.on_broker_left(*id));
             self.resume_deletions(out);
         }
     }
 
     /// A broker's process is not there, though its session is. Others lead what it led, as after the end of the session;
     /// if it was alive all the same, the new leaders' epochs fence it.
-    pub(super) fn broker_died(&mut self, id: i32, epoch: i64, out: &mut Vec<Effect>) {
+    pub(super) fn on_broker_died(&mut self, id: i32, epoch: i64, out: &mut Vec<Effect>) {
         let known = self.context.brokers.get(&id);
         let Some(broker) = known.filter(|broker| broker.epoch == epoch).cloned() else {
             return;
@@ -82,11 +82,11 @@ impl Controller {
             self.rules.id
         );
         self.context.dead.insert(id, broker);
-        self.brokers_gone(&[id], &[], out);
+        self.on_brokers_left(&[id], &[], out);
     }
 
     /// A connection to a broker has been made: one that was taken for dead is not.
-    pub(super) fn broker_reached(&mut self, id: i32, epoch: i64, out: &mut Vec<Effect>) {
+    pub(super) fn on_broker_reached(&mut self, id: i32, epoch: i64, out: &mut Vec<Effect>) {
         let dead = self.context.dead.get(&id);
         if dead.is_none_or(|broker| broker.epoch != epoch) {
             return;
@@ -96,11 +96,11 @@ impl Controller {
                 "[Controller id={}] broker {id} answers again",
                 self.rules.id
             );
-            self.brokers_come(vec![broker], out);
+            self.on_brokers_joined(vec![broker], out);
         }
     }
 
-    fn brokers_gone(&mut self, gone: &[i32], come: &[LiveBroker], out: &mut Vec<Effect>) {
+    fn on_brokers_left(&mut self, gone: &[i32], come: &[LiveBroker], out: &mut Vec<Effect>) {
         for id in gone {
             let absence = if self.context.shutting_down.contains(id) {
                 Absence::ShutDown
@@ -111,10 +111,10 @@ impl Controller {
             } else {
                 Absence::SessionEnded
             };
-            self.changes.broker_left(*id, absence);
+            self.changes.record_broker_left(*id, absence);
             self.context.brokers.remove(id);
             self.context.shutting_down.remove(id);
-            self.deletions.broker_gone(*id);
+            self.deletions.on_broker_left(*id);
             self.context.forget_offline(*id);
             // the way to a dead one stays, so that it is noticed if it answers again
             if !self.context.dead.contains_key(id) {
@@ -125,45 +125,49 @@ impl Controller {
             // one that is back at once keeps what it leads: its new registration shows that it
             // can, and nobody else has led in between
             let back = come.iter().any(|broker| broker.id == *id);
-            for tp in self.context.on_broker(*id) {
+            for tp in self.context.partitions_on_broker(*id) {
                 let alone = self
                     .context
                     .partition(&tp)
                     .is_some_and(|p| p.assignment.replicas.len() == 1);
                 if !(back && alone) {
-                    self.evaluate(&tp, out);
+                    self.reconcile_partition(&tp, out);
                 }
             }
         }
         if !gone.is_empty() {
             // the replicas there are offline, whether or not anything else changes
-            let affected = gone.iter().flat_map(|id| self.context.on_broker(*id));
+            let affected = gone
+                .iter()
+                .flat_map(|id| self.context.partitions_on_broker(*id));
             let affected: Vec<_> = affected.collect();
             let all = self.context.brokers.keys().copied();
-            self.batch.metadata(all, affected);
+            self.batch.add_update_metadata(all, affected);
         }
     }
 
-    fn brokers_come(&mut self, come: Vec<LiveBroker>, out: &mut Vec<Effect>) {
+    fn on_brokers_joined(&mut self, come: Vec<LiveBroker>, out: &mut Vec<Effect>) {
         if come.is_empty() {
             return;
         }
         let existing: Vec<i32> = self.context.brokers.keys().copied().collect();
         let new: Vec<i32> = come.iter().map(|broker| broker.id).collect();
         for broker in come {
-            self.changes.broker_joined(broker.id);
+            self.changes.record_broker_joined(broker.id);
             out.push(Effect::AddBroker(broker.clone()));
             self.context.brokers.insert(broker.id, broker);
         }
         // The others learn of it, it learns of everything: no broker follows a leader that it does not know to live.
-        let affected = new.iter().flat_map(|id| self.context.on_broker(*id));
+        let affected = new
+            .iter()
+            .flat_map(|id| self.context.partitions_on_broker(*id));
         let affected: Vec<_> = affected.collect();
-        self.batch.metadata(existing, affected);
+        self.batch.add_update_metadata(existing, affected);
         self.flush(out);
         self.send_everything(&new, out);
         for id in &new {
-            for tp in self.context.on_broker(*id) {
-                self.evaluate(&tp, out);
+            for tp in self.context.partitions_on_broker(*id) {
+                self.reconcile_partition(&tp, out);
             }
         }
         self.resume_deletions(out);
@@ -171,29 +175,29 @@ impl Controller {
     }
 
     /// The requests to it are lost, so it is sent everything again, in one request of each kind.
-    pub(super) fn broker_behind(&mut self, id: i32, out: &mut Vec<Effect>) {
+    pub(super) fn resend_state_to(&mut self, id: i32, out: &mut Vec<Effect>) {
         let Some(broker) = self.context.brokers.get(&id).cloned() else {
             return;
         };
         out.push(Effect::AddBroker(broker));
         self.send_everything(&[id], out);
-        self.deletions.broker_gone(id);
+        self.deletions.on_broker_left(id);
         self.resume_deletions(out);
     }
 
     fn send_everything(&mut self, brokers: &[i32], out: &mut Vec<Effect>) {
         let led = self
             .context
-            .all()
+            .all_partitions()
             .filter(|(_, partition)| partition.leadership.is_some());
         let led: Vec<TopicPartition> = led.map(|(tp, _)| tp).collect();
-        self.batch.metadata(brokers.iter().copied(), led);
+        self.batch.add_update_metadata(brokers.iter().copied(), led);
         self.flush(out);
         for id in brokers {
-            for tp in self.context.on_broker(*id) {
+            for tp in self.context.partitions_on_broker(*id) {
                 // one that led and lost power is not to begin again where others are about to take over
                 if !self.deletions.contains(&tp.topic) && !self.is_writing(&tp) {
-                    self.batch.assign(*id, &tp, false);
+                    self.batch.add_leader_and_isr_for(*id, &tp, false);
                 }
             }
         }
@@ -201,16 +205,16 @@ impl Controller {
     }
 
     /// Only the broker itself knows which replicas are affected: its answer names them.
-    pub(super) fn ask_for_replicas(&mut self, brokers: &BTreeSet<i32>) {
+    pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<i32>) {
         for id in brokers {
-            for tp in self.context.on_broker(*id) {
-                self.batch.assign(*id, &tp, false);
+            for tp in self.context.partitions_on_broker(*id) {
+                self.batch.add_leader_and_isr_for(*id, &tp, false);
             }
         }
     }
 
     /// Replicas on a disk that has failed may not lead; others take over, or nobody.
-    pub(super) fn replicas_assigned(
+    pub(super) fn on_leader_and_isr_response(
         &mut self,
         broker: i32,
         results: Vec<(TopicPartition, ErrorCode)>,
@@ -228,11 +232,11 @@ impl Controller {
             }
         }
         for tp in lost.iter().chain(&back) {
-            self.evaluate(tp, out);
+            self.reconcile_partition(tp, out);
         }
         if !lost.is_empty() {
             let all = self.context.brokers.keys().copied();
-            self.batch.metadata(all, lost);
+            self.batch.add_update_metadata(all, lost);
         }
     }
 
@@ -254,7 +258,7 @@ impl Controller {
     /// Hands the broker's leaderships to others.
     pub(super) fn controlled_shutdown(&mut self, id: i32, out: &mut Vec<Effect>) {
         self.context.shutting_down.insert(id);
-        for tp in self.context.on_broker(id) {
+        for tp in self.context.partitions_on_broker(id) {
             let Some(partition) = self.context.partition(&tp) else {
                 continue;
             };
@@ -263,15 +267,15 @@ impl Controller {
                 .as_ref()
                 .is_some_and(|l| l.state.leader != id);
             if follows && partition.assignment.replicas.len() > 1 {
-                self.batch.stop(id, &tp, false);
+                self.batch.add_stop_replica(id, &tp, false);
             }
-            self.evaluate(&tp, out);
+            self.reconcile_partition(&tp, out);
         }
     }
 
     /// Partitions that a broker leads and another replica could lead.
-    pub(super) fn still_led(&self, id: i32) -> Vec<TopicPartition> {
-        let led = self.context.all().filter(|(tp, partition)| {
+    pub(super) fn movable_leaderships(&self, id: i32) -> Vec<TopicPartition> {
+        let led = self.context.all_partitions().filter(|(tp, partition)| {
             let leader = partition.leadership.as_ref().map(|l| l.state.leader);
             let can_move = partition.assignment.replicas.len() > 1;
             leader == Some(id) && can_move && !self.deletions.contains(&tp.topic)

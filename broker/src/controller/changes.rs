@@ -75,25 +75,25 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn broker_left(&mut self, id: i32, absence: Absence) {
+    pub(super) fn record_broker_left(&mut self, id: i32, absence: Absence) {
         self.departures.insert(id, absence);
         self.done
             .entry(Change::BrokerLeft(id, absence))
             .or_default();
     }
 
-    pub(super) fn broker_joined(&mut self, id: i32) {
+    pub(super) fn record_broker_joined(&mut self, id: i32) {
         self.departures.remove(&id);
         self.done.entry(Change::BrokerJoined(id)).or_default();
     }
 
-    pub(super) fn deletion(&mut self, topic: &str, step: DeletionStep) {
+    pub(super) fn record_deletion_step(&mut self, topic: &str, step: DeletionStep) {
         let topics = self.done.entry(Change::Deletion(step)).or_default();
         topics.add_topic(topic);
     }
 
     /// Ends the write of a partition's state.
-    pub(super) fn written(&mut self, tp: &TopicPartition, is_done: bool) {
+    pub(super) fn finish_write(&mut self, tp: &TopicPartition, is_done: bool) {
         let changes = self.proposed.remove(tp).filter(|_| is_done);
         for change in changes.into_iter().flatten() {
             let partitions = self.done.entry(change).or_default();
@@ -112,7 +112,7 @@ impl Changes {
 }
 
 impl Controller {
-    fn absence(&self, broker: i32, partition: &Partition) -> Option<Absence> {
+    fn absence_reason(&self, broker: i32, partition: &Partition) -> Option<Absence> {
         let context = &self.context;
         if !partition.assignment.replicas.contains(&broker) {
             Some(Absence::Reassigned)
@@ -138,10 +138,11 @@ impl Controller {
             return;
         };
         let left = now.isr.iter().filter(|id| !next.isr.contains(id));
-        let left = left.filter_map(|id| Some(Change::LeftIsr(*id, self.absence(*id, partition)?)));
+        let left =
+            left.filter_map(|id| Some(Change::LeftIsr(*id, self.absence_reason(*id, partition)?)));
         let mut changes: Vec<Change> = left.collect();
         if now.leader != next.leader {
-            let cause = match self.absence(now.leader, partition) {
+            let cause = match self.absence_reason(now.leader, partition) {
                 _ if now.leader == NO_LEADER => Cause::Available,
                 Some(absence) => Cause::Absent(absence),
                 None if self.changes.is_balancing => Cause::Imbalance,

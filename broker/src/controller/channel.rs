@@ -38,7 +38,7 @@ pub(crate) struct Timeouts {
 }
 
 impl Timeouts {
-    pub(crate) fn of(config: &KafkaConfig) -> Self {
+    pub(crate) fn from_config(config: &KafkaConfig) -> Self {
         let millis = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(30_000));
         let ready = millis(config.controller_socket_timeout_ms.into());
         Self {
@@ -49,7 +49,7 @@ impl Timeouts {
     }
 
     /// Connect timeout after `failed` failures in a row.
-    pub(super) fn for_try_after(self, failed: u32) -> Duration {
+    pub(super) fn connect_timeout_after(self, failed: u32) -> Duration {
         let grown = self.connect.saturating_mul(1 << failed.min(16));
         grown.min(self.connect_at_most.max(self.connect))
     }
@@ -85,7 +85,8 @@ impl Channel {
         let remote = Remote {
             id: broker.id,
             epoch: broker.epoch,
-            dialer: Dialer::new(&broker.info, listener, timeouts)?.among(broker.id, neighbours),
+            dialer: Dialer::new(&broker.info, listener, timeouts)?
+                .with_neighbours(broker.id, neighbours),
             neighbours: neighbours.clone(),
         };
         Some(Self::start(|queue| remote.run(queue, events)))
@@ -105,7 +106,7 @@ impl Channel {
     }
 
     /// Requests that wait for the broker.
-    pub(crate) fn waiting(&self) -> usize {
+    pub(crate) fn queued_count(&self) -> usize {
         self.queue.max_capacity() - self.queue.capacity()
     }
 
@@ -116,18 +117,20 @@ impl Channel {
     }
 
     /// Where the queue is full, `reached` is dropped.
-    pub(crate) fn mark(&self, reached: oneshot::Sender<()>) {
+    pub(crate) fn enqueue_marker(&self, reached: oneshot::Sender<()>) {
         let _ = self.queue.try_send(Item::Mark(reached));
     }
 }
 
 /// The partitions of an answer to StopReplica whose data was to go. Others only stop: a broker that shuts down has the
 /// data of a topic that is being deleted until it is asked for that.
-pub(crate) fn removed(
+pub(crate) fn deletion_results(
     request: &StopReplicaRequest,
     answer: StopReplicaResponse,
 ) -> Vec<(TopicPartition, ErrorCode)> {
-    let asked = Stopped::all(request).into_iter().filter(|one| one.delete);
+    let asked = Stopped::from_request(request)
+        .into_iter()
+        .filter(|one| one.delete);
     let asked: HashSet<TopicPartition> = asked.map(|one| one.partition).collect();
     let one = |partition: StopReplicaPartitionError| {
         let tp = TopicPartition::new(&partition.topic_name, partition.partition_index);
@@ -138,7 +141,7 @@ pub(crate) fn removed(
 }
 
 /// The partitions of an answer. From version 5 on it has the ids of topics in place of their names.
-pub(crate) fn assigned(
+pub(crate) fn leader_and_isr_results(
     request: &LeaderAndIsrRequest,
     answer: LeaderAndIsrResponse,
 ) -> Vec<(TopicPartition, ErrorCode)> {
@@ -220,7 +223,7 @@ mod tests {
             ..Default::default()
         };
         let expected = [(TopicPartition::new("t", 0), ErrorCode::NONE)];
-        assert_eq!(removed(&request, answer), expected);
+        assert_eq!(deletion_results(&request, answer), expected);
     }
 
     #[tokio::test]
@@ -256,7 +259,7 @@ mod tests {
         let text = format!("zookeeper.connect=a:1\n{lines}");
         let file = proto::properties::Properties::parse("f", text.as_bytes()).unwrap();
         let settings = crate::config::Settings::new(file, &[]).unwrap();
-        Timeouts::of(&KafkaConfig::new(settings).unwrap())
+        Timeouts::from_config(&KafkaConfig::new(settings).unwrap())
     }
 
     #[test]
@@ -264,7 +267,7 @@ mod tests {
         let limits = "socket.connection.setup.timeout.ms=100
                       socket.connection.setup.timeout.max.ms=300";
         let tries = |timeouts: Timeouts| {
-            [0, 1, 2, 99].map(|failed| timeouts.for_try_after(failed).as_millis())
+            [0, 1, 2, 99].map(|failed| timeouts.connect_timeout_after(failed).as_millis())
         };
         assert_eq!(tries(timeouts(limits)), [100, 200, 300, 300]);
         let shorter = format!("{limits}\ncontroller.socket.timeout.ms=150");

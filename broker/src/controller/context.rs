@@ -103,7 +103,7 @@ impl ClusterState {
     }
 
     /// Every partition with its name.
-    pub(super) fn all(&self) -> impl Iterator<Item = (TopicPartition, &Partition)> {
+    pub(super) fn all_partitions(&self) -> impl Iterator<Item = (TopicPartition, &Partition)> {
         self.topics.iter().flat_map(|(topic, state)| {
             state.partitions.iter().map(|(index, partition)| {
                 (
@@ -118,9 +118,9 @@ impl ClusterState {
     }
 
     /// The partitions that have a replica on this broker.
-    pub(super) fn on_broker(&self, broker: i32) -> Vec<TopicPartition> {
+    pub(super) fn partitions_on_broker(&self, broker: i32) -> Vec<TopicPartition> {
         let here = |partition: &Partition| partition.assignment.replicas.contains(&broker);
-        self.all()
+        self.all_partitions()
             .filter(|(_, partition)| here(partition))
             .map(|(tp, _)| tp)
             .collect()

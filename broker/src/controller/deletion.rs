@@ -49,7 +49,7 @@ impl Deletions {
     }
 
     /// Marks the requests to a stopped broker as possibly lost.
-    pub(super) fn broker_gone(&mut self, broker: i32) {
+    pub(super) fn on_broker_left(&mut self, broker: i32) {
         for deletion in self.topics.values_mut() {
             deletion.asked.retain(|(_, id)| *id != broker);
         }
@@ -72,15 +72,17 @@ impl Controller {
                     self.deletions
                         .topics
                         .insert(key.clone(), Deletion::default());
-                    self.changes.deletion(&name, DeletionStep::Began);
+                    self.changes
+                        .record_deletion_step(&name, DeletionStep::Began);
                     // everybody forgets the topic before its data goes
                     let all = self.partitions_of(&key);
                     self.batch
-                        .metadata(self.context.brokers.keys().copied(), all);
+                        .add_update_metadata(self.context.brokers.keys().copied(), all);
                 }
                 known => {
                     if known.is_some() {
-                        self.changes.deletion(&name, DeletionStep::Disabled);
+                        self.changes
+                            .record_deletion_step(&name, DeletionStep::Disabled);
                     }
                     out.push(Effect::Write(Write::DeleteRequest(name)));
                 }
@@ -141,7 +143,7 @@ impl Controller {
                             topic: name.clone(),
                             partition: *index,
                         };
-                        self.batch.stop(*broker, &tp, true);
+                        self.batch.add_stop_replica(*broker, &tp, true);
                     }
                 }
             }
@@ -156,7 +158,7 @@ impl Controller {
             }
             if !away.is_empty() && away != deletion.awaited {
                 let step = DeletionStep::Waits(away.iter().copied().collect());
-                self.changes.deletion(name, step);
+                self.changes.record_deletion_step(name, step);
             }
             deletion.awaited = away;
             if !left && !deletion.removing {
@@ -167,7 +169,7 @@ impl Controller {
     }
 
     /// A broker has removed replicas, or answers with the error.
-    pub(super) fn replicas_stopped(
+    pub(super) fn on_replicas_stopped(
         &mut self,
         broker: i32,
         results: Vec<(TopicPartition, ErrorCode)>,
@@ -183,7 +185,7 @@ impl Controller {
                 deletion.done.insert((tp.partition, broker));
             } else {
                 let step = DeletionStep::Refused(broker, error.0);
-                self.changes.deletion(&tp.topic, step);
+                self.changes.record_deletion_step(&tp.topic, step);
             }
         }
         self.resume_deletions(out);

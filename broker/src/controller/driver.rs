@@ -71,7 +71,7 @@ pub struct ActiveController<W> {
 
 impl<W> ActiveController<W> {
     /// `events` wait in the queue, and requests in the `channels`, by broker.
-    pub(crate) fn figures(&self, events: usize, channels: Vec<(i32, usize)>) -> Figures {
+    pub(crate) fn metrics(&self, events: usize, channels: Vec<(i32, usize)>) -> Figures {
         let mut figures = Figures {
             events,
             channels,
@@ -95,7 +95,7 @@ impl<W> ActiveController<W> {
 impl<W: BrokerTransport> ActiveController<W> {
     /// Reads everything and begins (KafkaController.onControllerFailover). `epoch_version`: of /controller_epoch;
     /// `dead`: the last controller's broker, where its death was noticed before its session ended.
-    pub async fn begin(
+    pub async fn take_control(
         client: ZkClient,
         (rules, epoch_version): (Rules, i32),
         metrics: Arc<Metrics>,
@@ -103,7 +103,9 @@ impl<W: BrokerTransport> ActiveController<W> {
         dead: Option<(i32, i64)>,
     ) -> Result<Self, Lost> {
         let begun = Instant::now();
-        metrics.controller.begins(ControllerTask::ControllerChange);
+        metrics
+            .controller
+            .begin_task(ControllerTask::ControllerChange);
         create_all(&client, paths::FEATURE, Some(&json::encode_feature())).await?;
         let mut loaded = load(&client).await?;
         loaded.dead = dead;
@@ -114,25 +116,25 @@ impl<W: BrokerTransport> ActiveController<W> {
             epoch: rules.epoch,
             epoch_version,
         };
-        let controller = Controller::begin(rules, loaded, &mut effects);
+        let controller = Controller::from_loaded_state(rules, loaded, &mut effects);
         let mut this = Self {
             controller,
             writer,
             metrics,
             transport,
         };
-        this.carry_out(effects).await?;
-        this.changed(paths::ISR_CHANGES).await?;
-        this.changed(paths::LOG_DIR_EVENTS).await?;
+        this.apply_and_record(effects).await?;
+        this.on_watch_fired(paths::ISR_CHANGES).await?;
+        this.on_watch_fired(paths::LOG_DIR_EVENTS).await?;
         let meters = &this.metrics.controller;
-        meters.ended(ControllerTask::ControllerChange, begun.elapsed());
+        meters.end_task(ControllerTask::ControllerChange, begun.elapsed());
         let Writer { id, epoch, .. } = &this.writer;
         info!("[Controller id={id}] epoch {epoch}: ready to serve");
         Ok(this)
     }
 
     /// A watch has fired.
-    pub async fn changed(&mut self, path: &str) -> Result<(), Lost> {
+    pub async fn on_watch_fired(&mut self, path: &str) -> Result<(), Lost> {
         let event = match path {
             paths::BROKER_IDS => Event::Brokers(read_brokers(&self.writer.client).await?),
             paths::TOPICS => Event::TopicNames(
@@ -151,8 +153,8 @@ impl<W: BrokerTransport> ActiveController<W> {
             paths::REASSIGN_PARTITIONS => {
                 Event::Reassignments(read_reassignments(&self.writer.client).await?)
             }
-            paths::ISR_CHANGES => return self.isr_changes().await,
-            paths::LOG_DIR_EVENTS => return self.log_dir_events().await,
+            paths::ISR_CHANGES => return self.process_isr_changes().await,
+            paths::LOG_DIR_EVENTS => return self.process_log_dir_events().await,
             _ if paths::broker_of(path).is_some() => {
                 Event::Brokers(read_brokers(&self.writer.client).await?)
             }
@@ -164,31 +166,31 @@ impl<W: BrokerTransport> ActiveController<W> {
                 None => return Ok(()),
             },
         };
-        self.on(event).await
+        self.handle_event(event).await
     }
 
     /// Takes one event; all that it leads to has been done when this returns.
-    pub async fn on(&mut self, event: Event) -> Result<(), Lost> {
+    pub async fn handle_event(&mut self, event: Event) -> Result<(), Lost> {
         let task = task_of(&event);
-        self.act(task, |controller, out| controller.on_event(event, out))
+        self.run_task(task, |controller, out| controller.on_event(event, out))
             .await
     }
 
     /// Has the controller decide something, and carries it out.
-    async fn act<T>(
+    async fn run_task<T>(
         &mut self,
         task: ControllerTask,
         decide: impl FnOnce(&mut Controller, &mut Vec<Effect>) -> T,
     ) -> Result<T, Lost> {
         let begun = Instant::now();
         let meters = &self.metrics.clone().controller;
-        meters.begins(task);
+        meters.begin_task(task);
         let mut effects = Vec::new();
         let decided = decide(&mut self.controller, &mut effects);
-        let done = self.carry_out(effects).await;
+        let done = self.apply_and_record(effects).await;
         let unclean = self.controller.take_unclean_elections();
         meters.unclean_elections.add(unclean);
-        meters.ended(task, begun.elapsed());
+        meters.end_task(task, begun.elapsed());
         done.map(|()| decided)
     }
 
@@ -203,8 +205,8 @@ impl<W: BrokerTransport> ActiveController<W> {
         if let Err(code) = current {
             return Ok(Err(code));
         }
-        self.on(Event::ControlledShutdown(broker)).await?;
-        Ok(Ok(self.controller.still_led(broker)))
+        self.handle_event(Event::ControlledShutdown(broker)).await?;
+        Ok(Ok(self.controller.movable_leaderships(broker)))
     }
 
     /// A leader wants other replicas in sync.
@@ -222,8 +224,8 @@ impl<W: BrokerTransport> ActiveController<W> {
             return Ok(Err(code));
         }
         let judged = self
-            .act(ControllerTask::IsrChange, |controller, out| {
-                controller.isr_proposed(leader, &proposals, out)
+            .run_task(ControllerTask::IsrChange, |controller, out| {
+                controller.on_isr_proposed(leader, &proposals, out)
             })
             .await?;
         let judged = proposals.iter().zip(judged);
@@ -244,14 +246,14 @@ impl<W: BrokerTransport> ActiveController<W> {
         let task = ControllerTask::AlterPartitionReassignment;
         let targets = requests.iter().map(|(tp, target)| match target {
             Some(target) => target.clone(),
-            None => self.controller.origin_of(tp).unwrap_or_default(),
+            None => self.controller.original_replicas(tp).unwrap_or_default(),
         });
         let targets: Vec<Vec<i32>> = targets.collect();
         let mut begun = self
-            .act(task, |controller, out| controller.reassign(requests, out))
+            .run_task(task, |controller, out| controller.reassign(requests, out))
             .await?;
         for (((tp, _), target), result) in requests.iter().zip(&targets).zip(&mut begun) {
-            if result.is_ok() && !self.controller.goes_to(tp, target) {
+            if result.is_ok() && !self.controller.has_target(tp, target) {
                 let why = "ZooKeeper has not taken it: the controller's log says why.".to_owned();
                 *result = Err((ErrorCode::UNKNOWN_SERVER_ERROR, Some(why)));
             }
@@ -267,14 +269,14 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// An operator wants leaders elected: each partition's, or why it has no other one.
-    pub async fn elect(
+    pub async fn elect_leaders(
         &mut self,
         partitions: &[TopicPartition],
         kind: Election,
     ) -> Result<Vec<Result<i32, Refusal>>, Lost> {
         let mut elected = self
-            .act(ControllerTask::ManualLeaderBalance, |controller, out| {
-                let elected = controller.elect(partitions, kind, out);
+            .run_task(ControllerTask::ManualLeaderBalance, |controller, out| {
+                let elected = controller.elect_leaders(partitions, kind, out);
                 controller.end_event(out);
                 elected
             })
@@ -290,7 +292,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// A block of producer ids for a broker.
-    pub(crate) async fn producer_ids(
+    pub(crate) async fn allocate_producer_ids(
         &self,
         broker: i32,
         broker_epoch: i64,
@@ -303,8 +305,8 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// Carries out effects, and records the changes in the history, also those before a failure.
-    async fn carry_out(&mut self, effects: Vec<Effect>) -> Result<(), Lost> {
-        let done = self.carry_out_all(effects).await;
+    async fn apply_and_record(&mut self, effects: Vec<Effect>) -> Result<(), Lost> {
+        let done = self.apply_effects(effects).await;
         let events = self.controller.changes.take_events();
         events.into_iter().for_each(history::record);
         done
@@ -312,13 +314,13 @@ impl<W: BrokerTransport> ActiveController<W> {
 
     /// Carries out effects in order, but writes together after all others; their results are an event, whose effects
     /// come after.
-    async fn carry_out_all(&mut self, mut effects: Vec<Effect>) -> Result<(), Lost> {
+    async fn apply_effects(&mut self, mut effects: Vec<Effect>) -> Result<(), Lost> {
         while !effects.is_empty() {
             let (mut writes, mut events) = (Vec::new(), Vec::new());
             for effect in std::mem::take(&mut effects) {
                 match effect {
                     Effect::Write(write) => writes.push(write),
-                    other => events.extend(self.carry_out_one(other).await?),
+                    other => events.extend(self.apply_effect(other).await?),
                 }
             }
             if !writes.is_empty() {
@@ -331,7 +333,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(())
     }
 
-    async fn carry_out_one(&mut self, effect: Effect) -> Result<Vec<Event>, Lost> {
+    async fn apply_effect(&mut self, effect: Effect) -> Result<Vec<Event>, Lost> {
         match effect {
             Effect::Send(id, request) => {
                 if self.transport.send(id, request) == Some(false) {
@@ -358,7 +360,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// Brokers before 2.7 change the ISR themselves and leave a notification here.
-    async fn isr_changes(&mut self) -> Result<(), Lost> {
+    async fn process_isr_changes(&mut self) -> Result<(), Lost> {
         let mut changed = BTreeSet::new();
         let names = children(&self.writer.client, paths::ISR_CHANGES, true).await?;
         for name in &names {
@@ -375,11 +377,11 @@ impl<W: BrokerTransport> ActiveController<W> {
             return Ok(());
         }
         let states = read_states(&self.writer.client, changed.into_iter().collect()).await?;
-        self.on(Event::States(states)).await
+        self.handle_event(Event::States(states)).await
     }
 
     /// Brokers that have lost a log directory leave a notification.
-    async fn log_dir_events(&mut self) -> Result<(), Lost> {
+    async fn process_log_dir_events(&mut self) -> Result<(), Lost> {
         let mut brokers = BTreeSet::new();
         for name in children(&self.writer.client, paths::LOG_DIR_EVENTS, true).await? {
             let path = format!("{}/{name}", paths::LOG_DIR_EVENTS);
@@ -398,7 +400,7 @@ impl<W: BrokerTransport> ActiveController<W> {
             "[Controller id={}] Handling log directory failure for brokers {brokers:?}",
             self.writer.id
         );
-        self.on(Event::LogDirFailures(brokers)).await
+        self.handle_event(Event::LogDirFailures(brokers)).await
     }
 }
 

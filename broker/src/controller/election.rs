@@ -12,7 +12,7 @@ pub(super) const RECOVERING: i8 = 1;
 
 /// The first state of a new partition: the first live replica leads, and all live ones are in sync, as there is nothing
 /// that they could lack.
-pub(super) fn first(
+pub(super) fn initial_leader_and_isr(
     replicas: &[i32],
     controller_epoch: i32,
     live: impl Fn(i32) -> bool,
@@ -30,16 +30,15 @@ pub(super) fn first(
 
 /// A new leader for a partition whose leader is gone: the first assigned live replica in the ISR,
 /// or, where the topic allows losing data, any live one.
-pub(super) fn offline(
+pub(super) fn elect_for_offline(
     replicas: &[i32],
     state: &LeaderAndIsr,
     live: impl Fn(i32) -> bool,
     unclean: bool,
 ) -> Option<(i32, Vec<i32>)> {
-    let clean = replicas
-        .iter()
-        .copied()
-        .find(|id| live(*id) && (state.isr.contains(id) || mutants::is(Mutant::LeadOutsideIsr)));
+    let clean = replicas.iter().copied().find(|id| {
+        live(*id) && (state.isr.contains(id) || mutants::is_active(Mutant::LeadOutsideIsr))
+    });
     if let Some(leader) = clean {
         let isr = state.isr.iter().copied().filter(|id| live(*id)).collect();
         return Some((leader, isr));
@@ -53,7 +52,7 @@ pub(super) fn offline(
 }
 
 /// The preferred replica, if it is live and in sync.
-pub(super) fn preferred(
+pub(super) fn elect_preferred(
     replicas: &[i32],
     state: &LeaderAndIsr,
     live: impl Fn(i32) -> bool,
@@ -63,7 +62,7 @@ pub(super) fn preferred(
 }
 
 /// Another replica in sync, when the leader wants to stop.
-pub(super) fn controlled_shutdown(
+pub(super) fn elect_for_shutdown(
     replicas: &[i32],
     state: &LeaderAndIsr,
     live: impl Fn(i32) -> bool,
@@ -95,25 +94,28 @@ mod tests {
     fn leaders_come_from_the_isr_in_the_order_of_the_assignment() {
         let live = |id: i32| id != 1;
         assert_eq!(
-            first(&[1, 2, 3], 9, live).map(|s| (s.leader, s.isr)),
+            initial_leader_and_isr(&[1, 2, 3], 9, live).map(|s| (s.leader, s.isr)),
             Some((2, vec![2, 3]))
         );
         assert_eq!(
-            offline(&[1, 2, 3], &state(1, &[1, 3]), live, false),
+            elect_for_offline(&[1, 2, 3], &state(1, &[1, 3]), live, false),
             Some((3, vec![3]))
         );
-        assert_eq!(offline(&[1, 2], &state(1, &[1]), live, false), None);
         assert_eq!(
-            offline(&[1, 2], &state(1, &[1]), live, true),
+            elect_for_offline(&[1, 2], &state(1, &[1]), live, false),
+            None
+        );
+        assert_eq!(
+            elect_for_offline(&[1, 2], &state(1, &[1]), live, true),
             Some((2, vec![2]))
         );
         assert_eq!(
-            preferred(&[2, 3], &state(3, &[3, 2]), live),
+            elect_preferred(&[2, 3], &state(3, &[3, 2]), live),
             Some((2, vec![3, 2]))
         );
-        assert_eq!(preferred(&[1, 3], &state(3, &[3, 1]), live), None);
+        assert_eq!(elect_preferred(&[1, 3], &state(3, &[3, 1]), live), None);
         assert_eq!(
-            controlled_shutdown(&[1, 2], &state(1, &[1, 2]), live),
+            elect_for_shutdown(&[1, 2], &state(1, &[1, 2]), live),
             Some((2, vec![2]))
         );
     }

@@ -21,7 +21,7 @@ pub enum Election {
     Unclean,
 }
 
-pub(super) fn named(partitions: &[(String, i32)]) -> Vec<TopicPartition> {
+pub(super) fn to_topic_partitions(partitions: &[(String, i32)]) -> Vec<TopicPartition> {
     let all = partitions.iter();
     all.map(|(topic, index)| TopicPartition::new(topic, *index))
         .collect()
@@ -29,7 +29,7 @@ pub(super) fn named(partitions: &[(String, i32)]) -> Vec<TopicPartition> {
 
 impl Controller {
     /// The leaders that the partitions get, or why none is elected.
-    pub(super) fn elect(
+    pub(super) fn elect_leaders(
         &mut self,
         partitions: &[TopicPartition],
         kind: Election,
@@ -37,7 +37,7 @@ impl Controller {
     ) -> Vec<Result<i32, Refusal>> {
         let mut results = Vec::new();
         for tp in partitions {
-            let chosen = self.choose(tp, kind);
+            let chosen = self.choose_leader(tp, kind);
             if let Ok((leader, isr)) = &chosen {
                 let write = self.next_state(tp, *leader, isr.clone());
                 self.write_state(tp, write, out);
@@ -47,7 +47,11 @@ impl Controller {
         results
     }
 
-    fn choose(&self, tp: &TopicPartition, kind: Election) -> Result<(i32, Vec<i32>), Refusal> {
+    fn choose_leader(
+        &self,
+        tp: &TopicPartition,
+        kind: Election,
+    ) -> Result<(i32, Vec<i32>), Refusal> {
         let refuse = |code, why: &str| Err((code, Some(why.to_owned())));
         let Some(partition) = self.context.partition(tp) else {
             let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -71,8 +75,8 @@ impl Controller {
         let chosen = now
             .filter(|_| !partition.writing)
             .and_then(|now| match kind {
-                Election::Preferred => election::preferred(replicas, now, live),
-                Election::Unclean => election::offline(replicas, now, live, true),
+                Election::Preferred => election::elect_preferred(replicas, now, live),
+                Election::Unclean => election::elect_for_offline(replicas, now, live, true),
             });
         let (code, strategy) = match kind {
             Election::Preferred => (
@@ -99,26 +103,26 @@ impl Controller {
 
     /// Elects leaders for partitions without one, after a change of what topics allow: a leader
     /// outside the ISR.
-    pub(super) fn elect_where_nobody_leads(&mut self, out: &mut Vec<Effect>) {
-        let all = self.context.all();
+    pub(super) fn elect_for_leaderless(&mut self, out: &mut Vec<Effect>) {
+        let all = self.context.all_partitions();
         let idle = all.filter(|(_, partition)| !self.context.is_led(partition));
         let idle: Vec<TopicPartition> = idle.map(|(tp, _)| tp).collect();
         for tp in idle {
-            self.evaluate(&tp, out);
+            self.reconcile_partition(&tp, out);
         }
     }
 
     /// Brokers that lost more of their preferred partitions than is allowed get them back.
     pub(super) fn balance_leaders(&mut self, out: &mut Vec<Effect>) {
         let mut by_broker: BTreeMap<i32, (usize, Vec<TopicPartition>)> = BTreeMap::new();
-        for (tp, partition) in self.context.all() {
+        for (tp, partition) in self.context.all_partitions() {
             let Some(preferred) = partition.assignment.replicas.first() else {
                 continue;
             };
             let (total, elsewhere) = by_broker.entry(*preferred).or_default();
             *total += 1;
             let leader = partition.leadership.as_ref().map(|now| now.state.leader);
-            let moves = partition.written().is_being_reassigned();
+            let moves = partition.stored_assignment().is_being_reassigned();
             if !moves && leader.is_some_and(|leader| leader != *preferred) {
                 elsewhere.push(tp);
             }
@@ -127,7 +131,7 @@ impl Controller {
             let imbalanced = elsewhere.len() * 100 > total * self.rules.imbalance_percentage;
             if imbalanced && self.context.is_live(broker) {
                 self.changes.is_balancing = true;
-                self.elect(&elsewhere, Election::Preferred, out);
+                self.elect_leaders(&elsewhere, Election::Preferred, out);
                 self.changes.is_balancing = false;
             }
         }

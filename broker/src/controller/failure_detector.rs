@@ -34,7 +34,7 @@ pub struct FailureDetector {
 
 impl FailureDetector {
     /// Takes in a try; returns true once, when it shows that the process has died.
-    pub fn tried(&mut self, tried: Tried, now_ms: u64) -> bool {
+    pub fn record_attempt(&mut self, tried: Tried, now_ms: u64) -> bool {
         match tried {
             Tried::Connected => {
                 *self = Self {
@@ -43,7 +43,7 @@ impl FailureDetector {
                 };
                 return false;
             }
-            Tried::Failed if !mutants::is(Mutant::SilenceIsDeath) => {
+            Tried::Failed if !mutants::is_active(Mutant::SilenceIsDeath) => {
                 self.refusals = 0;
                 return false;
             }
@@ -81,7 +81,7 @@ mod tests {
         let (mut detector, mut now) = (FailureDetector::default(), 0);
         for (tried, took) in tries {
             now += took;
-            if detector.tried(*tried, now) {
+            if detector.record_attempt(*tried, now) {
                 return Some(now);
             }
             now += detector.pause_ms();
@@ -133,18 +133,18 @@ mod tests {
     fn this_process_may_stall_meanwhile() {
         // one refusal, a pause of a minute, another one: that is no row
         let mut detector = FailureDetector::default();
-        detector.tried(Tried::Connected, 0);
-        assert!(!detector.tried(Tried::Refused, 1));
-        assert!(!detector.tried(Tried::Refused, 60_000));
-        detector.tried(Tried::Connected, 60_001);
-        assert!(!detector.tried(Tried::Refused, 60_002));
+        detector.record_attempt(Tried::Connected, 0);
+        assert!(!detector.record_attempt(Tried::Refused, 1));
+        assert!(!detector.record_attempt(Tried::Refused, 60_000));
+        detector.record_attempt(Tried::Connected, 60_001);
+        assert!(!detector.record_attempt(Tried::Refused, 60_002));
     }
 
     #[test]
     fn a_death_is_reported_once() {
         let mut detector = FailureDetector::default();
-        detector.tried(Tried::Connected, 0);
-        let reported = (1..100).filter(|n| detector.tried(Tried::Refused, n * 100));
+        detector.record_attempt(Tried::Connected, 0);
+        let reported = (1..100).filter(|n| detector.record_attempt(Tried::Refused, n * 100));
         assert_eq!(reported.count(), 1);
     }
 }

@@ -22,7 +22,7 @@ enum Verdict<'a> {
 
 impl Controller {
     /// Writes what may be written; the answer to the leader is known when that is done.
-    pub(super) fn isr_proposed(
+    pub(super) fn on_isr_proposed(
         &mut self,
         leader: i32,
         proposals: &[SubmittedIsrChange],
@@ -31,10 +31,12 @@ impl Controller {
         let mut judged = Vec::new();
         for proposal in proposals {
             let tp = &proposal.tp;
-            let verdict = self.judge(leader, proposal).map(|verdict| match verdict {
-                Verdict::Due(write) => Some(write),
-                Verdict::Holds(_) => None,
-            });
+            let verdict = self
+                .validate_isr_change(leader, proposal)
+                .map(|verdict| match verdict {
+                    Verdict::Due(write) => Some(write),
+                    Verdict::Holds(_) => None,
+                });
             match &verdict {
                 Ok(write) => self.write_state(tp, write.clone(), out),
                 Err(code) => info!(
@@ -56,7 +58,7 @@ impl Controller {
         judged: Judged,
     ) -> Result<(LeaderAndIsr, i32), ErrorCode> {
         judged?;
-        match self.judge(leader, proposal) {
+        match self.validate_isr_change(leader, proposal) {
             Ok(Verdict::Holds(now)) => Ok((now.state.clone(), now.version)),
             // ZooKeeper has refused it
             Ok(Verdict::Due(_)) => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
@@ -66,7 +68,11 @@ impl Controller {
         }
     }
 
-    fn judge(&self, leader: i32, proposal: &SubmittedIsrChange) -> Result<Verdict<'_>, ErrorCode> {
+    fn validate_isr_change(
+        &self,
+        leader: i32,
+        proposal: &SubmittedIsrChange,
+    ) -> Result<Verdict<'_>, ErrorCode> {
         let known = self.context.partition(&proposal.tp);
         let known = known.and_then(|known| Some((known, known.leadership.as_ref()?)));
         let (partition, now) = known.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
@@ -112,7 +118,7 @@ impl Controller {
             *epoch < 0 || broker.is_some_and(|broker| broker.epoch == *epoch)
         };
         let mut with_epochs = state.isr.iter().zip(&proposal.isr_epochs);
-        let stopping = mutants::is(Mutant::LetStoppingJoin);
+        let stopping = mutants::is_active(Mutant::LetStoppingJoin);
         if !(stopping || state.isr.iter().all(may_join)) || !with_epochs.all(is_current) {
             return Err(ErrorCode::INELIGIBLE_REPLICA);
         }

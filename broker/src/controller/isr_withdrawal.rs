@@ -53,7 +53,7 @@ pub type LastEpoch<'a> =
 
 /// The state without this broker, or `None` if no change is needed. The sole member of an ISR stays, unless it has no data
 /// from that time: then the previous members have more. It leads again, but in a new epoch, since it may reuse offsets.
-fn without(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<LeaderAndIsr> {
+fn state_without_broker(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<LeaderAndIsr> {
     let others =
         |isr: &[i32]| -> Vec<i32> { isr.iter().copied().filter(|one| *one != id).collect() };
     let before = now
@@ -83,7 +83,7 @@ fn without(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<LeaderAndIsr>
 
 impl Reason {
     /// Whether the reason applies to this partition's leader, which may be broker `id`.
-    fn concerns(&self, id: i32, (tp, now, _): &State, live: &[String]) -> bool {
+    fn applies_to(&self, id: i32, (tp, now, _): &State, live: &[String]) -> bool {
         let is_live = |other: &i32| *other != id && live.contains(&other.to_string());
         match self {
             Self::MayLackRecords => true,
@@ -118,20 +118,24 @@ pub async fn leave_all_isrs(
         let states = read_states(client, wanted).await?;
         let mut due: Vec<(State, LeaderAndIsr)> = Vec::new();
         let states = states.into_iter();
-        for state in states.filter(|state| reason.concerns(id, state, &live)) {
+        for state in states.filter(|state| reason.applies_to(id, state, &live)) {
             let (tp, now, _) = &state;
             let last_epoch = match now.before {
                 Some(_) if now.isr == [id] => last_epoch(tp.clone()).await,
                 _ => -1,
             };
-            due.extend(without(id, now, last_epoch).map(|next| (state, next)));
+            due.extend(state_without_broker(id, now, last_epoch).map(|next| (state, next)));
         }
         if due.is_empty() || looks > MAX_PROGRESS_CHECKS {
-            report(reason, left, &due);
+            log_withdrawal(reason, left, &due);
             return Ok(None);
         }
         left = left.max(due.len());
-        partitions = Some(due.iter().map(|((tp, ..), _)| named(tp)).collect());
+        partitions = Some(
+            due.iter()
+                .map(|((tp, ..), _)| topic_and_index(tp))
+                .collect(),
+        );
         let is_left_to_the_controller = |now: &LeaderAndIsr| {
             let lives = now.leader != id && live.contains(&now.leader.to_string());
             is_ruled.is_some() && lives && looks < MAX_PROGRESS_CHECKS
@@ -155,10 +159,12 @@ pub async fn leave_all_isrs(
                     let (refused, done): (Vec<_>, Vec<_>) = written
                         .into_iter()
                         .partition(|(_, outcome)| matches!(outcome, WriteResult::Failed(_)));
-                    notify(client, done.iter().map(|(write, _)| write)).await?;
+                    notify_controller(client, done.iter().map(|(write, _)| write)).await?;
                     // what may not be written now may not be written in a moment
-                    let refused: Vec<_> =
-                        refused.iter().filter_map(|(write, _)| of(write)).collect();
+                    let refused: Vec<_> = refused
+                        .iter()
+                        .filter_map(|(write, _)| written_partition(write))
+                        .collect();
                     if let Some(partitions) = &mut partitions {
                         partitions.retain(|partition| !refused.contains(partition));
                     }
@@ -173,7 +179,7 @@ pub async fn leave_all_isrs(
     }
 }
 
-fn report(reason: &Reason, left: usize, due: &[(State, LeaderAndIsr)]) {
+fn log_withdrawal(reason: &Reason, left: usize, due: &[(State, LeaderAndIsr)]) {
     let why = match reason {
         Reason::MayLackRecords => {
             "This machine has lost power or crashed: the logs here may lack records"
@@ -191,14 +197,14 @@ fn report(reason: &Reason, left: usize, due: &[(State, LeaderAndIsr)]) {
     }
 }
 
-fn of(write: &Write) -> Option<(String, i32)> {
+fn written_partition(write: &Write) -> Option<(String, i32)> {
     match write {
-        Write::SetState(tp, ..) => Some(named(tp)),
+        Write::SetState(tp, ..) => Some(topic_and_index(tp)),
         _ => None,
     }
 }
 
-fn named(tp: &TopicPartition) -> (String, i32) {
+fn topic_and_index(tp: &TopicPartition) -> (String, i32) {
     (tp.topic.to_string(), tp.partition)
 }
 
@@ -223,7 +229,10 @@ async fn all_partitions(client: &ZkClient) -> Result<Vec<(String, i32)>, Error> 
 }
 
 /// A controller that lives looks at these states again.
-async fn notify(client: &ZkClient, writes: impl Iterator<Item = &Write>) -> Result<(), Error> {
+async fn notify_controller(
+    client: &ZkClient,
+    writes: impl Iterator<Item = &Write>,
+) -> Result<(), Error> {
     let named = writes.filter_map(|write| match write {
         Write::SetState(tp, ..) => Some((&*tp.topic, tp.partition)),
         _ => None,
@@ -260,7 +269,7 @@ mod tests {
     #[test]
     fn broker_that_may_have_lost_records_yields_to_other_isr_members() {
         let next = |leader, isr: &[i32]| {
-            let next = without(1, &state(leader, isr), 4)?;
+            let next = state_without_broker(1, &state(leader, isr), 4)?;
             assert_eq!((next.leader_epoch, next.controller_epoch), (5, 7));
             Some((next.leader, next.isr))
         };
@@ -280,7 +289,7 @@ mod tests {
         let reason = Reason::Recovers([tp(0)].into());
         let concerns = |partition, isr: &[i32], live: &[&str]| {
             let live: Vec<String> = live.iter().map(ToString::to_string).collect();
-            reason.concerns(1, &(tp(partition), state(1, isr), 0), &live)
+            reason.applies_to(1, &(tp(partition), state(1, isr), 0), &live)
         };
         assert!(concerns(0, &[1, 2], &["2", "3"]));
         assert!(
@@ -300,13 +309,13 @@ mod tests {
             }),
             ..state(1, &[1])
         };
-        let next = without(1, &alone, 3).unwrap();
+        let next = state_without_broker(1, &alone, 3).unwrap();
         assert_eq!((next.leader, next.isr, next.before), (-1, vec![3, 2], None));
         // it has records from that time: the others lack those
-        let next = without(1, &alone, 4).unwrap();
+        let next = state_without_broker(1, &alone, 4).unwrap();
         assert_eq!((next.leader, &next.isr), (-1, &alone.isr));
-        assert_eq!(without(1, &next, 4), None);
+        assert_eq!(state_without_broker(1, &next, 4), None);
         // and the previous members play no part
-        assert_eq!(without(2, &alone, 3), None);
+        assert_eq!(state_without_broker(2, &alone, 3), None);
     }
 }

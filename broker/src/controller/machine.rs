@@ -13,7 +13,7 @@ use super::changes::{Changes, DeletionStep};
 use super::context::{ClusterState, Leadership, Partition};
 use super::deletion::Deletions;
 use super::election::{self, NO_LEADER, RECOVERING};
-use super::elections::{Election, named};
+use super::elections::{Election, to_topic_partitions};
 use super::event::{Effect, Event, Loaded, Write, WriteResult};
 use super::reassignment::Requested;
 use crate::names::TopicPartition;
@@ -56,7 +56,7 @@ pub struct Controller {
 
 impl Controller {
     /// Begins to rule over what is loaded (KafkaController.onControllerFailover).
-    pub fn begin(rules: Rules, loaded: Loaded, out: &mut Vec<Effect>) -> Self {
+    pub fn from_loaded_state(rules: Rules, loaded: Loaded, out: &mut Vec<Effect>) -> Self {
         let mut this = Self {
             rules,
             context: ClusterState::default(),
@@ -78,7 +78,7 @@ impl Controller {
         }
         // brokers first learn who is there, so that they can answer metadata requests
         this.batch
-            .metadata(this.context.brokers.keys().copied(), []);
+            .add_update_metadata(this.context.brokers.keys().copied(), []);
         this.flush(out);
         for (name, assignment, version) in loaded.topics {
             this.adopt_topic(&name, assignment, version);
@@ -90,12 +90,12 @@ impl Controller {
         }
         // nobody is to begin anew with what is being deleted
         this.delete_requested(loaded.deletions, out);
-        let all = this.context.all().map(|(tp, _)| tp);
+        let all = this.context.all_partitions().map(|(tp, _)| tp);
         let all: Vec<_> = all
             .filter(|tp| !this.deletions.contains(&tp.topic))
             .collect();
         for tp in &all {
-            this.announce(tp, false);
+            this.announce_leader(tp, false);
         }
         this.flush(out);
         for tp in &all {
@@ -103,12 +103,12 @@ impl Controller {
             if let Some(partition) = this.context.partition_mut(tp) {
                 partition.unsent = partition.assignment.is_being_reassigned();
             }
-            this.evaluate(tp, out);
+            this.reconcile_partition(tp, out);
         }
         if let Some(partitions) = loaded.preferred_election {
-            this.preferred_election_requested(&partitions, out);
+            this.on_preferred_election(&partitions, out);
         }
-        this.reassignment_requested(loaded.reassignments);
+        this.on_reassignment_request(loaded.reassignments);
         this.grow_internal_topics();
         this.end_event(out);
         this
@@ -121,31 +121,33 @@ impl Controller {
     /// Takes one event.
     pub fn on_event(&mut self, event: Event, out: &mut Vec<Effect>) {
         match event {
-            Event::Brokers(brokers) => self.brokers_changed(brokers, out),
-            Event::TopicNames(names) => self.topic_names(&names, out),
+            Event::Brokers(brokers) => self.on_brokers_changed(brokers, out),
+            Event::TopicNames(names) => self.on_topic_names(&names, out),
             Event::Topic(name, Some((assignment, version))) => {
-                self.topic_changed(&name, assignment, version, out)
+                self.on_topic_changed(&name, assignment, version, out)
             }
-            Event::Topic(name, None) => self.topic_gone(&name),
+            Event::Topic(name, None) => self.on_topic_removed(&name),
             Event::Deletions(names) => self.delete_requested(names, out),
             Event::PreferredElection(partitions) => {
-                self.preferred_election_requested(&partitions, out);
+                self.on_preferred_election(&partitions, out);
             }
-            Event::Reassignments(wanted) => self.reassignment_requested(wanted),
-            Event::States(states) => self.states_changed(states, out),
+            Event::Reassignments(wanted) => self.on_reassignment_request(wanted),
+            Event::States(states) => self.on_states_changed(states, out),
             Event::Written(writes) => {
                 for (write, outcome) in writes {
-                    self.written(write, outcome, out);
+                    self.on_write_result(write, outcome, out);
                 }
             }
-            Event::Stopped { broker, results } => self.replicas_stopped(broker, results, out),
+            Event::Stopped { broker, results } => self.on_replicas_stopped(broker, results, out),
             Event::ControlledShutdown(broker) => self.controlled_shutdown(broker, out),
-            Event::Died(id, epoch) => self.broker_died(id, epoch, out),
-            Event::Reached(id, epoch) => self.broker_reached(id, epoch, out),
-            Event::TopicConfigs => self.elect_where_nobody_leads(out),
-            Event::Behind(id) => self.broker_behind(id, out),
-            Event::LogDirFailures(brokers) => self.ask_for_replicas(&brokers),
-            Event::Assigned { broker, results } => self.replicas_assigned(broker, results, out),
+            Event::Died(id, epoch) => self.on_broker_died(id, epoch, out),
+            Event::Reached(id, epoch) => self.on_broker_reached(id, epoch, out),
+            Event::TopicConfigs => self.elect_for_leaderless(out),
+            Event::Behind(id) => self.resend_state_to(id, out),
+            Event::LogDirFailures(brokers) => self.query_replica_states(&brokers),
+            Event::Assigned { broker, results } => {
+                self.on_leader_and_isr_response(broker, results, out)
+            }
             Event::BalanceLeaders => self.balance_leaders(out),
         }
         self.end_event(out);
@@ -153,12 +155,8 @@ impl Controller {
 
     /// Starts the elections that a tool requested in /admin/preferred_replica_election, and deletes the znode:
     /// the next tool writes there, too.
-    fn preferred_election_requested(
-        &mut self,
-        partitions: &[(String, i32)],
-        out: &mut Vec<Effect>,
-    ) {
-        self.elect(&named(partitions), Election::Preferred, out);
+    fn on_preferred_election(&mut self, partitions: &[(String, i32)], out: &mut Vec<Effect>) {
+        self.elect_leaders(&to_topic_partitions(partitions), Election::Preferred, out);
         out.push(Effect::Write(Write::DeletePreferredElection));
     }
 
@@ -203,7 +201,7 @@ impl Controller {
         std::mem::take(&mut self.unclean_elections)
     }
 
-    fn topic_names(&mut self, names: &BTreeSet<String>, out: &mut Vec<Effect>) {
+    fn on_topic_names(&mut self, names: &BTreeSet<String>, out: &mut Vec<Effect>) {
         let new: Vec<_> = names
             .iter()
             .filter(|name| !self.context.topics.contains_key(name.as_str()))
@@ -217,7 +215,7 @@ impl Controller {
             .cloned()
             .collect();
         for name in gone {
-            self.topic_gone(&name);
+            self.on_topic_removed(&name);
         }
         if !new.is_empty() {
             out.push(Effect::ReadTopics(new));
@@ -225,12 +223,12 @@ impl Controller {
     }
 
     /// Somebody removed the znode by hand, or it is what our own deletion has done.
-    fn topic_gone(&mut self, name: &str) {
+    fn on_topic_removed(&mut self, name: &str) {
         self.context.topics.remove(name);
         self.deletions.forget(name);
     }
 
-    fn topic_changed(
+    fn on_topic_changed(
         &mut self,
         name: &str,
         assignment: TopicAssignment,
@@ -249,7 +247,7 @@ impl Controller {
         }
         let new = self.adopt_topic(name, assignment, version);
         for tp in new {
-            self.evaluate(&tp, out);
+            self.reconcile_partition(&tp, out);
         }
     }
 
@@ -288,7 +286,7 @@ impl Controller {
     }
 
     /// Decides what is due for one partition: its first leader, another one, a smaller ISR.
-    pub(super) fn evaluate(&mut self, tp: &TopicPartition, out: &mut Vec<Effect>) {
+    pub(super) fn reconcile_partition(&mut self, tp: &TopicPartition, out: &mut Vec<Effect>) {
         let idle = self.context.partition(tp).is_some_and(|p| !p.writing);
         if self.deletions.contains(&tp.topic) || !idle {
             return;
@@ -300,11 +298,15 @@ impl Controller {
         let write = match &partition.leadership {
             None => {
                 let live = |id| self.context.is_online(id, partition);
-                let first = election::first(&partition.assignment.replicas, self.rules.epoch, live);
+                let first = election::initial_leader_and_isr(
+                    &partition.assignment.replicas,
+                    self.rules.epoch,
+                    live,
+                );
                 first.map(|state| Write::CreateState(tp.clone(), state))
             }
             Some(leadership) => self
-                .desired(tp, partition, &leadership.state)
+                .desired_leader_and_isr(tp, partition, &leadership.state)
                 .and_then(|(leader, isr)| self.next_state(tp, leader, isr)),
         };
         self.write_state(tp, write, out);
@@ -345,7 +347,7 @@ impl Controller {
             return None;
         }
         let is_clean = leader == NO_LEADER || now.state.isr.contains(&leader);
-        let before = self.before(partition, &now.state, &isr);
+        let before = self.previous_isr(partition, &now.state, &isr);
         let state = LeaderAndIsr {
             leader,
             leader_epoch: now.state.leader_epoch + 1,
@@ -363,7 +365,12 @@ impl Controller {
 
     /// The ISR before a change that leaves one broker alone, as that broker may already be dead. If its machine has
     /// lost power, the others have more.
-    fn before(&self, partition: &Partition, now: &LeaderAndIsr, isr: &[i32]) -> Option<IsrBefore> {
+    fn previous_isr(
+        &self,
+        partition: &Partition,
+        now: &LeaderAndIsr,
+        isr: &[i32],
+    ) -> Option<IsrBefore> {
         if isr == now.isr {
             return now.before.clone();
         }
@@ -377,7 +384,7 @@ impl Controller {
     }
 
     /// Leader and ISR as they should be.
-    fn desired(
+    fn desired_leader_and_isr(
         &self,
         tp: &TopicPartition,
         partition: &Partition,
@@ -387,14 +394,14 @@ impl Controller {
         let replicas = &partition.assignment.replicas;
         if !self.context.is_led(partition) {
             let unclean = (self.rules.unclean)(&tp.topic);
-            return election::offline(replicas, state, live, unclean).or_else(|| {
+            return election::elect_for_offline(replicas, state, live, unclean).or_else(|| {
                 // all of the ISR had what was committed: whoever of them comes back first may lead (Java keeps one)
                 (state.leader != NO_LEADER).then(|| (NO_LEADER, state.isr.clone()))
             });
         }
         let leaves = !replicas.contains(&state.leader);
         if !live(state.leader) && (leaves || replicas.len() > 1) {
-            let moved = election::controlled_shutdown(replicas, state, live);
+            let moved = election::elect_for_shutdown(replicas, state, live);
             // one that has no replica any more leads on until another one is in sync
             if moved.is_some() || leaves {
                 return moved;
@@ -410,7 +417,7 @@ impl Controller {
     }
 
     /// The partition's brokers learn its leader.
-    pub(super) fn announce(&mut self, tp: &TopicPartition, is_new: bool) {
+    pub(super) fn announce_leader(&mut self, tp: &TopicPartition, is_new: bool) {
         let Some(partition) = self.context.partition(tp) else {
             return;
         };
@@ -421,40 +428,40 @@ impl Controller {
             replicas, adding, ..
         } = partition.assignment.clone();
         self.batch
-            .leader_and_isr(&replicas, tp, is_new, &self.context);
+            .add_leader_and_isr(&replicas, tp, is_new, &self.context);
         if partition.unsent {
             for broker in adding {
-                self.batch.assign(broker, tp, true);
+                self.batch.add_leader_and_isr_for(broker, tp, true);
             }
         }
     }
 
-    fn written(&mut self, write: Write, outcome: WriteResult, out: &mut Vec<Effect>) {
+    fn on_write_result(&mut self, write: Write, outcome: WriteResult, out: &mut Vec<Effect>) {
         if let Write::SetState(tp, wanted, _) = &write {
             // A write whose answer was lost finds its own state.
             let is_found = matches!(&outcome, WriteResult::State(found, _) if found == wanted);
             let is_done = matches!(outcome, WriteResult::Done(_));
-            self.changes.written(tp, is_done || is_found);
+            self.changes.finish_write(tp, is_done || is_found);
         }
         match (write, outcome) {
             (Write::CreateState(tp, state), WriteResult::Done(version)) => {
-                self.lead(&tp, state, version, true, out);
+                self.apply_leadership(&tp, state, version, true, out);
             }
             (Write::SetState(tp, state, _), WriteResult::Done(version)) => {
                 let before = self.context.partition(&tp);
                 let before = before.and_then(|partition| partition.leadership.as_ref());
                 let in_sync = before.is_some_and(|now| now.state.isr.contains(&state.leader));
                 self.unclean_elections += u64::from(state.leader != NO_LEADER && !in_sync);
-                self.lead(&tp, state, version, false, out);
+                self.apply_leadership(&tp, state, version, false, out);
             }
             (
                 Write::CreateState(tp, _) | Write::SetState(tp, ..),
                 WriteResult::State(state, version),
             ) => {
-                self.lead(&tp, state, version, false, out);
+                self.apply_leadership(&tp, state, version, false, out);
                 // who has come meanwhile was not sent it, and an ISR that the leader has changed itself has no new epoch
                 if !self.is_writing(&tp) {
-                    self.announce(&tp, false);
+                    self.announce_leader(&tp, false);
                 }
             }
             (Write::CreateState(tp, _) | Write::SetState(tp, ..), _) => {
@@ -462,31 +469,31 @@ impl Controller {
                     partition.writing = false;
                 }
                 // those who have come meanwhile were not sent it
-                self.announce(&tp, false);
+                self.announce_leader(&tp, false);
             }
             (Write::SetTopic(name, znode, _), WriteResult::Done(version)) => {
-                self.topic_written(&name, znode, version, out);
+                self.on_topic_written(&name, znode, version, out);
             }
             (Write::SetTopic(name, znode, _), WriteResult::Topic(Some((assignment, version)))) => {
-                self.topic_changed(&name, assignment, version, out);
+                self.on_topic_changed(&name, assignment, version, out);
                 self.write_topic_again(&name, znode);
             }
-            (Write::SetTopic(name, ..), WriteResult::Topic(None)) => self.topic_gone(&name),
+            (Write::SetTopic(name, ..), WriteResult::Topic(None)) => self.on_topic_removed(&name),
             (Write::DeleteTopic(name), WriteResult::Done(_) | WriteResult::Topic(None)) => {
-                self.changes.deletion(&name, DeletionStep::Done);
-                self.topic_gone(&name);
+                self.changes.record_deletion_step(&name, DeletionStep::Done);
+                self.on_topic_removed(&name);
             }
             // the request to delete it has gone: it begins anew
             (Write::DeleteTopic(name), WriteResult::Topic(Some((assignment, version)))) => {
-                self.topic_gone(&name);
-                self.topic_changed(&name, assignment, version, out);
+                self.on_topic_removed(&name);
+                self.on_topic_changed(&name, assignment, version, out);
             }
             (Write::DeleteTopic(name), _) => self.deletions.retry_later(&name),
             _ => {}
         }
     }
 
-    fn lead(
+    fn apply_leadership(
         &mut self,
         tp: &TopicPartition,
         state: LeaderAndIsr,
@@ -505,18 +512,18 @@ impl Controller {
         partition.leadership = Some(Leadership { state, version });
         if leads_on {
             let all = self.context.brokers.keys().copied();
-            self.batch.metadata(all, [tp.clone()]);
+            self.batch.add_update_metadata(all, [tp.clone()]);
         } else {
-            self.announce(tp, is_new);
+            self.announce_leader(tp, is_new);
             if is_led {
-                self.replicas_sent(tp);
+                self.on_replicas_sent(tp);
             }
         }
-        self.evaluate(tp, out);
+        self.reconcile_partition(tp, out);
     }
 
     /// Leaders themselves may change the ISR in ZooKeeper (brokers before 2.7).
-    fn states_changed(
+    fn on_states_changed(
         &mut self,
         states: Vec<(TopicPartition, LeaderAndIsr, i32)>,
         out: &mut Vec<Effect>,
@@ -526,7 +533,7 @@ impl Controller {
             let is_new = known
                 .is_some_and(|known| known.as_ref().is_none_or(|known| known.version < version));
             if is_new {
-                self.lead(&tp, state, version, false, out);
+                self.apply_leadership(&tp, state, version, false, out);
             }
         }
     }

@@ -52,17 +52,18 @@ impl Neighbours {
 
     /// Whether most brokers get no answer from that one's machine, this broker among them, and none gets one. A cluster of
     /// two cannot tell a dark machine from a broken cable.
-    pub(crate) async fn miss(&self, id: i32) -> bool {
+    pub(crate) async fn is_unreachable_for_most(&self, id: i32) -> bool {
         let others = self.lock().clone();
         let others = others.into_iter().filter(|(of, _)| *of != id);
-        let asked =
-            others.map(|(_, (host, port))| second_opinion::ask(host, port, id, self.security()));
+        let asked = others.map(|(_, (host, port))| {
+            second_opinion::ask_reachability(host, port, id, self.security())
+        });
         let opinions = join_bounded(asked.collect()).await;
         is_missed(&opinions)
     }
 
     /// Whether any broker but this one accepts a connection, or there is no other.
-    pub(crate) async fn answer_beside(&self, id: i32) -> bool {
+    pub(crate) async fn is_any_other_reachable(&self, id: i32) -> bool {
         let others = self.lock().clone();
         let others: Vec<_> = others.into_iter().filter(|(of, _)| *of != id).collect();
         for (_, (host, port)) in &others {
@@ -110,12 +111,15 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         neighbours.add(1, "127.0.0.1", port);
-        assert!(neighbours.answer_beside(1).await, "there is no other");
+        assert!(
+            neighbours.is_any_other_reachable(1).await,
+            "there is no other"
+        );
         neighbours.add(2, "127.0.0.1", port);
-        assert!(neighbours.answer_beside(1).await);
+        assert!(neighbours.is_any_other_reachable(1).await);
         drop(listener);
-        assert!(!neighbours.answer_beside(1).await);
+        assert!(!neighbours.is_any_other_reachable(1).await);
         neighbours.remove(2);
-        assert!(neighbours.answer_beside(1).await);
+        assert!(neighbours.is_any_other_reachable(1).await);
     }
 }

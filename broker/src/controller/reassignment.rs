@@ -31,7 +31,7 @@ pub type Refusal = (ErrorCode, Option<String>);
 
 impl Partition {
     /// The assignment in the topic's znode.
-    pub(super) fn written(&self) -> &Assignment {
+    pub(super) fn stored_assignment(&self) -> &Assignment {
         self.former.as_ref().unwrap_or(&self.assignment)
     }
 }
@@ -59,18 +59,23 @@ impl Controller {
     }
 
     /// The replicas that a partition has where no reassignment is in the way.
-    pub(super) fn origin_of(&self, tp: &TopicPartition) -> Option<Vec<i32>> {
-        Some(self.context.partition(tp)?.written().original_replicas())
+    pub(super) fn original_replicas(&self, tp: &TopicPartition) -> Option<Vec<i32>> {
+        Some(
+            self.context
+                .partition(tp)?
+                .stored_assignment()
+                .original_replicas(),
+        )
     }
 
     /// Whether a partition has these replicas or gets them. One that has gone meanwhile is no failure.
-    pub(super) fn goes_to(&self, tp: &TopicPartition, target: &[i32]) -> bool {
-        let written = self.context.partition(tp).map(Partition::written);
+    pub(super) fn has_target(&self, tp: &TopicPartition, target: &[i32]) -> bool {
+        let written = self.context.partition(tp).map(Partition::stored_assignment);
         written.is_none_or(|now| now.target_replicas() == target)
     }
 
     /// Starts the reassignments that a tool requested in /admin/reassign_partitions.
-    pub(super) fn reassignment_requested(&mut self, wanted: Reassignments) {
+    pub(super) fn on_reassignment_request(&mut self, wanted: Reassignments) {
         let is_there = wanted.is_some();
         let (wanted, version) = wanted.unwrap_or_default();
         let known = std::mem::take(&mut self.requested.partitions);
@@ -107,7 +112,7 @@ impl Controller {
             (ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, Some(why))
         };
         let now = match (known, target) {
-            (Some(partition), _) => partition.written(),
+            (Some(partition), _) => partition.stored_assignment(),
             (None, Some(_)) => return Err(missing()),
             (None, None) => return Err(idle()),
         };
@@ -133,7 +138,7 @@ impl Controller {
         wanted: Option<&[TopicPartition]>,
     ) -> Vec<(TopicPartition, Assignment)> {
         let under_way = |(tp, partition): (TopicPartition, &Partition)| {
-            let written = partition.written();
+            let written = partition.stored_assignment();
             let counts = written.is_being_reassigned();
             counts.then(|| (tp, written.clone()))
         };
@@ -146,12 +151,16 @@ impl Controller {
                     .filter_map(under_way)
                     .collect()
             }
-            None => self.context.all().filter_map(under_way).collect(),
+            None => self
+                .context
+                .all_partitions()
+                .filter_map(under_way)
+                .collect(),
         }
     }
 
     /// A topic's znode has what this controller wrote.
-    pub(super) fn topic_written(
+    pub(super) fn on_topic_written(
         &mut self,
         name: &str,
         znode: TopicAssignment,
@@ -176,7 +185,7 @@ impl Controller {
                 topic: key.clone(),
                 partition,
             };
-            self.assignment_written(&tp, assignment, out);
+            self.on_assignment_written(&tp, assignment, out);
         }
     }
 
@@ -199,7 +208,12 @@ impl Controller {
             .extend(changes);
     }
 
-    fn assignment_written(&mut self, tp: &TopicPartition, next: Assignment, out: &mut Vec<Effect>) {
+    fn on_assignment_written(
+        &mut self,
+        tp: &TopicPartition,
+        next: Assignment,
+        out: &mut Vec<Effect>,
+    ) {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
         };
@@ -207,13 +221,13 @@ impl Controller {
             return;
         }
         partition.former = None;
-        partition.replace(next);
-        self.evaluate(tp, out);
+        partition.replace_assignment(next);
+        self.reconcile_partition(tp, out);
         // without a leader there is no new epoch with which brokers would learn of it
         let partition = self.context.partition(tp);
         if partition.is_some_and(|p| p.unsent && !p.writing && p.former.is_none()) {
             let all = self.context.brokers.keys().copied();
-            self.batch.metadata(all, [tp.clone()]);
+            self.batch.add_update_metadata(all, [tp.clone()]);
         }
     }
 
@@ -236,12 +250,12 @@ impl Controller {
             ..Assignment::default()
         };
         partition.former = Some(partition.assignment.clone());
-        partition.replace(next);
+        partition.replace_assignment(next);
     }
 
     /// Brokers learn of a partition's replicas by a new epoch: those that have left are stopped, and the znode gets
     /// the same list.
-    pub(super) fn replicas_sent(&mut self, tp: &TopicPartition) {
+    pub(super) fn on_replicas_sent(&mut self, tp: &TopicPartition) {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
         };
@@ -251,7 +265,7 @@ impl Controller {
             self.rewrites.entry(tp.topic.clone()).or_default();
         }
         for broker in leaving {
-            self.batch.stop(broker, tp, true);
+            self.batch.add_stop_replica(broker, tp, true);
         }
     }
 
@@ -269,7 +283,7 @@ impl Controller {
             }
             let partitions = topic.partitions.iter();
             let mut partitions: BTreeMap<i32, Assignment> = partitions
-                .map(|(index, partition)| (*index, partition.written().clone()))
+                .map(|(index, partition)| (*index, partition.stored_assignment().clone()))
                 .collect();
             partitions.extend(changes);
             let znode = TopicAssignment {
@@ -287,7 +301,7 @@ impl Controller {
         let context = &self.context;
         self.requested.partitions.retain(|tp, _| {
             let partition = context.partition(tp);
-            partition.is_some_and(|p| p.written().is_being_reassigned() || p.unsent)
+            partition.is_some_and(|p| p.stored_assignment().is_being_reassigned() || p.unsent)
         });
         let is_stale = std::mem::take(&mut self.requested.is_stale);
         if is_stale || self.requested.partitions.len() != before {
@@ -311,12 +325,12 @@ impl Controller {
                 continue;
             };
             let few = topic.partitions.iter().filter_map(|(index, partition)| {
-                let now = partition.written();
+                let now = partition.stored_assignment();
                 let can_grow = now.replicas.len() < *factor
                     && !now.is_being_reassigned()
                     && self.context.is_led(partition)
                     && !partition.writing;
-                let all = || spread(&now.replicas, &live, *index, *factor);
+                let all = || extend_replicas(&now.replicas, &live, *index, *factor);
                 can_grow.then(|| (*index, now.reassigned_to(&all())))
             });
             let changes: BTreeMap<i32, Assignment> = few.collect();
@@ -335,7 +349,7 @@ impl Controller {
 }
 
 /// The brokers that have a partition, and others in turn.
-fn spread(own: &[i32], live: &[i32], partition: i32, factor: usize) -> Vec<i32> {
+fn extend_replicas(own: &[i32], live: &[i32], partition: i32, factor: usize) -> Vec<i32> {
     let others: Vec<i32> = live
         .iter()
         .copied()
@@ -348,7 +362,7 @@ fn spread(own: &[i32], live: &[i32], partition: i32, factor: usize) -> Vec<i32> 
 
 impl Partition {
     /// Other replicas from now on; brokers learn of them with the next epoch.
-    fn replace(&mut self, next: Assignment) {
+    fn replace_assignment(&mut self, next: Assignment) {
         let before = std::mem::replace(&mut self.assignment, next);
         self.leaving.extend(before.replicas);
         let stay = &self.assignment.replicas;
@@ -391,7 +405,7 @@ fn check(
             list(target)
         ));
     }
-    let now = context.partition(tp).map(|p| p.written().clone());
+    let now = context.partition(tp).map(|p| p.stored_assignment().clone());
     let adding = now.unwrap_or_default().reassigned_to(target).adding;
     if adding.iter().any(|id| !context.is_live(*id)) {
         let live = context.brokers.keys().copied();

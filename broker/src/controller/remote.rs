@@ -18,7 +18,7 @@ use service_common::silence::DARK_AFTER;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use super::channel::{Item, Timeouts, assigned, removed};
+use super::channel::{Item, Timeouts, deletion_results, leader_and_isr_results};
 use super::failure_detector::{FailureDetector, Tried};
 use super::reachability::Neighbours;
 use super::{ControlRequest, Event};
@@ -79,7 +79,7 @@ impl Dialer {
     }
 
     /// The broker's address is one of the neighbours' from now on.
-    pub(crate) fn among(self, id: i32, neighbours: &Neighbours) -> Self {
+    pub(crate) fn with_neighbours(self, id: i32, neighbours: &Neighbours) -> Self {
         neighbours.add(id, &self.host, self.port);
         self.with_security(neighbours.security())
     }
@@ -90,12 +90,12 @@ impl Dialer {
     }
 
     /// Reports the end of this connection.
-    pub(crate) fn lost(&mut self, connection: &Connection) {
+    pub(crate) fn on_connection_lost(&mut self, connection: &Connection) {
         self.is_silent = connection.was_silent();
     }
 
     fn connect_timeout(&self) -> Duration {
-        let timeout = self.timeouts.for_try_after(self.failed);
+        let timeout = self.timeouts.connect_timeout_after(self.failed);
         match self.is_silent {
             true => timeout.min(PROBE_TIMEOUT * (1 << self.failed.min(8))),
             false => timeout,
@@ -129,7 +129,7 @@ impl Dialer {
             Err(_) => Tried::Failed,
         };
         let now_ms = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let has_died = self.detector.tried(tried, now_ms);
+        let has_died = self.detector.record_attempt(tried, now_ms);
         self.is_silent &= tried == Tried::Failed;
         match connected {
             Ok(connection) => {
@@ -210,7 +210,7 @@ impl Remote {
                     }
                 }
             }
-            self.dialer.lost(&connection);
+            self.dialer.on_connection_lost(&connection);
         }
     }
 
@@ -230,7 +230,7 @@ impl Remote {
                     return connection;
                 }
                 Err((_, Sign::Silent)) if !is_dark => {
-                    is_dark = self.neighbours.miss(id).await;
+                    is_dark = self.neighbours.is_unreachable_for_most(id).await;
                     if is_dark {
                         let _ = events.send(Event::Died(id, epoch)).await;
                     } else if !std::mem::replace(&mut is_unreachable, true) {
@@ -242,7 +242,7 @@ impl Remote {
                 }
                 Err((_, Sign::Dead)) => {
                     died = Some(Instant::now());
-                    if self.neighbours.answer_beside(id).await {
+                    if self.neighbours.is_any_other_reachable(id).await {
                         let _ = events.send(Event::Died(id, epoch)).await;
                     } else {
                         warn!(
@@ -281,8 +281,8 @@ impl Remote {
                 let answer = connection
                     .call_with_version(version, &leader_and_isr_in(version, request))
                     .await?;
-                note::<LeaderAndIsrRequest>(id, answer.error_code);
-                let results = assigned(request, answer);
+                warn_of_refusal::<LeaderAndIsrRequest>(id, answer.error_code);
+                let results = leader_and_isr_results(request, answer);
                 Ok(Some(Event::Assigned {
                     broker: id,
                     results,
@@ -293,7 +293,7 @@ impl Remote {
                 let answer = connection
                     .call_with_version(version, &update_metadata_in(version, request))
                     .await?;
-                note::<UpdateMetadataRequest>(id, answer.error_code);
+                warn_of_refusal::<UpdateMetadataRequest>(id, answer.error_code);
                 Ok(None)
             }
             ControlRequest::StopReplica(request) => {
@@ -301,8 +301,8 @@ impl Remote {
                 let mut results = Vec::new();
                 for part in stop_replica_in(version, request) {
                     let answer = connection.call_with_version(version, &part).await?;
-                    note::<StopReplicaRequest>(id, answer.error_code);
-                    results.extend(removed(&part, answer));
+                    warn_of_refusal::<StopReplicaRequest>(id, answer.error_code);
+                    results.extend(deletion_results(&part, answer));
                 }
                 Ok(Some(Event::Stopped {
                     broker: id,
@@ -313,7 +313,7 @@ impl Remote {
     }
 }
 
-fn note<R: Request>(broker: i32, error: ErrorCode) {
+fn warn_of_refusal<R: Request>(broker: i32, error: ErrorCode) {
     if error != ErrorCode::NONE {
         warn!("broker {broker} refuses {}: {error:?}", R::KEY);
     }

@@ -29,7 +29,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Clients may ask too, and each question takes a socket.
 static DIAL_PERMITS: Semaphore = Semaphore::const_new(16);
 
-fn field(data: impl Into<Bytes>) -> Tags {
+fn opinion_tags(data: impl Into<Bytes>) -> Tags {
     let mut tags = Tags::default();
     let data = data.into();
     tags.insert(TaggedField {
@@ -47,7 +47,12 @@ fn read(tags: &Tags) -> Option<&Bytes> {
 }
 
 /// Whether the broker there reaches the one with this id. `None`: it does not say.
-pub(super) async fn ask(host: String, port: u16, id: i32, security: Security) -> Option<bool> {
+pub(super) async fn ask_reachability(
+    host: String,
+    port: u16,
+    id: i32,
+    security: Security,
+) -> Option<bool> {
     let asked = async {
         let options = Options {
             client_id: Str::from_static("second-opinion"),
@@ -58,7 +63,7 @@ pub(super) async fn ask(host: String, port: u16, id: i32, security: Security) ->
         let request = ApiVersionsRequest {
             client_software_name: Str::from_static("broker"),
             client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-            unknown_tags: field(id.to_be_bytes().to_vec()),
+            unknown_tags: opinion_tags(id.to_be_bytes().to_vec()),
         };
         connection.call_with_version(WITH_TAGS, &request).await
     };
@@ -68,20 +73,20 @@ pub(super) async fn ask(host: String, port: u16, id: i32, security: Security) ->
 }
 
 /// The broker that a request for ApiVersions asks about.
-pub(crate) fn asked_about(request: &ApiVersionsRequest) -> Option<i32> {
+pub(crate) fn queried_broker(request: &ApiVersionsRequest) -> Option<i32> {
     let data = read(&request.unknown_tags)?;
     Some(i32::from_be_bytes(data.as_ref().try_into().ok()?))
 }
 
 /// The fields of the answer: none where this broker cannot say.
-pub(crate) async fn answer(peers: &impl Peers, id: i32) -> Tags {
-    match reaches(peers, id).await {
-        Some(reaches) => field(vec![u8::from(reaches)]),
+pub(crate) async fn answer_query(peers: &impl Peers, id: i32) -> Tags {
+    match probe_broker(peers, id).await {
+        Some(reaches) => opinion_tags(vec![u8::from(reaches)]),
         None => Tags::default(),
     }
 }
 
-async fn reaches(peers: &impl Peers, id: i32) -> Option<bool> {
+async fn probe_broker(peers: &impl Peers, id: i32) -> Option<bool> {
     let _dial = DIAL_PERMITS.try_acquire().ok()?;
     let (host, port) = peers.address_of(id)?;
     let addresses = service_common::resolver::look_up(&host, port).await.ok()?;
@@ -101,11 +106,14 @@ mod tests {
     #[test]
     fn question_is_read_as_it_was_written() {
         let request = |data: Vec<u8>| ApiVersionsRequest {
-            unknown_tags: field(data),
+            unknown_tags: opinion_tags(data),
             ..Default::default()
         };
-        assert_eq!(asked_about(&request(7i32.to_be_bytes().to_vec())), Some(7));
-        assert_eq!(asked_about(&request(vec![7])), None);
-        assert_eq!(asked_about(&ApiVersionsRequest::default()), None);
+        assert_eq!(
+            queried_broker(&request(7i32.to_be_bytes().to_vec())),
+            Some(7)
+        );
+        assert_eq!(queried_broker(&request(vec![7])), None);
+        assert_eq!(queried_broker(&ApiVersionsRequest::default()), None);
     }
 }

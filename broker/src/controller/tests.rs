@@ -89,7 +89,7 @@ impl World {
             ..Loaded::default()
         };
         let mut out = Vec::new();
-        let controller = Controller::begin(rules(1), loaded, &mut out);
+        let controller = Controller::from_loaded_state(rules(1), loaded, &mut out);
         let mut world = Self {
             controller,
             states: BTreeMap::new(),
@@ -124,7 +124,7 @@ impl World {
         self.lost = |_| false;
         let mut out = Vec::new();
         let epoch = self.controller.rules.epoch + 1;
-        self.controller = Controller::begin(rules(epoch), loaded, &mut out);
+        self.controller = Controller::from_loaded_state(rules(epoch), loaded, &mut out);
         self.carry_out(out);
     }
 
@@ -203,7 +203,7 @@ impl World {
         let (mut out, proposals) = (Vec::new(), [proposal]);
         let judged = self
             .controller
-            .isr_proposed(leader, &proposals, &mut out)
+            .on_isr_proposed(leader, &proposals, &mut out)
             .remove(0);
         self.carry_out(out);
         let answer = self.controller.isr_answer(leader, &proposals[0], judged);
@@ -511,7 +511,7 @@ fn a_controlled_shutdown_moves_what_can_move() {
     assert_eq!((check(Some(50)), check(Some(-1))), (stale, stale));
     assert_eq!((check(Some(101)), check(None)), (Ok(()), Ok(())));
     world.on(Event::ControlledShutdown(1));
-    assert_eq!(world.controller.still_led(1), []);
+    assert_eq!(world.controller.movable_leaderships(1), []);
     assert_eq!(world.leader("t", 0), Some((0, 1)));
     // only it has the other one, which stays with it to the end
     assert_eq!(world.leader("t", 1), Some((1, 0)));

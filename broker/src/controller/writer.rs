@@ -10,7 +10,7 @@ use service_common::zk_client::{Error, Op, ZkClient};
 use tracing::{info, warn};
 
 use super::driver::Lost;
-use super::writes::{MOST_OPS, batches, delete_op, is_long, ops_of, path_of};
+use super::writes::{MOST_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
 use super::znodes::read_topic;
 use super::{Write, WriteResult};
 use crate::join_bounded::try_join_bounded;
@@ -42,7 +42,7 @@ impl Writer {
             |write: &Write| matches!(write, Write::CreateState(..) | Write::SetState(..));
         let (states, others): (Vec<_>, Vec<_>) = writes.into_iter().partition(is_state);
         self.create_parents(&states).await?;
-        let writes = batches(states).into_iter();
+        let writes = split_into_batches(states).into_iter();
         let writes = writes.map(|batch| self.write_states(batch));
         let written = try_join_bounded(writes.collect()).await?;
         let mut written: Vec<_> = written.into_iter().flatten().collect();
@@ -74,13 +74,13 @@ impl Writer {
     /// Creates each znode. A refused one concerns its topic alone, and shows when its state is
     /// written.
     async fn create_all(&self, path: &str) -> Result<(), Lost> {
-        refused(create_all(&self.client, path, None).await).map(drop)
+        split_refusal(create_all(&self.client, path, None).await).map(drop)
     }
 
     /// One multi; where one state is in the way, each for itself.
     async fn write_states(&self, writes: Vec<Write>) -> Result<Vec<(Write, WriteResult)>, Lost> {
         if self
-            .fenced(writes.iter().flat_map(ops_of).collect())
+            .run_fenced_multi(writes.iter().flat_map(ops_of).collect())
             .await?
             .is_ok()
         {
@@ -105,7 +105,7 @@ impl Writer {
             self.create_all(&above).await?;
             ops.drain(..ops.len() - 1);
         }
-        let outcome = match self.fenced(ops).await? {
+        let outcome = match self.run_fenced_multi(ops).await? {
             Ok(()) => WriteResult::Done(version_after(write)),
             Err(code) if is_refusal(code) => WriteResult::Failed(format!("{code:?}")),
             Err(code) => self.read_state(tp, state, code).await?,
@@ -127,7 +127,7 @@ impl Writer {
         code: ZkCode,
     ) -> Result<WriteResult, Lost> {
         let path = paths::partition_state(&tp.topic, tp.partition);
-        let node = match refused(get(&self.client, &path, false).await)? {
+        let node = match split_refusal(get(&self.client, &path, false).await)? {
             Ok(node) => node,
             Err(code) => return Ok(WriteResult::Failed(format!("{code:?}"))),
         };
@@ -144,7 +144,7 @@ impl Writer {
         if let Write::DeleteTopic(name) = write {
             return self.delete_topic(name).await;
         }
-        match (self.fenced(ops_of(write)).await?, write) {
+        match (self.run_fenced_multi(ops_of(write)).await?, write) {
             (Ok(()), _) => Ok(WriteResult::Done(version_after(write))),
             (Err(ZkCode::ConnectionLoss), _) => {
                 let ops = ops_of(write);
@@ -172,7 +172,7 @@ impl Writer {
     }
 
     pub(super) async fn delete(&self, path: String) -> Result<WriteResult, Lost> {
-        match self.fenced(vec![delete_op(path)]).await? {
+        match self.run_fenced_multi(vec![delete_op(path)]).await? {
             Ok(()) | Err(ZkCode::NoNode) => Ok(WriteResult::Done(0)),
             Err(code) => Ok(WriteResult::Failed(format!("{code:?}"))),
         }
@@ -186,21 +186,21 @@ impl Writer {
             path: mark.clone(),
             version: -1,
         };
-        let below = match refused(self.below(name).await)? {
+        let below = match split_refusal(self.list_topic_znodes(name).await)? {
             Ok(below) => below,
-            Err(code) => return Ok(self.not_deleted(&paths::partitions(name), code)),
+            Err(code) => return Ok(self.report_failed_delete(&paths::partitions(name), code)),
         };
         for chunk in below.chunks(MOST_OPS) {
             let deletions = chunk.iter().cloned().map(delete_op);
             let ops = std::iter::once(is_marked()).chain(deletions);
-            if self.fenced(ops.collect()).await?.is_ok() {
+            if self.run_fenced_multi(ops.collect()).await?.is_ok() {
                 continue;
             }
             for path in chunk {
                 let ops = vec![is_marked(), delete_op(path.clone())];
-                match self.fenced(ops).await? {
+                match self.run_fenced_multi(ops).await? {
                     Ok(()) | Err(ZkCode::NoNode) => {}
-                    Err(code) => return Ok(self.not_deleted(path, code)),
+                    Err(code) => return Ok(self.report_failed_delete(path, code)),
                 }
             }
         }
@@ -212,7 +212,7 @@ impl Writer {
                     last.push(delete_op(path));
                 }
             }
-            match self.fenced(last).await? {
+            match self.run_fenced_multi(last).await? {
                 Ok(()) => {
                     info!(
                         "[Controller id={}] deletion of topic {name} successfully completed",
@@ -222,7 +222,7 @@ impl Writer {
                 }
                 // another client has deleted or created one of them
                 Err(ZkCode::NoNode) => {}
-                Err(code) => return Ok(self.not_deleted(&paths::topic(name), code)),
+                Err(code) => return Ok(self.report_failed_delete(&paths::topic(name), code)),
             }
         }
         Ok(WriteResult::Topic(read_topic(&self.client, name).await?))
@@ -233,7 +233,7 @@ impl Writer {
         Ok(stat.is_some())
     }
 
-    fn not_deleted(&self, path: &str, code: ZkCode) -> WriteResult {
+    fn report_failed_delete(&self, path: &str, code: ZkCode) -> WriteResult {
         warn!(
             "[Controller id={}] {path} is not deleted: {code:?}",
             self.id
@@ -242,7 +242,7 @@ impl Writer {
     }
 
     /// The znodes below a topic's, from the leaves up.
-    async fn below(&self, name: &str) -> Result<Vec<String>, Error> {
+    async fn list_topic_znodes(&self, name: &str) -> Result<Vec<String>, Error> {
         let above = paths::partitions(name);
         let partitions = children(&self.client, &above, false).await?;
         let below = partitions.iter().map(|partition| {
@@ -261,10 +261,10 @@ impl Writer {
     }
 
     /// All of `ops` or none, and only while this is the controller.
-    async fn fenced(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, Lost> {
+    async fn run_fenced_multi(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, Lost> {
         let fence = Op::Check {
             path: paths::CONTROLLER_EPOCH.into(),
-            version: match mutants::is(Mutant::WriteUnfenced) {
+            version: match mutants::is_active(Mutant::WriteUnfenced) {
                 true => -1,
                 false => self.epoch_version,
             },
@@ -293,7 +293,7 @@ impl Writer {
 }
 
 /// Separates refusals that concern one topic from errors that end the leadership.
-fn refused<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, Lost> {
+fn split_refusal<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, Lost> {
     match result {
         Ok(done) => Ok(Ok(done)),
         Err(error) => match error.code() {

@@ -53,7 +53,7 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
 }
 
 /// Writes of partition states, as many together as a multi may have.
-pub(super) fn batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
+pub(super) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
     let mut batches: Vec<Vec<Write>> = Vec::new();
     let (mut ops, mut bytes) = (MOST_OPS, 0);
     for write in writes {
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn ten_thousand_states_are_fifty_multis_in_their_order() {
         let writes: Vec<Write> = (0..10_000).map(|n| set_state("t", n, 3)).collect();
-        let batches = batches(writes.clone());
+        let batches = split_into_batches(writes.clone());
         assert_eq!(batches.len(), 10_000 / MOST_OPS);
         assert_eq!(batches.concat(), writes);
     }
@@ -139,7 +139,7 @@ mod tests {
     fn no_multi_is_longer_than_a_server_takes() {
         let topic = "x".repeat(249);
         let writes: Vec<Write> = (0..100).map(|n| set_state(&topic, n, 1000)).collect();
-        let batches = batches(writes.clone());
+        let batches = split_into_batches(writes.clone());
         for batch in &batches {
             let length: usize = batch.iter().flat_map(ops_of).map(|op| length_of(&op)).sum();
             assert!(length <= MOST_BYTES, "{length}");

@@ -78,17 +78,17 @@ pub(super) async fn read_topics(
     Ok(names
         .into_iter()
         .zip(nodes)
-        .filter_map(|(name, node)| Some((name.clone(), topic_node(&name, node)?)))
+        .filter_map(|(name, node)| Some((name.clone(), decode_topic_node(&name, node)?)))
         .collect())
 }
 
 pub(super) async fn read_topic(client: &ZkClient, name: &str) -> Result<TopicNode, Error> {
     let node = get_readable(client, &paths::topic(name), true).await?;
-    Ok(topic_node(name, node).flatten())
+    Ok(decode_topic_node(name, node).flatten())
 }
 
 /// `None`: its content is nonsense, and the topic is left as it was.
-fn topic_node(name: &str, node: Option<access::Node>) -> Option<TopicNode> {
+fn decode_topic_node(name: &str, node: Option<access::Node>) -> Option<TopicNode> {
     let Some((data, stat)) = node else {
         return Some(None);
     };
@@ -122,7 +122,7 @@ pub(super) async fn read_states(
 }
 
 pub(super) async fn read_preferred(client: &ZkClient) -> Result<Option<Vec<(String, i32)>>, Error> {
-    let node = watched(client, paths::PREFERRED_ELECTION).await?;
+    let node = read_and_watch(client, paths::PREFERRED_ELECTION).await?;
     Ok(node.map(|(data, _)| {
         json::decode_partitions(&data).unwrap_or_else(|e| {
             error!("{}: {e}", paths::PREFERRED_ELECTION);
@@ -134,7 +134,7 @@ pub(super) async fn read_preferred(client: &ZkClient) -> Result<Option<Vec<(Stri
 /// Reads the requested reassignments. A plan that cannot be parsed requests nothing, and is
 /// deleted.
 pub(super) async fn read_reassignments(client: &ZkClient) -> Result<Reassignments, Error> {
-    let node = watched(client, paths::REASSIGN_PARTITIONS).await?;
+    let node = read_and_watch(client, paths::REASSIGN_PARTITIONS).await?;
     Ok(node.map(|(data, stat)| {
         let wanted = json::decode_reassignment(&data).unwrap_or_else(|e| {
             error!("{}: {e}", paths::REASSIGN_PARTITIONS);
@@ -145,7 +145,7 @@ pub(super) async fn read_reassignments(client: &ZkClient) -> Result<Reassignment
 }
 
 /// A znode that comes and goes: the watch has to be set before it is there.
-async fn watched(client: &ZkClient, path: &str) -> Result<Option<access::Node>, Error> {
+async fn read_and_watch(client: &ZkClient, path: &str) -> Result<Option<access::Node>, Error> {
     let there = access::retry(|| client.exists(path, true)).await?;
     match there {
         Some(_) => get(client, path, true).await,

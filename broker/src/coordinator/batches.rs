@@ -116,7 +116,7 @@ pub fn encode<M: Machine>(
             (options, records)
         }
         Content::Marker(producer, marker) => {
-            return built::<M>(control_batch(
+            return bytes_or_error_code::<M>(control_batch(
                 *marker,
                 timestamp,
                 producer.id,
@@ -141,10 +141,12 @@ pub fn encode<M: Machine>(
             }
         }
     }
-    built::<M>(builder.build())
+    bytes_or_error_code::<M>(builder.build())
 }
 
-fn built<M: Machine>(batch: Result<Vec<u8>, RecordsError>) -> Result<Bytes, ErrorCode> {
+fn bytes_or_error_code<M: Machine>(
+    batch: Result<Vec<u8>, RecordsError>,
+) -> Result<Bytes, ErrorCode> {
     batch.map(Bytes::from).map_err(|e| {
         error!("a batch of {} can't be written: {e}", M::TOPIC);
         ErrorCode::UNKNOWN_SERVER_ERROR

@@ -23,7 +23,7 @@ impl<M: Machine, Then> Default for Outbox<M, Then> {
 }
 
 impl<M: Machine, Then> Outbox<M, Then> {
-    pub(crate) fn take(&mut self) -> Vec<Effect<M>> {
+    pub(crate) fn take_effects(&mut self) -> Vec<Effect<M>> {
         std::mem::take(&mut self.effects)
     }
 
@@ -31,7 +31,7 @@ impl<M: Machine, Then> Outbox<M, Then> {
         self.effects.push(Effect::Reply { token, reply });
     }
 
-    pub(crate) fn ask(&mut self, other: M::Other) {
+    pub(crate) fn push_effect(&mut self, other: M::Other) {
         self.effects.push(Effect::Other(other));
     }
 
@@ -53,15 +53,17 @@ impl<M: Machine, Then> Outbox<M, Then> {
     }
 
     /// Returns the continuation of a finished append.
-    pub(crate) fn appended(&mut self, id: AppendId) -> Option<Then> {
+    pub(crate) fn finish_append(&mut self, id: AppendId) -> Option<Then> {
         self.appends.remove(&id).map(|(_, then)| then)
     }
 
     /// Drops the pending appends of a partition that another broker leads now, and returns what they were for.
-    pub(crate) fn give_up(&mut self, partition: i32) -> Vec<Then> {
+    pub(crate) fn cancel_appends(&mut self, partition: i32) -> Vec<Then> {
         let ids = self.appends.iter().filter(|(_, (at, _))| *at == partition);
         let mut ids: Vec<AppendId> = ids.map(|(id, _)| *id).collect();
         ids.sort_unstable();
-        ids.into_iter().filter_map(|id| self.appended(id)).collect()
+        ids.into_iter()
+            .filter_map(|id| self.finish_append(id))
+            .collect()
     }
 }

@@ -41,7 +41,7 @@ impl<L: Default> Partitions<L> {
     }
 
     /// The partition for a name, if this broker is its coordinator.
-    pub(crate) fn owned_for(&self, name: &str) -> Result<i32, ErrorCode> {
+    pub(crate) fn owned_partition_for(&self, name: &str) -> Result<i32, ErrorCode> {
         let partition = self.partition_for(name).ok_or(ErrorCode::NOT_COORDINATOR)?;
         self.check(partition).map(|_| partition)
     }
@@ -62,7 +62,7 @@ impl<L: Default> Partitions<L> {
     }
 
     /// The collector of a load that is under way in this epoch.
-    pub(crate) fn loading(&mut self, partition: i32, epoch: i32) -> Option<&mut L> {
+    pub(crate) fn load_in_progress(&mut self, partition: i32, epoch: i32) -> Option<&mut L> {
         match self.ours.get_mut(&partition)? {
             Ownership::Loading { epoch: e, loading } if *e == epoch => Some(loading),
             _ => None,
@@ -71,7 +71,7 @@ impl<L: Default> Partitions<L> {
 
     /// Owns the partition from now on, if it was loaded in this epoch. Gives what was read.
     pub(crate) fn finish_load(&mut self, partition: i32, epoch: i32) -> Option<L> {
-        self.loading(partition, epoch)?;
+        self.load_in_progress(partition, epoch)?;
         match self.ours.insert(partition, Ownership::Owned { epoch })? {
             Ownership::Loading { loading, .. } => Some(*loading),
             Ownership::Owned { .. } => None,

@@ -102,16 +102,16 @@ impl<M: Machine> Coordinator<M> {
     }
 
     /// A request that is answered at once.
-    pub fn ask<T>(self: &Arc<Self>, ask: impl FnOnce(&mut M, Now) -> T) -> T {
+    pub fn with_machine<T>(self: &Arc<Self>, ask: impl FnOnce(&mut M, Now) -> T) -> T {
         let now = self.now();
         let mut state = self.lock();
         let answer = ask(&mut state.machine, now);
-        self.settle(state);
+        self.apply_effects(state);
         answer
     }
 
     /// A request that may have to wait; the reply may be there already.
-    pub fn call(
+    pub fn submit_request(
         self: &Arc<Self>,
         call: impl FnOnce(&mut M, Now, Token),
     ) -> oneshot::Receiver<M::Reply> {
@@ -122,7 +122,7 @@ impl<M: Machine> Coordinator<M> {
         let token = Token(state.next_token);
         state.waiting.insert(token, sender);
         call(&mut state.machine, now, token);
-        self.settle(state);
+        self.apply_effects(state);
         receiver
     }
 
@@ -131,7 +131,7 @@ impl<M: Machine> Coordinator<M> {
     }
 
     /// Carries out what the machine asked for.
-    fn settle(self: &Arc<Self>, mut state: MutexGuard<'_, State<M>>) {
+    fn apply_effects(self: &Arc<Self>, mut state: MutexGuard<'_, State<M>>) {
         let effects = state.machine.effects();
         for effect in effects {
             match effect {
@@ -181,7 +181,7 @@ impl<M: Machine> Coordinator<M> {
             drop(state);
             let coordinator = self.clone();
             let done: Done = Box::new(move |result| {
-                coordinator.ask(|machine, now| machine.appended(now, id, result));
+                coordinator.with_machine(|machine, now| machine.appended(now, id, result));
             });
             match batches::encode::<M>(&content, self.now().wall_ms, self.compression) {
                 Ok(batch) => self.log.append(led, batch, done),
@@ -216,7 +216,7 @@ async fn run_timers<M: Machine>(coordinator: Weak<Coordinator<M>>) {
             Duration::from_millis(state.wakes_at_ms.saturating_sub(now.mono_ms))
         };
         if wait.is_zero() {
-            strong.ask(|machine, now| machine.tick(now));
+            strong.with_machine(|machine, now| machine.tick(now));
             continue;
         }
         tokio::select! {
@@ -282,11 +282,11 @@ mod tests {
     #[tokio::test]
     async fn a_small_request_makes_no_huge_batch() {
         let groups = groups(Box::new(Never));
-        let reply = groups.call(|coordinator, now, token| {
+        let reply = groups.submit_request(|coordinator, now, token| {
             coordinator.set_partition_count(1);
             coordinator.begin_load(0, 0);
             coordinator.finish_load(now, 0, 0);
-            let offset = |n| (TopicPartition::new("t", n), CommittedOffset::bare(1));
+            let offset = |n| (TopicPartition::new("t", n), CommittedOffset::from_offset(1));
             let request = CommitRequest {
                 group_id: "g".repeat(30_000),
                 generation: -1,
@@ -307,7 +307,7 @@ mod tests {
         let first = Mutex::new(Some(first));
         let log = Box::new(Slow { batches, first });
         let groups = groups(log);
-        groups.ask(|coordinator, now| {
+        groups.with_machine(|coordinator, now| {
             coordinator.set_partition_count(1);
             coordinator.begin_load(0, 0);
             coordinator.finish_load(now, 0, 0);
@@ -318,20 +318,24 @@ mod tests {
                 generation: -1,
                 member: Identity::default(),
                 producer: None,
-                offsets: vec![(TopicPartition::new(topic, 0), CommittedOffset::bare(1))],
+                offsets: vec![(
+                    TopicPartition::new(topic, 0),
+                    CommittedOffset::from_offset(1),
+                )],
             };
             coordinator.commit(now, token, request);
         };
         // two decisions in one go, and one that comes while the log takes the first
         let both = groups.clone();
         let both = std::thread::spawn(move || {
-            both.call(|coordinator, now, token| {
+            both.submit_request(|coordinator, now, token| {
                 commit(coordinator, now, Token(u64::MAX), "a");
                 commit(coordinator, now, token, "b");
             })
         });
         let mut order = vec![topic(&appended.recv().unwrap())];
-        let last = groups.call(|coordinator, now, token| commit(coordinator, now, token, "c"));
+        let last =
+            groups.submit_request(|coordinator, now, token| commit(coordinator, now, token, "c"));
         release.send(()).unwrap();
         for reply in [both.join().unwrap(), last] {
             assert!(matches!(reply.await, Ok(Reply::Commit(_))));

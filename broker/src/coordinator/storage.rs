@@ -37,27 +37,28 @@ pub struct Loader<M: Machine> {
 impl<M: Machine> LeadershipListener for Loader<M> {
     fn leads(&self, topic: &str, partition: i32, leader_epoch: i32) {
         if topic == M::TOPIC {
-            self.lead(partition, leader_epoch);
+            self.spawn_load(partition, leader_epoch);
         }
     }
 
     fn leadership_lost(&self, topic: &str, partition: i32, _leader_epoch: i32) {
         if topic == M::TOPIC {
-            self.coordinator.ask(|machine, _| machine.unload(partition));
+            self.coordinator
+                .with_machine(|machine, _| machine.unload(partition));
         }
     }
 }
 
 impl<M: Machine> Loader<M> {
-    fn lead(&self, partition: i32, epoch: i32) {
+    fn spawn_load(&self, partition: i32, epoch: i32) {
         self.coordinator
-            .ask(|machine, _| machine.begin_load(partition, epoch));
+            .with_machine(|machine, _| machine.begin_load(partition, epoch));
         let (coordinator, shards) = (self.coordinator.clone(), self.shards.clone());
         let buffer = self.buffer;
         self.runtime.spawn(async move {
             match load(&coordinator, &shards, partition, epoch, buffer).await {
                 Ok(()) => {
-                    coordinator.ask(|machine, now| machine.finish_load(now, partition, epoch));
+                    coordinator.with_machine(|machine, now| machine.finish_load(now, partition, epoch));
                     info!(
                         "Finished loading {} from {}-{partition} for epoch {epoch}",
                         M::CONTENT,
@@ -65,7 +66,7 @@ impl<M: Machine> Loader<M> {
                     );
                 }
                 Err(e) => {
-                    let was_wanted = coordinator.ask(|machine, _| {
+                    let was_wanted = coordinator.with_machine(|machine, _| {
                         let is_wanted = machine.epoch_of(partition) == Some(epoch);
                         if is_wanted {
                             machine.unload(partition);
@@ -105,7 +106,7 @@ pub async fn follow_partition_count<M: Machine>(
             return; // the broker is gone
         }
         current = found;
-        coordinator.ask(|machine, _| machine.set_partition_count(current));
+        coordinator.with_machine(|machine, _| machine.set_partition_count(current));
     }
 }
 
@@ -127,13 +128,13 @@ async fn load<M: Machine>(
     buffer: usize,
 ) -> Result<(), LoadError> {
     let name = TopicPartition::new(M::TOPIC, partition);
-    let offsets = shards.with(name.clone(), |hosted| Ok(hosted.log.offsets()));
+    let offsets = shards.run_on(name.clone(), |hosted| Ok(hosted.log.offsets()));
     let offsets = offsets.await.map_err(|_| LoadError::Gone)??;
     let (mut next, mut largest) = (offsets.log_start, buffer);
     // the offset after one whose batch has no known end: one warning for each damage, where it begins
     let mut unreadable = -1;
     while next < offsets.log_end {
-        let item = item(&name, next, buffer, Isolation::LogEnd);
+        let item = read_item(&name, next, buffer, Isolation::LogEnd);
         let read = shards.read(vec![item], None).await;
         let mut plans = read.map_err(|_| LoadError::Gone)?;
         let plan = match plans.pop().ok_or(LoadError::Gone)? {
@@ -166,12 +167,12 @@ async fn load<M: Machine>(
         });
         let (stored, end) = read.await.map_err(|_| LoadError::Gone)??;
         next = end.max(next + 1);
-        if !coordinator.ask(|machine, _| machine.load(partition, epoch, stored)) {
+        if !coordinator.with_machine(|machine, _| machine.load(partition, epoch, stored)) {
             return Ok(()); // a later epoch loads for itself
         }
     }
     if M::ACTS_ON_RECORDS {
-        until_committed(shards, &name, offsets.log_end).await?;
+        wait_until_committed(shards, &name, offsets.log_end).await?;
     }
     Ok(())
 }
@@ -180,13 +181,13 @@ async fn load<M: Machine>(
 /// being committed would be ended twice, by the next coordinator as aborted.
 ///
 /// Different from Java on purpose, whose coordinator writes markers at once.
-async fn until_committed(
+async fn wait_until_committed(
     shards: &Shards,
     partition: &TopicPartition,
     end: i64,
 ) -> Result<(), LoadError> {
     loop {
-        let offsets = shards.with(partition.clone(), |hosted| Ok(hosted.log.offsets()));
+        let offsets = shards.run_on(partition.clone(), |hosted| Ok(hosted.log.offsets()));
         let committed = offsets.await.map_err(|_| LoadError::Gone)??.high_watermark;
         if committed >= end {
             return Ok(());
@@ -196,7 +197,7 @@ async fn until_committed(
             min_bytes: 1,
             max_wait: Duration::from_secs(1),
         };
-        let next = item(partition, committed, 1, Isolation::HighWatermark);
+        let next = read_item(partition, committed, 1, Isolation::HighWatermark);
         let read = shards.read(vec![next], Some(wait)).await;
         read.map_err(|_| LoadError::Gone)?
             .pop()
@@ -204,7 +205,7 @@ async fn until_committed(
     }
 }
 
-fn item(
+fn read_item(
     partition: &TopicPartition,
     offset: i64,
     max_bytes: usize,
@@ -267,7 +268,7 @@ impl CoordinatorLog for ShardLog {
             line.push_back(Some(full));
             let (shards, line) = (self.shards.clone(), self.line.clone());
             self.runtime.spawn(async move {
-                while let Some(append) = take(&line) {
+                while let Some(append) = take_first_append(&line) {
                     shards.append_for_coordinator(append).await;
                     // only now, so that no later append overtakes this one
                     lock(&line).pop_front();
@@ -282,7 +283,7 @@ fn lock(line: &Line) -> MutexGuard<'_, VecDeque<Option<CoordinatorAppend>>> {
 }
 
 /// The first in line, whose place stays taken.
-fn take(line: &Line) -> Option<CoordinatorAppend> {
+fn take_first_append(line: &Line) -> Option<CoordinatorAppend> {
     lock(line).front_mut()?.take()
 }
 

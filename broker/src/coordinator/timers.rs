@@ -58,7 +58,7 @@ impl<T> Timers<T> {
         self.due.len()
     }
 
-    pub(crate) fn next(&self) -> Option<u64> {
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
         self.due.keys().next().map(|entry| entry.deadline_ms)
     }
 

@@ -53,7 +53,7 @@ impl Default for Conversions {
 impl Conversions {
     /// Number of bytes out of `len` that there is room for, with the reservation. `first`: at least the first batch,
     /// without which the client could not continue.
-    pub fn share(&self, len: usize, first_batch: usize, first: bool) -> (usize, Share) {
+    pub fn reserve_memory(&self, len: usize, first_batch: usize, first: bool) -> (usize, Share) {
         let free = len.min(self.room.available_permits());
         let least = if first { first_batch } else { 0 };
         let taken = u32::try_from(free)
@@ -81,7 +81,7 @@ impl AsRef<[u8]> for Held {
 }
 
 /// The newest format that a version of Fetch understands; `None`: all of them.
-pub fn magic_of(version: i16) -> Option<u8> {
+pub fn max_magic_for(version: i16) -> Option<u8> {
     match version {
         0 | 1 => Some(0),
         2 | 3 => Some(1),
@@ -134,7 +134,7 @@ impl Stored {
         let mut stored = vec![0; self.len];
         self.file.read_exact_at(&mut stored, self.position)?;
         // what cannot be rewritten is refused when it is the first that the client asks for
-        let end = match convertible(&stored)? {
+        let end = match convertible_len(&stored)? {
             0 => stored.len(),
             end => end,
         };
@@ -150,14 +150,14 @@ impl Stored {
             converted.truncate(self.len);
         }
         Ok(match converted.is_empty() && !stored.is_empty() {
-            true => too_large(self.len),
+            true => oversized_message_stub(self.len),
             false => converted,
         })
     }
 }
 
 /// Where the first batch begins whose codec old clients do not know, or the batches end.
-fn convertible(stored: &[u8]) -> Result<usize, RecordsError> {
+fn convertible_len(stored: &[u8]) -> Result<usize, RecordsError> {
     let mut batches = Batches::new(stored);
     let mut end = 0;
     while let Some(batch) = batches.next() {
@@ -170,7 +170,7 @@ fn convertible(stored: &[u8]) -> Result<usize, RecordsError> {
 }
 
 /// Where nothing is for old clients, the beginning of a message without its end: nothing at all would leave them waiting.
-fn too_large(len: usize) -> Vec<u8> {
+fn oversized_message_stub(len: usize) -> Vec<u8> {
     let size = (len + 1).max(V2_OVERHEAD) as i32;
     let mut head = [0xff; LOG_OVERHEAD];
     head[8..].copy_from_slice(&size.to_be_bytes());
@@ -211,22 +211,22 @@ mod tests {
     #[test]
     fn answers_that_wait_share_the_room() {
         let all = Conversions::default();
-        let (most, share) = all.share(MAX_CONVERTED_BYTES - 1000, 500, true);
+        let (most, share) = all.reserve_memory(MAX_CONVERTED_BYTES - 1000, 500, true);
         assert_eq!(most, MAX_CONVERTED_BYTES - 1000);
-        let (rest, _other) = all.share(5000, 500, true);
+        let (rest, _other) = all.reserve_memory(5000, 500, true);
         assert_eq!(rest, 1000);
         assert_eq!(
-            all.share(5000, 500, true).0,
+            all.reserve_memory(5000, 500, true).0,
             500,
             "a batch each at the least"
         );
         assert_eq!(
-            all.share(200, 500, true).0,
+            all.reserve_memory(200, 500, true).0,
             200,
             "what the client has room for"
         );
-        assert_eq!(all.share(5000, 500, false).0, 0, "but one only");
+        assert_eq!(all.reserve_memory(5000, 500, false).0, 0, "but one only");
         drop(share);
-        assert_eq!(all.share(5000, 500, false).0, 5000);
+        assert_eq!(all.reserve_memory(5000, 500, false).0, 5000);
     }
 }

@@ -27,7 +27,12 @@ impl Budget {
 
     /// Returns how many of the `offered` bytes are sent, for a first batch of `first_batch` bytes
     /// and a partition limit of `partition_max`.
-    pub fn take(&mut self, offered: usize, first_batch: usize, partition_max: usize) -> usize {
+    pub fn grant_bytes(
+        &mut self,
+        offered: usize,
+        first_batch: usize,
+        partition_max: usize,
+    ) -> usize {
         let allowed = partition_max.min(self.left);
         let given = if self.at_least_one {
             offered.min(allowed.max(first_batch))
@@ -51,24 +56,32 @@ mod tests {
     #[test]
     fn the_first_batch_goes_out_whatever_the_limits() {
         let mut budget = Budget::new(100, false);
-        assert_eq!(budget.take(0, 0, 10), 0);
-        assert_eq!(budget.take(500, 300, 10), 300);
-        assert_eq!(budget.take(500, 50, 10), 0, "one such batch is enough");
-        assert_eq!(budget.take(500, 50, 400), 0, "and it used the budget up");
+        assert_eq!(budget.grant_bytes(0, 0, 10), 0);
+        assert_eq!(budget.grant_bytes(500, 300, 10), 300);
+        assert_eq!(
+            budget.grant_bytes(500, 50, 10),
+            0,
+            "one such batch is enough"
+        );
+        assert_eq!(
+            budget.grant_bytes(500, 50, 400),
+            0,
+            "and it used the budget up"
+        );
     }
 
     #[test]
     fn partitions_share_the_budget_in_order() {
         let mut budget = Budget::new(1000, false);
-        assert_eq!(budget.take(900, 100, 600), 600);
-        assert_eq!(budget.take(900, 100, 600), 400);
-        assert_eq!(budget.take(900, 100, 600), 0);
+        assert_eq!(budget.grant_bytes(900, 100, 600), 600);
+        assert_eq!(budget.grant_bytes(900, 100, 600), 400);
+        assert_eq!(budget.grant_bytes(900, 100, 600), 0);
     }
 
     #[test]
     fn old_clients_get_batches_cut_off() {
         let mut budget = Budget::new(usize::MAX, true);
-        assert_eq!(budget.take(500, 300, 10), 10);
-        assert_eq!(budget.take(500, 300, 1000), 500);
+        assert_eq!(budget.grant_bytes(500, 300, 10), 10);
+        assert_eq!(budget.grant_bytes(500, 300, 1000), 500);
     }
 }

@@ -114,7 +114,7 @@ impl ReadConditions {
         Self {
             version,
             isolation_level: request.isolation_level,
-            follower: follower(request).map(|id| (id, request.replica_state.replica_epoch)),
+            follower: follower_id(request).map(|id| (id, request.replica_state.replica_epoch)),
             rack: request.rack_id.detach(),
             metadata_generation: image.generation,
             access: None,
@@ -139,7 +139,7 @@ struct Cached {
 
 impl Cached {
     /// Remembers an answer; whether the client has to see it.
-    fn note(&mut self, answer: &PartitionData) -> bool {
+    fn record_answer(&mut self, answer: &PartitionData) -> bool {
         let mut is_new = !answer.records.is_empty()
             || answer.preferred_read_replica >= 0
             // a follower that does not get this never cuts its log
@@ -179,7 +179,7 @@ pub struct Session {
 
 impl Session {
     /// Adds a partition, or updates what is asked of it. It becomes active.
-    fn want(&mut self, mut wanted: Wanted) {
+    fn add_partition(&mut self, mut wanted: Wanted) {
         let key = wanted.key();
         let slot = *self.index.entry(key).or_insert(self.slots.vacant_key());
         wanted.slot = slot;
@@ -199,7 +199,7 @@ impl Session {
         }
     }
 
-    fn forget(&mut self, key: &Key) -> Option<Slot> {
+    fn remove_partition(&mut self, key: &Key) -> Option<Slot> {
         let slot = self.index.remove(key)?;
         self.slots.remove(slot);
         self.active.remove(&slot);
@@ -218,7 +218,7 @@ impl Session {
         }
         (self.is_unanswered, self.conditions) = (true, conditions);
         let cancelled = forgotten.into_iter().chain(self.active.iter().copied());
-        let (round, changed) = self.subscription.begin(cancelled);
+        let (round, changed) = self.subscription.begin_round(cancelled);
         let known = changed
             .into_iter()
             .filter(|slot| self.slots.contains(*slot));
@@ -234,7 +234,7 @@ impl Session {
     }
 
     /// Remembers an answer; whether it belongs into the response.
-    fn answered(&mut self, answer: &Answered) -> bool {
+    fn record_answer(&mut self, answer: &Answered) -> bool {
         let slot = answer.wanted.slot;
         let Some(cached) = self.slots.get_mut(slot) else {
             return true;
@@ -247,7 +247,7 @@ impl Session {
             self.last_turn += 1;
             cached.turn = self.last_turn;
         }
-        cached.note(&answer.data)
+        cached.record_answer(&answer.data)
     }
 }
 
@@ -282,7 +282,7 @@ pub enum Context {
 impl Context {
     /// Pairs the results of a round with their partitions, in the order in which they share the budget. `read` are the
     /// partitions that the request has read, by slot.
-    pub fn arrange(
+    pub fn order_results(
         &self,
         read: Vec<Wanted>,
         mut found: Vec<(Slot, Found)>,
@@ -363,7 +363,7 @@ pub struct SessionFigures {
 }
 
 impl FetchSessions {
-    pub fn figures(&self) -> SessionFigures {
+    pub fn metrics(&self) -> SessionFigures {
         let cache = lock(&self.cache);
         SessionFigures {
             sessions: cache.entries.len(),
@@ -390,7 +390,7 @@ impl FetchSessions {
         image: &ClusterImage,
     ) -> BegunFetch {
         let by_id = conditions.by_id();
-        let wanted = wanted(request, by_id, image);
+        let wanted = requested_partitions(request, by_id, image);
         let (id, epoch) = (request.session_id, request.session_epoch);
         let may_stay = !wanted.iter().any(Wanted::is_impossible);
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
@@ -421,9 +421,10 @@ impl FetchSessions {
         }
         let sessionless = (!request.forgotten_topics_data.is_empty()).then(|| wanted.clone());
         for wanted in wanted {
-            state.want(wanted);
+            state.add_partition(wanted);
         }
-        let forgotten = forgotten(request, by_id).filter_map(|key| state.forget(&key));
+        let forgotten =
+            forgotten_partitions(request, by_id).filter_map(|key| state.remove_partition(&key));
         let forgotten = forgotten.collect();
         if state.slots.is_empty() {
             drop(state);
@@ -465,7 +466,7 @@ impl FetchSessions {
                 let mut session = lock(&session);
                 if session.epoch == epoch {
                     session.is_unanswered = false;
-                    answers.retain(|answer| session.answered(answer));
+                    answers.retain(|answer| session.record_answer(answer));
                     (ErrorCode::NONE, session.id)
                 } else {
                     answers.clear();
@@ -530,12 +531,12 @@ impl FetchSessions {
 }
 
 /// The broker that fetches to have a replica, if it is one.
-pub(crate) fn follower(request: &FetchRequest) -> Option<i32> {
+pub(crate) fn follower_id(request: &FetchRequest) -> Option<i32> {
     let id = request.replica_id.max(request.replica_state.replica_id);
     (id >= 0).then_some(id)
 }
 
-fn wanted(request: &FetchRequest, by_id: bool, image: &ClusterImage) -> Vec<Wanted> {
+fn requested_partitions(request: &FetchRequest, by_id: bool, image: &ClusterImage) -> Vec<Wanted> {
     let mut all = Vec::with_capacity(request.topics.first().map_or(0, |t| t.partitions.len()));
     for topic in &request.topics {
         let (name, id) = if by_id {
@@ -558,7 +559,7 @@ fn wanted(request: &FetchRequest, by_id: bool, image: &ClusterImage) -> Vec<Want
     each.into_values().collect()
 }
 
-fn forgotten(request: &FetchRequest, by_id: bool) -> impl Iterator<Item = Key> {
+fn forgotten_partitions(request: &FetchRequest, by_id: bool) -> impl Iterator<Item = Key> {
     request.forgotten_topics_data.iter().flat_map(move |topic| {
         topic.partitions.iter().map(move |partition| {
             if by_id {

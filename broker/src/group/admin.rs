@@ -29,7 +29,7 @@ impl GroupCoordinator {
                 .reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
         }
         let all: Vec<TopicPartition> = group.offsets.committed.keys().cloned().collect();
-        let mut records = group.forget(&all, &mut self.ctx);
+        let mut records = group.remove_offsets(&all, &mut self.ctx);
         if group.state != GroupState::Dead && group.generation > 0 {
             records.push(Record::Group {
                 group: group.id.clone(),
@@ -38,7 +38,7 @@ impl GroupCoordinator {
         }
         let partition = group.partition;
         if let Some(mut group) = self.groups.remove(group_id) {
-            group.unloaded(&mut self.ctx);
+            group.on_unloaded(&mut self.ctx);
         }
         self.write_tombstones(partition, records, token);
     }
@@ -83,7 +83,7 @@ impl GroupCoordinator {
                         .filter(|at| !subscribed(at))
                         .cloned()
                         .collect();
-                    let records = group.forget(&free, &mut self.ctx);
+                    let records = group.remove_offsets(&free, &mut self.ctx);
                     let partition = group.partition;
                     if group.state == GroupState::Dead {
                         self.groups.remove(group_id);
@@ -98,9 +98,9 @@ impl GroupCoordinator {
     }
 
     /// Removes the offsets of deleted partitions, so that new partitions with the same names start without any.
-    pub fn partitions_deleted(&mut self, now: Now, gone: &HashSet<TopicPartition>) {
+    pub fn on_partitions_deleted(&mut self, now: Now, gone: &HashSet<TopicPartition>) {
         self.ctx.now = now;
-        self.forget_offsets(|group, _| group.offsets.among(gone));
+        self.forget_offsets(|group, _| group.offsets.committed_among(gone));
     }
 
     fn write_tombstones(&mut self, partition: i32, records: Vec<Record>, token: Token) {

@@ -27,7 +27,7 @@ impl Group {
             _ if request.producer.is_some() => {}
             GroupState::Empty => {}
             GroupState::Stable | GroupState::PreparingRebalance => {
-                self.touch(&request.member.member_id, ctx)
+                self.renew_session(&request.member.member_id, ctx)
             }
             GroupState::CompletingRebalance => {
                 return refuse(ErrorCode::REBALANCE_IN_PROGRESS, ctx);
@@ -62,7 +62,7 @@ impl Group {
                 value: Some(value.clone()),
             })
             .collect();
-        if mutants::is(Mutant::CommitAtOnce) {
+        if mutants::is_active(Mutant::CommitAtOnce) {
             ctx.reply(token, Reply::Commit(results.clone()));
         }
         let group = self.id.clone();
@@ -219,7 +219,7 @@ impl Group {
 
     /// Forgets offsets and, when nothing is left of an empty group, the group; gives the records that delete them in
     /// the log.
-    pub(super) fn forget(
+    pub(super) fn remove_offsets(
         &mut self,
         partitions: &[TopicPartition],
         ctx: &mut GroupContext,

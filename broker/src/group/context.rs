@@ -78,7 +78,7 @@ impl GroupContext {
 
     pub(super) fn log(&mut self, group: &Arc<str>, message: String) {
         let group = group.clone();
-        self.out.ask(Notice {
+        self.out.push_effect(Notice {
             group,
             message,
             sentence: None,
@@ -89,7 +89,7 @@ impl GroupContext {
     pub(super) fn log_step(&mut self, group: &Arc<str>, message: String, what: &str) {
         let sentence = Some(format!("Group {} {what}.", text::format_name(group)));
         let group = group.clone();
-        self.out.ask(Notice {
+        self.out.push_effect(Notice {
             group,
             message,
             sentence,

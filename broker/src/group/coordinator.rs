@@ -68,7 +68,7 @@ impl GroupCoordinator {
         if group_id.is_empty() && !may_be_empty {
             return Err(ErrorCode::INVALID_GROUP_ID);
         }
-        self.partitions.owned_for(group_id)
+        self.partitions.owned_partition_for(group_id)
     }
 
     // ---- requests that may wait ----
@@ -115,12 +115,12 @@ impl GroupCoordinator {
         let group = self.groups.get(request.group_id.as_str());
         let known = group.and_then(|group| group.members.get(request.member_id.as_str()));
         let size = match known {
-            Some(member) if size <= member.held() => return true,
-            Some(member) => size - member.held(),
+            Some(member) if size <= member.held_bytes() => return true,
+            Some(member) => size - member.held_bytes(),
             None => size + request.group_id.len(),
         };
         if self.held + size > MEMBERS_MAX {
-            self.held = self.groups.values().map(Group::held).sum();
+            self.held = self.groups.values().map(Group::held_bytes).sum();
         }
         let has_room = self.held + size <= MEMBERS_MAX;
         self.held += if has_room { size } else { 0 };
@@ -145,7 +145,7 @@ impl GroupCoordinator {
         self.ctx.now = now;
         let count = request.offsets.len();
         let error = match self.check_group(&request.group_id, true) {
-            Ok(partition) if !self.takes_part(partition, request.producer) => {
+            Ok(partition) if !self.is_txn_open(partition, request.producer) => {
                 ErrorCode::INVALID_TXN_STATE
             }
             Ok(partition) => {
@@ -175,14 +175,14 @@ impl GroupCoordinator {
 
     /// Whether a producer's transaction is open in the partition of this group, and the moment of the answer. Where it is
     /// not, the transaction's coordinator has to say that it may begin there.
-    pub fn standing(&self, group_id: &str, producer_id: i64) -> Result<(bool, u64), ErrorCode> {
+    pub fn txn_status(&self, group_id: &str, producer_id: i64) -> Result<(bool, u64), ErrorCode> {
         let partition = self.check_group(group_id, true)?;
         let is_open = self.open.contains(&(partition, producer_id));
         Ok((is_open, self.ends.count()))
     }
 
     /// Whether the producer's transaction is still open: a commit behind its end would belong to one that nobody ends.
-    fn takes_part(&mut self, partition: i32, committer: Option<Committer>) -> bool {
+    fn is_txn_open(&mut self, partition: i32, committer: Option<Committer>) -> bool {
         let Some((id, moment)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
         else {
             return true;
@@ -223,7 +223,7 @@ impl GroupCoordinator {
         self.ctx.out.append(partition, content, then);
     }
 
-    fn transaction_ended(&mut self, partition: i32, producer_id: i64, commit: bool) {
+    fn on_transaction_ended(&mut self, partition: i32, producer_id: i64, commit: bool) {
         let Some(names) = self.in_transactions.get_mut(&producer_id) else {
             return;
         };
@@ -281,12 +281,12 @@ impl GroupCoordinator {
         let ctx = &mut self.ctx;
         Ok(members
             .iter()
-            .map(|(who, reason)| leave_one(group, who, reason.as_deref(), ctx))
+            .map(|(who, reason)| remove_member(group, who, reason.as_deref(), ctx))
             .collect())
     }
 
     #[cfg(test)]
-    pub(super) fn deadlines(&self) -> usize {
+    pub(super) fn timer_count(&self) -> usize {
         self.ctx.timers.len()
     }
 
@@ -296,7 +296,7 @@ impl GroupCoordinator {
             match timer {
                 Timer::Member { group, member } => {
                     if let Some(group) = self.groups.get_mut(&group) {
-                        group.member_timer(&member, ctx);
+                        group.on_member_timer(&member, ctx);
                     }
                 }
                 Timer::Pending { group, member } => {
@@ -306,12 +306,12 @@ impl GroupCoordinator {
                 }
                 Timer::Join { group } => {
                     if let Some(group) = self.groups.get_mut(&group) {
-                        group.join_wait_over(ctx);
+                        group.on_join_timeout(ctx);
                     }
                 }
                 Timer::Sync { group, generation } => {
                     if let Some(group) = self.groups.get_mut(&group) {
-                        group.sync_wait_over(generation, ctx);
+                        group.on_sync_timeout(generation, ctx);
                     }
                 }
                 Timer::Retention => self.expire_offsets(),
@@ -342,7 +342,7 @@ impl GroupCoordinator {
         let ctx = &mut self.ctx;
         self.groups.retain(|_, group| {
             let gone = which(group, ctx);
-            let records = group.forget(&gone, ctx);
+            let records = group.remove_offsets(&gone, ctx);
             if !records.is_empty() {
                 ctx.append(group.partition, records, Appended::Tombstones);
             }
@@ -370,11 +370,11 @@ impl Machine for GroupCoordinator {
     }
 
     fn effects(&mut self) -> Vec<Effect> {
-        self.ctx.out.take()
+        self.ctx.out.take_effects()
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
-        self.ctx.timers.next()
+        self.ctx.timers.next_deadline()
     }
 
     fn tick(&mut self, now: Now) {
@@ -384,7 +384,7 @@ impl Machine for GroupCoordinator {
 
     fn appended(&mut self, now: Now, id: AppendId, result: Result<i64, ErrorCode>) {
         self.ctx.now = now;
-        match self.ctx.out.appended(id) {
+        match self.ctx.out.finish_append(id) {
             None | Some(Appended::Tombstones) => {}
             Some(Appended::Deletion(token)) => {
                 let error = result.err().map_or(ErrorCode::NONE, group_error);
@@ -397,7 +397,7 @@ impl Machine for GroupCoordinator {
                 commit,
             }) => {
                 if result.is_ok() {
-                    self.transaction_ended(partition, producer_id, commit);
+                    self.on_transaction_ended(partition, producer_id, commit);
                 }
                 let code = result.err().unwrap_or(ErrorCode::NONE);
                 self.ctx.reply(token, Reply::Ended(code));
@@ -416,7 +416,11 @@ impl Machine for GroupCoordinator {
                     return;
                 };
                 if !group.commit_stored(id, result, &mut self.ctx) {
-                    group.stored_metadata(id, result.map(drop).map_err(group_error), &mut self.ctx);
+                    group.on_metadata_stored(
+                        id,
+                        result.map(drop).map_err(group_error),
+                        &mut self.ctx,
+                    );
                 }
             }
         }
@@ -433,10 +437,12 @@ impl Machine for GroupCoordinator {
     }
 
     fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Record>>) -> bool {
-        let loading = self.partitions.loading(partition, epoch);
+        let loading = self.partitions.load_in_progress(partition, epoch);
         let is_wanted = loading.is_some();
         if let Some(loading) = loading {
-            stored.into_iter().for_each(|stored| loading.take(stored));
+            stored
+                .into_iter()
+                .for_each(|stored| loading.apply_stored(stored));
         }
         is_wanted
     }
@@ -447,7 +453,7 @@ impl Machine for GroupCoordinator {
             return;
         };
         for mut group in loading.into_groups(partition, now.wall_ms) {
-            group.loaded(&mut self.ctx);
+            group.on_loaded(&mut self.ctx);
             for producer_id in group.offsets.transactional.keys() {
                 self.open.insert((partition, *producer_id));
                 let groups = self.in_transactions.entry(*producer_id).or_default();
@@ -465,7 +471,7 @@ impl Machine for GroupCoordinator {
             if group.partition != partition {
                 return true;
             }
-            group.unloaded(ctx);
+            group.on_unloaded(ctx);
             false
         });
         self.in_transactions.retain(|_, names| {
@@ -479,7 +485,7 @@ impl Machine for GroupCoordinator {
     }
 }
 
-fn leave_one(
+fn remove_member(
     group: &mut Group,
     who: &Identity,
     reason: Option<&str>,
@@ -500,13 +506,13 @@ fn leave_one(
         }
         who.member_id.as_str().into()
     };
-    let why = group.explain(&id, "left", reason);
+    let why = group.rebalance_reason(&id, "left", reason);
     group.remove_and_rebalance(&id, &why, ctx);
     ErrorCode::NONE
 }
 
 impl Group {
-    fn stored_metadata(
+    fn on_metadata_stored(
         &mut self,
         id: AppendId,
         result: Result<(), ErrorCode>,
@@ -518,7 +524,7 @@ impl Group {
                 generation,
                 assignments,
             }) => {
-                self.assignment_stored(generation, assignments, result, ctx);
+                self.on_assignment_stored(generation, assignments, result, ctx);
             }
             Some(GroupAppend::StaticMember {
                 old_member_id,
@@ -527,23 +533,23 @@ impl Group {
                 skip_assignment,
             }) => {
                 let then = (old_member_id, new_member_id, old_leader, skip_assignment);
-                self.static_member_stored(then, result, ctx);
+                self.on_static_member_stored(then, result, ctx);
             }
         }
     }
 
-    fn loaded(&mut self, ctx: &mut GroupContext) {
+    fn on_loaded(&mut self, ctx: &mut GroupContext) {
         self.refresh_subscribed_topics();
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in &ids {
-            self.touch(id, ctx);
+            self.renew_session(id, ctx);
         }
         if ids.len() > ctx.config.group_max_size {
             self.prepare_rebalance("the group is larger than group.max.size allows", ctx);
         }
     }
 
-    pub(super) fn unloaded(&mut self, ctx: &mut GroupContext) {
+    pub(super) fn on_unloaded(&mut self, ctx: &mut GroupContext) {
         self.transition(GroupState::Dead, ctx);
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {

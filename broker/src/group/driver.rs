@@ -42,14 +42,14 @@ pub fn start(config: &KafkaConfig, shards: Shards) -> Arc<Groups> {
         |now| GroupCoordinator::new(limits, now, random_id),
         compression,
         Box::new(log),
-        Box::new(report),
+        Box::new(log_notice),
     );
     let count = config.offsets_topic_num_partitions;
-    groups.ask(|coordinator, _| coordinator.set_partition_count(count));
+    groups.with_machine(|coordinator, _| coordinator.set_partition_count(count));
     groups
 }
 
-fn report(notice: Notice) {
+fn log_notice(notice: Notice) {
     info!(
         "{}",
         text::escape(&format!("group {}: {}", notice.group, notice.message))

@@ -54,7 +54,7 @@ pub struct CommittedOffset {
 
 impl CommittedOffset {
     /// One of which nothing else is known.
-    pub fn bare(offset: i64) -> Self {
+    pub fn from_offset(offset: i64) -> Self {
         Self {
             offset,
             leader_epoch: -1,
@@ -200,7 +200,7 @@ pub struct Identity {
 #[derive(Debug, Clone, Copy)]
 pub struct Committer {
     pub producer: Producer,
-    /// a moment of `GroupCoordinator::standing`, when its transaction was open in the group's partition; `None`: nobody
+    /// a moment of `GroupCoordinator::txn_status`, when its transaction was open in the group's partition; `None`: nobody
     /// has asked
     pub open_at: Option<u64>,
 }

@@ -27,7 +27,7 @@ const CONSUMER: &str = "consumer";
 
 impl Group {
     pub(super) fn join(&mut self, token: Token, request: JoinRequest, ctx: &mut GroupContext) {
-        if !self.accepts(&request.member_id, ctx.config.group_max_size) {
+        if !self.has_room_for(&request.member_id, ctx.config.group_max_size) {
             self.remove(&request.member_id);
             ctx.reply_join(token, "", ErrorCode::GROUP_MAX_SIZE_REACHED);
         } else if self.state == GroupState::Dead {
@@ -36,7 +36,7 @@ impl Group {
                 &request.member_id,
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
             );
-        } else if !self.supports(&request.protocol_type, &request.protocols) {
+        } else if !self.supports_protocols(&request.protocol_type, &request.protocols) {
             ctx.reply_join(
                 token,
                 &request.member_id,
@@ -50,12 +50,13 @@ impl Group {
         self.try_complete_join(ctx);
     }
 
-    fn accepts(&self, member_id: &str, max_size: usize) -> bool {
+    fn has_room_for(&self, member_id: &str, max_size: usize) -> bool {
         let member = self.members.get(member_id);
         match self.state {
             GroupState::Empty | GroupState::Dead => true,
             GroupState::PreparingRebalance => {
-                member.is_some_and(|m| m.awaiting_join.is_some()) || self.awaiting_join() < max_size
+                member.is_some_and(|m| m.awaiting_join.is_some())
+                    || self.awaiting_join_count() < max_size
             }
             GroupState::CompletingRebalance | GroupState::Stable => {
                 member.is_some() || self.members.len() < max_size
@@ -119,7 +120,7 @@ impl Group {
                         "joined again with another subscription or other partitions of its own"
                     }
                 };
-                let why = self.explain(&id, what, request.reason.as_deref());
+                let why = self.rebalance_reason(&id, what, request.reason.as_deref());
                 self.update(&id, Some(token), request, ctx);
                 self.maybe_prepare_rebalance(&why, ctx);
             }
@@ -157,8 +158,8 @@ impl Group {
             deadline_ms: 0,
             timer_at_ms: None,
         });
-        self.touch_for(&id, NEW_MEMBER_JOIN_TIMEOUT_MS, ctx);
-        let why = self.explain(&id, "joined", request.reason.as_deref());
+        self.extend_session_by(&id, NEW_MEMBER_JOIN_TIMEOUT_MS, ctx);
+        let why = self.rebalance_reason(&id, "joined", request.reason.as_deref());
         self.maybe_prepare_rebalance(&why, ctx);
     }
 
@@ -200,13 +201,13 @@ impl Group {
         );
         self.answer_sync(old, SyncReply::error(ErrorCode::FENCED_INSTANCE_ID), ctx);
         self.rename_member(old, &new);
-        self.touch(&new, ctx);
+        self.renew_session(&new, ctx);
         let skip_assignment = request.support_skipping_assignment;
         let reason = request.reason.clone();
         self.update(&new, Some(token), request, ctx);
         match self.state {
             GroupState::Stable if self.select_protocol() == self.protocol => {
-                let value = Some(self.stored(|m| m.assignment.clone()));
+                let value = Some(self.to_stored(|m| m.assignment.clone()));
                 let record = Record::Group {
                     group: self.id.clone(),
                     value,
@@ -221,11 +222,16 @@ impl Group {
                 self.appends.insert(append, then);
             }
             GroupState::Stable => {
-                let why = self.explain(&new, "restarted with other protocols", reason.as_deref());
+                let why = self.rebalance_reason(
+                    &new,
+                    "restarted with other protocols",
+                    reason.as_deref(),
+                );
                 self.maybe_prepare_rebalance(&why, ctx);
             }
             GroupState::CompletingRebalance => {
-                let why = self.explain(&new, "restarted during a rebalance", reason.as_deref());
+                let why =
+                    self.rebalance_reason(&new, "restarted during a rebalance", reason.as_deref());
                 self.prepare_rebalance(&why, ctx);
             }
             // The rebalance under way takes it in.
@@ -252,7 +258,7 @@ impl Group {
     }
 
     /// The record of a static member's return is committed, or is not.
-    pub(super) fn static_member_stored(
+    pub(super) fn on_static_member_stored(
         &mut self,
         then: (Arc<str>, Arc<str>, Option<Arc<str>>, bool),
         result: Result<(), ErrorCode>,
@@ -266,7 +272,7 @@ impl Group {
             reply.members = Vec::new();
             self.answer_join(&new, reply, ctx);
             self.rename_member(&new, &old);
-            return self.touch(&old, ctx);
+            return self.renew_session(&old, ctx);
         }
         let mut reply = self.join_reply(&new);
         if skip_assignment {
@@ -340,12 +346,12 @@ impl Group {
     pub(super) fn try_complete_join(&mut self, ctx: &mut GroupContext) {
         let waits = self.state == GroupState::PreparingRebalance
             && self.join_wait.is_some_and(|wait| wait.initial.is_none());
-        if waits && self.all_joined() {
+        if waits && self.have_all_joined() {
             self.complete_join(ctx);
         }
     }
 
-    pub(super) fn join_wait_over(&mut self, ctx: &mut GroupContext) {
+    pub(super) fn on_join_timeout(&mut self, ctx: &mut GroupContext) {
         let Some(wait) = self.join_wait else { return };
         if self.state != GroupState::PreparingRebalance || wait.deadline_ms > ctx.now.mono_ms {
             return;
@@ -389,7 +395,7 @@ impl Group {
                 format!("removed members that did not join in time: {gone:?}"),
                 &format!(
                     "removed {}, which did not join again within the rebalance timeout of {} (max.poll.interval.ms)",
-                    self.name_members(&gone),
+                    self.describe_members(&gone),
                     text::format_duration(self.rebalance_timeout_ms())
                 ),
             );
@@ -432,7 +438,7 @@ impl Group {
             ),
             &format!("is empty in generation {}", self.generation),
         );
-        let value = Some(self.stored(|_| Bytes::new()));
+        let value = Some(self.to_stored(|_| Bytes::new()));
         let record = Record::Group {
             group: self.id.clone(),
             value,
@@ -463,7 +469,7 @@ impl Group {
         for id in ids {
             let reply = self.join_reply(&id);
             self.answer_join(&id, reply, ctx);
-            self.touch(&id, ctx);
+            self.renew_session(&id, ctx);
             if let Some(member) = self.members.get_mut(&id) {
                 member.is_new = false;
             }
@@ -504,7 +510,7 @@ impl Group {
         let mut topics = HashSet::new();
         for member in self.members.values() {
             let metadata = member.metadata(self.protocol.as_deref()?);
-            subscribed(&metadata, &mut topics).ok()?;
+            read_subscribed_topics(&metadata, &mut topics).ok()?;
         }
         Some(topics)
     }
@@ -539,7 +545,7 @@ impl Group {
     }
 
     /// `member app-1 at 10.0.0.7`
-    fn name_member(&self, id: &str) -> String {
+    fn describe_member(&self, id: &str) -> String {
         let host = self
             .members
             .get(id)
@@ -550,15 +556,15 @@ impl Group {
         format!("member {}{at}", text::format_name(id))
     }
 
-    pub(super) fn name_members(&self, ids: &[Arc<str>]) -> String {
+    pub(super) fn describe_members(&self, ids: &[Arc<str>]) -> String {
         let named = ids.iter().take(MAX_NAMED_MEMBERS);
-        let names: Vec<String> = named.map(|id| self.name_member(id)).collect();
+        let names: Vec<String> = named.map(|id| self.describe_member(id)).collect();
         text::format_list(&names, ids.len())
     }
 
     /// Reason for a rebalance: the action of a member, and the reason that its client has sent (KIP-800).
-    pub(super) fn explain(&self, id: &str, what: &str, reason: Option<&str>) -> String {
-        let member = self.name_member(id);
+    pub(super) fn rebalance_reason(&self, id: &str, what: &str, reason: Option<&str>) -> String {
+        let member = self.describe_member(id);
         match reason.filter(|reason| !reason.is_empty()) {
             Some(reason) => format!(
                 "{member} {what} (its reason: \"{}\")",
@@ -570,7 +576,7 @@ impl Group {
 }
 
 /// The topics of a `ConsumerProtocolSubscription` of any version: they come first.
-fn subscribed(metadata: &[u8], topics: &mut HashSet<String>) -> Result<(), ReadError> {
+fn read_subscribed_topics(metadata: &[u8], topics: &mut HashSet<String>) -> Result<(), ReadError> {
     let mut r = Reader::new(metadata);
     r.i16()?;
     let count = r.i32()?;

@@ -26,7 +26,7 @@ pub(super) struct Loading {
 
 impl Loading {
     /// Applies the next content of the log.
-    pub(super) fn take(&mut self, stored: Stored<Record>) {
+    pub(super) fn apply_stored(&mut self, stored: Stored<Record>) {
         match stored {
             Stored::Record(record, offset, producer) => self.record(record, offset, producer),
             Stored::Marker(producer, committed) => self.end_transaction(producer, committed),
@@ -53,13 +53,13 @@ impl Loading {
                         .entry(id)
                         .or_default()
                         .push((group, at, entry)),
-                    None => self.put(group, at, entry),
+                    None => self.put_offset(group, at, entry),
                 }
             }
         }
     }
 
-    fn put(&mut self, group: Arc<str>, at: TopicPartition, entry: Option<Entry>) {
+    fn put_offset(&mut self, group: Arc<str>, at: TopicPartition, entry: Option<Entry>) {
         let offsets = self.offsets.entry(group).or_default();
         match entry {
             None => {
@@ -67,7 +67,7 @@ impl Loading {
             }
             Some(entry) => match offsets.get(&at) {
                 Some(known) if known.log_offset >= entry.log_offset => {}
-                Some(_) if mutants::is(Mutant::LoadFirstCommit) => {}
+                Some(_) if mutants::is_active(Mutant::LoadFirstCommit) => {}
                 _ => {
                     offsets.insert(at, entry);
                 }
@@ -81,7 +81,7 @@ impl Loading {
         };
         if committed {
             for (group, at, entry) in records {
-                self.put(group, at, entry);
+                self.put_offset(group, at, entry);
             }
         }
     }
@@ -90,7 +90,7 @@ impl Loading {
         let mut groups: HashMap<Arc<str>, Group> = self
             .groups
             .into_iter()
-            .map(|(id, stored)| (id.clone(), restore(id, partition, stored)))
+            .map(|(id, stored)| (id.clone(), restore_group(id, partition, stored)))
             .collect();
         let mut group_of = |id: Arc<str>, fill: &mut dyn FnMut(&mut Group)| {
             fill(
@@ -121,7 +121,7 @@ impl Loading {
     }
 }
 
-fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> Group {
+fn restore_group(id: Arc<str>, partition: i32, stored: StoredGroup) -> Group {
     let mut group = Group::new(id, partition, 0);
     group.state = if stored.members.is_empty() {
         GroupState::Empty

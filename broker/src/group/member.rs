@@ -47,7 +47,7 @@ impl Member {
             .unwrap_or_default()
     }
 
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn held_bytes(&self) -> usize {
         size(&self.client_id, &self.protocols)
     }
 

@@ -48,7 +48,7 @@ impl Offsets {
 
     /// Partitions among `gone` that have a committed offset. A topic may have thousands of partitions, and each
     /// group is asked.
-    pub(super) fn among(&self, gone: &HashSet<TopicPartition>) -> Vec<TopicPartition> {
+    pub(super) fn committed_among(&self, gone: &HashSet<TopicPartition>) -> Vec<TopicPartition> {
         let in_transactions = self.transactional.values().flat_map(HashMap::keys);
         let known = self.committed.keys().chain(in_transactions);
         known.filter(|at| gone.contains(at)).cloned().collect()

@@ -20,8 +20,8 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
     match record {
         Record::Offset { group, at, value } => {
             let key = OffsetCommitKey {
-                group: text(group),
-                topic: text(&at.topic),
+                group: to_wire_str(group),
+                topic: to_wire_str(&at.topic),
                 partition: at.partition,
                 ..OffsetCommitKey::default()
             };
@@ -30,7 +30,7 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
         }
         Record::Group { group, value } => {
             let key = GroupMetadataKey {
-                group: text(group),
+                group: to_wire_str(group),
                 ..GroupMetadataKey::default()
             };
             let value = value.as_ref().map(encode_group).transpose()?;
@@ -44,12 +44,12 @@ pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record
     Ok(Some(match OffsetsKey::read(key)? {
         OffsetsKey::Unknown(_) => return Ok(None),
         OffsetsKey::Offset(key) => Record::Offset {
-            group: owned(&key.group),
+            group: to_shared_str(&key.group),
             at: TopicPartition::new(&key.topic, key.partition),
             value: value.map(decode_offset).transpose()?,
         },
         OffsetsKey::Group(key) => Record::Group {
-            group: owned(&key.group),
+            group: to_shared_str(&key.group),
             value: value.map(decode_group).transpose()?,
         },
     }))
@@ -65,7 +65,7 @@ fn encode_offset(value: &CommittedOffset) -> Result<Bytes, EncodeError> {
     let stored = OffsetCommitValue {
         offset: value.offset,
         leader_epoch: value.leader_epoch,
-        metadata: text(&value.metadata),
+        metadata: to_wire_str(&value.metadata),
         commit_timestamp: value.commit_timestamp,
         expire_timestamp: value.expire_timestamp.unwrap_or(-1),
         ..OffsetCommitValue::default()
@@ -78,7 +78,7 @@ fn decode_offset(bytes: &Bytes) -> Result<CommittedOffset, StoredError> {
     Ok(CommittedOffset {
         offset: stored.offset,
         leader_epoch: stored.leader_epoch,
-        metadata: owned(&stored.metadata),
+        metadata: to_shared_str(&stored.metadata),
         commit_timestamp: stored.commit_timestamp,
         expire_timestamp: (stored.expire_timestamp >= 0).then_some(stored.expire_timestamp),
     })
@@ -86,10 +86,10 @@ fn decode_offset(bytes: &Bytes) -> Result<CommittedOffset, StoredError> {
 
 fn encode_group(value: &StoredGroup) -> Result<Bytes, EncodeError> {
     let member = |m: &StoredMember| MemberMetadata {
-        member_id: text(&m.member_id),
-        group_instance_id: m.group_instance_id.as_ref().map(text),
-        client_id: text(&m.client_id),
-        client_host: text(&m.client_host),
+        member_id: to_wire_str(&m.member_id),
+        group_instance_id: m.group_instance_id.as_ref().map(to_wire_str),
+        client_id: to_wire_str(&m.client_id),
+        client_host: to_wire_str(&m.client_host),
         rebalance_timeout: m.rebalance_timeout_ms,
         session_timeout: m.session_timeout_ms,
         subscription: m.subscription.clone(),
@@ -97,10 +97,10 @@ fn encode_group(value: &StoredGroup) -> Result<Bytes, EncodeError> {
         ..MemberMetadata::default()
     };
     let stored = GroupMetadataValue {
-        protocol_type: text(&value.protocol_type),
+        protocol_type: to_wire_str(&value.protocol_type),
         generation: value.generation,
-        protocol: value.protocol.as_ref().map(text),
-        leader: value.leader.as_ref().map(text),
+        protocol: value.protocol.as_ref().map(to_wire_str),
+        leader: value.leader.as_ref().map(to_wire_str),
         current_state_timestamp: value.current_state_timestamp,
         members: value.members.iter().map(member).collect(),
         ..GroupMetadataValue::default()
@@ -111,10 +111,10 @@ fn encode_group(value: &StoredGroup) -> Result<Bytes, EncodeError> {
 fn decode_group(bytes: &Bytes) -> Result<StoredGroup, StoredError> {
     let stored: GroupMetadataValue = from_versioned(bytes)?;
     let member = |m: &MemberMetadata| StoredMember {
-        member_id: owned(&m.member_id),
-        group_instance_id: m.group_instance_id.as_ref().map(owned),
-        client_id: owned(&m.client_id),
-        client_host: owned(&m.client_host),
+        member_id: to_shared_str(&m.member_id),
+        group_instance_id: m.group_instance_id.as_ref().map(to_shared_str),
+        client_id: to_shared_str(&m.client_id),
+        client_host: to_shared_str(&m.client_host),
         // Version 0 has one timeout for both.
         rebalance_timeout_ms: match m.rebalance_timeout {
             -1 => m.session_timeout,
@@ -125,21 +125,21 @@ fn decode_group(bytes: &Bytes) -> Result<StoredGroup, StoredError> {
         assignment: Bytes::copy_from_slice(&m.assignment),
     };
     Ok(StoredGroup {
-        protocol_type: owned(&stored.protocol_type),
+        protocol_type: to_shared_str(&stored.protocol_type),
         generation: stored.generation,
-        protocol: stored.protocol.as_ref().map(owned),
-        leader: stored.leader.as_ref().map(owned),
+        protocol: stored.protocol.as_ref().map(to_shared_str),
+        leader: stored.leader.as_ref().map(to_shared_str),
         current_state_timestamp: stored.current_state_timestamp,
         members: stored.members.iter().map(member).collect(),
     })
 }
 
-fn text(text: &Arc<str>) -> Str {
+fn to_wire_str(text: &Arc<str>) -> Str {
     Str::from(&**text)
 }
 
 /// A copy, so that what is kept does not hold the log's read buffer.
-fn owned(text: &Str) -> Arc<str> {
+fn to_shared_str(text: &Str) -> Arc<str> {
     Arc::from(text.as_str())
 }
 

@@ -171,19 +171,19 @@ impl Group {
         }
         self.leader.get_or_insert_with(|| member.id.clone());
         self.pending.remove(&member.id);
-        self.supported_by_one_more(&member.protocols);
+        self.add_protocol_support(&member.protocols);
         if let Some(former) = self.members.insert(member.id.clone(), member) {
-            self.supported_by_one_less(&former.protocols);
+            self.remove_protocol_support(&former.protocols);
         }
     }
 
-    fn supported_by_one_more(&mut self, protocols: &Protocols) {
+    fn add_protocol_support(&mut self, protocols: &Protocols) {
         for (name, _) in protocols {
             *self.supporters.entry(name.clone()).or_default() += 1;
         }
     }
 
-    fn supported_by_one_less(&mut self, protocols: &Protocols) {
+    fn remove_protocol_support(&mut self, protocols: &Protocols) {
         for (name, _) in protocols {
             if let Some(count) = self.supporters.get_mut(name) {
                 *count -= 1;
@@ -196,12 +196,12 @@ impl Group {
 
     /// Replaces the protocols of a member.
     pub(super) fn set_protocols(&mut self, member_id: &str, protocols: Protocols) {
-        self.supported_by_one_more(&protocols);
+        self.add_protocol_support(&protocols);
         let former = match self.members.get_mut(member_id) {
             Some(member) => std::mem::replace(&mut member.protocols, protocols),
             None => protocols,
         };
-        self.supported_by_one_less(&former);
+        self.remove_protocol_support(&former);
     }
 
     fn is_common(&self, protocol: &str) -> bool {
@@ -211,7 +211,7 @@ impl Group {
     pub(super) fn remove(&mut self, member_id: &str) -> Option<Member> {
         let member = self.members.shift_remove(member_id);
         if let Some(member) = &member {
-            self.supported_by_one_less(&member.protocols);
+            self.remove_protocol_support(&member.protocols);
         }
         if let Some(instance) = member.as_ref().and_then(|m| m.group_instance_id.as_ref()) {
             self.static_members.remove(instance);
@@ -224,17 +224,17 @@ impl Group {
         member
     }
 
-    pub(super) fn all_joined(&self) -> bool {
+    pub(super) fn have_all_joined(&self) -> bool {
         self.pending.is_empty() && self.members.values().all(|m| m.awaiting_join.is_some())
     }
 
     /// Bytes of its name, and of what its members have brought along.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn held_bytes(&self) -> usize {
         let pending: usize = self.pending.iter().map(|id| id.len()).sum();
-        self.id.len() + pending + self.members.values().map(Member::held).sum::<usize>()
+        self.id.len() + pending + self.members.values().map(Member::held_bytes).sum::<usize>()
     }
 
-    pub(super) fn awaiting_join(&self) -> usize {
+    pub(super) fn awaiting_join_count(&self) -> usize {
         self.members
             .values()
             .filter(|m| m.awaiting_join.is_some())
@@ -252,7 +252,7 @@ impl Group {
     }
 
     /// Whether a member with these protocols can join: all members must support one of them.
-    pub(super) fn supports(&self, protocol_type: &str, protocols: &Protocols) -> bool {
+    pub(super) fn supports_protocols(&self, protocol_type: &str, protocols: &Protocols) -> bool {
         if self.state == GroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -344,7 +344,12 @@ impl Group {
     }
 
     /// A request of the member has come: its session lasts for `timeout_ms` more.
-    pub(super) fn touch_for(&mut self, member_id: &str, timeout_ms: u64, ctx: &mut GroupContext) {
+    pub(super) fn extend_session_by(
+        &mut self,
+        member_id: &str,
+        timeout_ms: u64,
+        ctx: &mut GroupContext,
+    ) {
         let Some(member) = self.members.get_mut(member_id) else {
             return;
         };
@@ -359,15 +364,15 @@ impl Group {
         }
     }
 
-    pub(super) fn touch(&mut self, member_id: &str, ctx: &mut GroupContext) {
+    pub(super) fn renew_session(&mut self, member_id: &str, ctx: &mut GroupContext) {
         if let Some(member) = self.members.get(member_id) {
             let timeout = u64::try_from(member.session_timeout_ms).unwrap_or(0);
-            self.touch_for(member_id, timeout, ctx);
+            self.extend_session_by(member_id, timeout, ctx);
         }
     }
 
     /// The group as the log keeps it; `assignment` gives each member's.
-    pub(super) fn stored(&self, assignment: impl Fn(&Member) -> bytes::Bytes) -> StoredGroup {
+    pub(super) fn to_stored(&self, assignment: impl Fn(&Member) -> bytes::Bytes) -> StoredGroup {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         StoredGroup {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),

@@ -39,7 +39,7 @@ impl Group {
                 self.pending_sync.remove(id);
                 let reply = self.assignment_reply(id);
                 ctx.reply(token, Reply::Sync(reply));
-                self.touch(id, ctx);
+                self.renew_session(id, ctx);
             }
         }
     }
@@ -84,7 +84,7 @@ impl Group {
             .into_iter()
             .map(|(id, bytes)| (id.into(), bytes))
             .collect();
-        let value = Some(self.stored(|m| assignments.get(&m.id).cloned().unwrap_or_default()));
+        let value = Some(self.to_stored(|m| assignments.get(&m.id).cloned().unwrap_or_default()));
         let record = Record::Group {
             group: self.id.clone(),
             value,
@@ -100,7 +100,7 @@ impl Group {
         );
     }
 
-    pub(super) fn assignment_stored(
+    pub(super) fn on_assignment_stored(
         &mut self,
         generation: i32,
         mut assignments: HashMap<Arc<str>, Bytes>,
@@ -122,7 +122,7 @@ impl Group {
         for id in ids {
             let reply = self.assignment_reply(&id);
             if self.answer_sync(&id, reply, ctx) {
-                self.touch(&id, ctx);
+                self.renew_session(&id, ctx);
             }
         }
         self.transition(GroupState::Stable, ctx);
@@ -148,13 +148,13 @@ impl Group {
                 member.assignment = Bytes::new();
             }
             if self.answer_sync(&id, SyncReply::error(error), ctx) {
-                self.touch(&id, ctx);
+                self.renew_session(&id, ctx);
             }
         }
     }
 
     /// Members that joined the generation but never asked for their assignment are removed.
-    pub(super) fn sync_wait_over(&mut self, generation: i32, ctx: &mut GroupContext) {
+    pub(super) fn on_sync_timeout(&mut self, generation: i32, ctx: &mut GroupContext) {
         let active = matches!(
             self.state,
             GroupState::CompletingRebalance | GroupState::Stable
@@ -165,7 +165,7 @@ impl Group {
         let late: Vec<Arc<str>> = self.pending_sync.drain().collect();
         let why = format!(
             "{} did not ask for an assignment in time",
-            self.name_members(&late)
+            self.describe_members(&late)
         );
         for id in &late {
             self.remove(id);
@@ -192,18 +192,18 @@ impl Group {
         match self.state {
             GroupState::Empty | GroupState::Dead => ErrorCode::UNKNOWN_MEMBER_ID,
             GroupState::PreparingRebalance => {
-                self.touch(member_id, ctx);
+                self.renew_session(member_id, ctx);
                 ErrorCode::REBALANCE_IN_PROGRESS
             }
             GroupState::CompletingRebalance | GroupState::Stable => {
-                self.touch(member_id, ctx);
+                self.renew_session(member_id, ctx);
                 ErrorCode::NONE
             }
         }
     }
 
     /// The member's session may have ended.
-    pub(super) fn member_timer(&mut self, id: &Arc<str>, ctx: &mut GroupContext) {
+    pub(super) fn on_member_timer(&mut self, id: &Arc<str>, ctx: &mut GroupContext) {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
@@ -228,7 +228,7 @@ impl Group {
             true => "waited too long for its first rebalance".to_owned(),
             false => format!("sent no heartbeat for its session timeout of {timeout}"),
         };
-        let why = self.explain(id, &what, None);
+        let why = self.rebalance_reason(id, &what, None);
         self.remove_and_rebalance(id, &why, ctx);
     }
 }

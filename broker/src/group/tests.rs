@@ -352,13 +352,13 @@ fn a_second_member_makes_the_first_join_again() {
 fn deadlines_of_former_generations_are_not_kept() {
     let mut w = World::quick();
     let id = w.one_member();
-    let before = w.coordinator.deadlines();
+    let before = w.coordinator.timer_count();
     for generation in 0..20 {
         // The member changes its subscription each time, long before any timeout expires.
         let token = w.join_with(&id, None, &["range", &format!("p{generation}")], false);
         assert_eq!(w.joined(token).error, ErrorCode::NONE);
     }
-    assert_eq!(w.coordinator.deadlines(), before);
+    assert_eq!(w.coordinator.timer_count(), before);
 }
 
 #[test]
@@ -570,12 +570,12 @@ fn offsets_go_with_their_partitions() {
     let id = w.one_member();
     w.commit(&id, 1, 7);
     let other = [TopicPartition::new("t", 1), TopicPartition::new("u", 0)].into();
-    w.coordinator.partitions_deleted(w.now, &other);
+    w.coordinator.on_partitions_deleted(w.now, &other);
     w.settle();
     assert_eq!(w.committed(), Some(7));
     let gone = TopicPartition::new("t", 0);
     w.coordinator
-        .partitions_deleted(w.now, &[gone.clone()].into());
+        .on_partitions_deleted(w.now, &[gone.clone()].into());
     w.settle();
     assert_eq!(w.committed(), None);
     assert!(
@@ -689,7 +689,7 @@ fn offsets_of_an_open_transaction_wait_for_its_marker() {
         Stored::Record(record(), 2, Some(10)),
         Stored::Marker(10, false),
     ] {
-        loading.take(stored);
+        loading.apply_stored(stored);
     }
     let groups = loading.into_groups(0, 0);
     assert_eq!(groups[0].offsets.committed[&at].log_offset, 1);

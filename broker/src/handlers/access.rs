@@ -31,7 +31,7 @@ impl Denied {
 
 impl Call {
     /// True when the client may use the operation on the resource. A refusal is logged.
-    pub(super) fn may(
+    pub(super) fn authorize(
         &self,
         operation: Operation,
         resource_type: ResourceType,
@@ -41,7 +41,7 @@ impl Call {
             return true;
         };
         let is_allowed = self
-            .operations(control, resource_type, name)
+            .allowed_operations(control, resource_type, name)
             .contains(operation);
         if is_allowed {
             self.log_grant(operation, (resource_type, name), 1);
@@ -52,20 +52,20 @@ impl Call {
     }
 
     /// True when an ACL allows the operation on the resource. Where it does not, another one may do, so nothing is logged.
-    pub(super) fn has(
+    pub(super) fn is_allowed(
         &self,
         operation: Operation,
         resource_type: ResourceType,
         name: &str,
     ) -> bool {
         self.broker.access.as_ref().is_none_or(|control| {
-            self.operations(control, resource_type, name)
+            self.allowed_operations(control, resource_type, name)
                 .contains(operation)
         })
     }
 
-    pub(super) fn has_on_cluster(&self, operation: Operation) -> bool {
-        self.has(operation, ResourceType::Cluster, Resource::CLUSTER)
+    pub(super) fn is_allowed_on_cluster(&self, operation: Operation) -> bool {
+        self.is_allowed(operation, ResourceType::Cluster, Resource::CLUSTER)
     }
 
     /// True when the resource belongs into an answer with all that the client may see. Nothing is refused, so nothing is
@@ -78,22 +78,22 @@ impl Call {
     ) -> bool {
         let is_dry_run = |control: &AccessControl| control.is_dry_run;
         self.broker.access.as_ref().is_none_or(is_dry_run)
-            || self.has(operation, resource_type, name)
+            || self.is_allowed(operation, resource_type, name)
     }
 
     /// True when the client has one of the operations on the cluster. Only the last one is logged as refused.
-    pub(super) fn may_on_cluster(&self, operations: &[Operation]) -> bool {
+    pub(super) fn authorize_on_cluster(&self, operations: &[Operation]) -> bool {
         let Some((last, others)) = operations.split_last() else {
             return true;
         };
         others
             .iter()
-            .any(|operation| self.has_on_cluster(*operation))
-            || self.may(*last, ResourceType::Cluster, Resource::CLUSTER)
+            .any(|operation| self.is_allowed_on_cluster(*operation))
+            || self.authorize(*last, ResourceType::Cluster, Resource::CLUSTER)
     }
 
     /// Returns the names on which the client may not use the operation. Each is logged once.
-    pub(super) fn denied<'a>(
+    pub(super) fn denied_names<'a>(
         &self,
         operation: Operation,
         resource_type: ResourceType,
@@ -109,7 +109,7 @@ impl Call {
             let is_allowed = match previous {
                 Some((previous, is_allowed)) if previous == name => is_allowed,
                 _ => self
-                    .operations(control, resource_type, name)
+                    .allowed_operations(control, resource_type, name)
                     .contains(operation),
             };
             previous = Some((name, is_allowed));
@@ -127,7 +127,11 @@ impl Call {
     }
 
     /// True when ACLs allow the operation on some resource of the type.
-    pub(super) fn has_somewhere(&self, operation: Operation, resource_type: ResourceType) -> bool {
+    pub(super) fn is_allowed_on_any(
+        &self,
+        operation: Operation,
+        resource_type: ResourceType,
+    ) -> bool {
         self.broker.access.as_ref().is_none_or(|control| {
             let access = self.peer.access();
             let (principal, host) = (access.principal(), access.host());
@@ -139,7 +143,9 @@ impl Call {
     /// The field `authorized_operations` for a resource.
     pub(super) fn authorized_operations(&self, resource_type: ResourceType, name: &str) -> i32 {
         let operations = match &self.broker.access {
-            Some(control) if !control.is_dry_run => self.operations(control, resource_type, name),
+            Some(control) if !control.is_dry_run => {
+                self.allowed_operations(control, resource_type, name)
+            }
             _ => Operations::EVERY,
         };
         operations.bits_for(resource_type)
@@ -147,13 +153,13 @@ impl Call {
 
     /// The field for the cluster. A client that may not describe it gets no operation.
     pub(super) fn authorized_cluster_operations(&self) -> i32 {
-        match self.may_on_cluster(&[Operation::Describe]) {
+        match self.authorize_on_cluster(&[Operation::Describe]) {
             true => self.authorized_operations(ResourceType::Cluster, Resource::CLUSTER),
             false => 0,
         }
     }
 
-    fn operations(
+    fn allowed_operations(
         &self,
         control: &AccessControl,
         resource_type: ResourceType,
@@ -204,12 +210,12 @@ impl Call {
         }
         let access = self.peer.access();
         let client = (access.principal(), access.host());
-        if !control.logs((client, operation, resource), self.broker.uptime_ms()) {
+        if !control.should_log((client, operation, resource), self.broker.uptime_ms()) {
             return;
         }
         let image = self.broker.metadata.load();
         let own = image.nodes.get(&self.broker.id);
-        let point = own.and_then(|node| node.on(&self.peer.listener));
+        let point = own.and_then(|node| node.end_point(&self.peer.listener));
         let mut server = point.map_or_else(
             || "HOST:PORT".to_owned(),
             |point| format!("{}:{}", point.host, point.port),

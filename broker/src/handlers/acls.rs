@@ -15,7 +15,7 @@ use proto::kafka::messages::describe_acls::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::topics::{Refused, TimeLeft, zk_failed};
+use super::topics::{Refused, TimeLeft, zk_refusal};
 use super::{Call, Handled};
 use crate::security::{
     AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
@@ -23,38 +23,42 @@ use crate::security::{
 use crate::service::AccessControl;
 use crate::zk::acls::AclError;
 
-fn invalid(why: &str) -> Refused {
+fn invalid_request(why: &str) -> Refused {
     (ErrorCode::INVALID_REQUEST, why.to_owned())
 }
 
 /// The answer of a broker that applies no ACLs.
-fn disabled(why: &str) -> Refused {
+fn security_disabled(why: &str) -> Refused {
     (ErrorCode::SECURITY_DISABLED, why.to_owned())
 }
 
-fn message(why: &str) -> Option<Str> {
+fn error_message(why: &str) -> Option<Str> {
     (!why.is_empty()).then(|| why.into())
 }
 
 pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
     let found = match &call.broker.access {
-        None => Err(disabled("No Authorizer is configured on the broker")),
-        Some(control) => filter(&request).map(|filter| control.authorizer().acls.find(&filter)),
+        None => Err(security_disabled(
+            "No Authorizer is configured on the broker",
+        )),
+        Some(control) => {
+            parse_filter(&request).map(|filter| control.authorizer().acls.find(&filter))
+        }
     };
-    call.now(&match found {
+    call.answer_now(&match found {
         Ok(found) => DescribeAclsResponse {
-            resources: found.iter().map(described).collect(),
+            resources: found.iter().map(describe_resource).collect(),
             ..DescribeAclsResponse::default()
         },
         Err((error_code, why)) => DescribeAclsResponse {
             error_code,
-            error_message: message(&why),
+            error_message: error_message(&why),
             ..DescribeAclsResponse::default()
         },
     })
 }
 
-fn described((resource, entries): &(Resource, Vec<AclEntry>)) -> DescribeAclsResource {
+fn describe_resource((resource, entries): &(Resource, Vec<AclEntry>)) -> DescribeAclsResource {
     let acls = entries.iter().map(|entry| AclDescription {
         principal: entry.principal.as_str().into(),
         host: (&*entry.host).into(),
@@ -71,7 +75,7 @@ fn described((resource, entries): &(Resource, Vec<AclEntry>)) -> DescribeAclsRes
     }
 }
 
-fn filter(request: &DescribeAclsRequest) -> Result<AclFilter, Refused> {
+fn parse_filter(request: &DescribeAclsRequest) -> Result<AclFilter, Refused> {
     let text = |text: &Option<Str>| text.as_ref().map(Str::to_string);
     check_filter(AclFilter {
         resource_type: ResourceType::by_code(request.resource_type_filter),
@@ -90,7 +94,7 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refused> {
         || filter.operation == Operation::Unknown
         || filter.permission == Permission::Unknown;
     match is_unknown {
-        true => Err(invalid(
+        true => Err(invalid_request(
             "The filter has elements that this version does not know.",
         )),
         false => Ok(filter),
@@ -99,12 +103,12 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refused> {
 
 pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
     if call.broker.access.is_none() {
-        let refused = disabled("No Authorizer is configured.");
+        let refused = security_disabled("No Authorizer is configured.");
         let results = request
             .creations
             .iter()
-            .map(|_| created(Err(refused.clone())));
-        return call.now(&CreateAclsResponse {
+            .map(|_| creation_result(Err(refused.clone())));
+        return call.answer_now(&CreateAclsResponse {
             results: results.collect(),
             ..CreateAclsResponse::default()
         });
@@ -113,37 +117,37 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
         let mut results: Vec<Result<(), Refused>> = Vec::with_capacity(request.creations.len());
         let mut added: BTreeMap<Resource, Vec<(usize, AclEntry)>> = BTreeMap::new();
         for (at, creation) in request.creations.iter().enumerate() {
-            results.push(acl_of(creation).map(|(resource, entry)| {
+            results.push(parse_creation(creation).map(|(resource, entry)| {
                 added.entry(resource).or_default().push((at, entry));
             }));
         }
         let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
         for (resource, entries) in &added {
             let new = entries.iter().map(|(_, entry)| entry);
-            let add = change(&call, resource, |all| all.extend(new.clone().cloned()));
-            let done = time_left.limit(add).await;
+            let add = update_acls(&call, resource, |all| all.extend(new.clone().cloned()));
+            let done = time_left.run_within(add).await;
             for (at, _) in entries {
                 results[*at].clone_from(&done);
             }
         }
         call.answer(&CreateAclsResponse {
-            results: results.into_iter().map(created).collect(),
+            results: results.into_iter().map(creation_result).collect(),
             ..CreateAclsResponse::default()
         })
     })
 }
 
-fn created(result: Result<(), Refused>) -> AclCreationResult {
+fn creation_result(result: Result<(), Refused>) -> AclCreationResult {
     let (error_code, why) = result.err().unwrap_or_default();
     AclCreationResult {
         error_code,
-        error_message: message(&why),
+        error_message: error_message(&why),
         ..AclCreationResult::default()
     }
 }
 
 /// The ACL that a request asks for.
-fn acl_of(creation: &AclCreation) -> Result<(Resource, AclEntry), Refused> {
+fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refused> {
     let resource = Resource::new(
         ResourceType::by_code(creation.resource_type),
         PatternType::by_code(creation.resource_pattern_type),
@@ -151,7 +155,7 @@ fn acl_of(creation: &AclCreation) -> Result<(Resource, AclEntry), Refused> {
     );
     let entry = AclEntry {
         principal: Principal::parse(&creation.principal)
-            .ok_or_else(|| invalid("A principal is TYPE:NAME, such as User:alice."))?,
+            .ok_or_else(|| invalid_request("A principal is TYPE:NAME, such as User:alice."))?,
         host: (&*creation.host).into(),
         operation: Operation::by_code(creation.operation),
         permission: Permission::by_code(creation.permission_type),
@@ -166,17 +170,17 @@ fn acl_of(creation: &AclCreation) -> Result<(Resource, AclEntry), Refused> {
         && matches!(entry.permission, Permission::Allow | Permission::Deny);
     let is_cluster = resource.resource_type == ResourceType::Cluster;
     if !is_specific {
-        Err(invalid(
+        Err(invalid_request(
             "Failed to create ACL: it has elements that are unknown or mean several.",
         ))
     } else if is_cluster && *resource.name != *Resource::CLUSTER {
-        Err(invalid(
+        Err(invalid_request(
             "The only valid name for the CLUSTER resource is kafka-cluster",
         ))
     } else if resource.name.is_empty() {
-        Err(invalid("Invalid empty resource name"))
+        Err(invalid_request("Invalid empty resource name"))
     } else if resource.name.contains('/') {
-        Err(invalid(
+        Err(invalid_request(
             "Failed to create ACL: a name with / has no place in ZooKeeper.",
         ))
     } else {
@@ -184,7 +188,7 @@ fn acl_of(creation: &AclCreation) -> Result<(Resource, AclEntry), Refused> {
     }
 }
 
-async fn change(
+async fn update_acls(
     call: &Call,
     resource: &Resource,
     edit: impl FnMut(&mut Vec<AclEntry>),
@@ -192,10 +196,10 @@ async fn change(
     let Some(control) = &call.broker.access else {
         return Ok(());
     };
-    let client = call.broker.zk.client().map_err(|e| zk_failed(&e))?;
-    let changed = control.change(&client, resource, edit).await;
+    let client = call.broker.zk.client().map_err(|e| zk_refusal(&e))?;
+    let changed = control.update_acls(&client, resource, edit).await;
     changed.map_err(|error| match error {
-        AclError::Client(error) => zk_failed(&error.into()),
+        AclError::Client(error) => zk_refusal(&error.into()),
         AclError::Unreadable(_) => (ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string()),
         AclError::TooLong(_) => (ErrorCode::INVALID_REQUEST, error.to_string()),
     })
@@ -205,8 +209,8 @@ pub(super) fn delete(call: Call, request: DeleteAclsRequest) -> Handled {
     Handled::pending(async move {
         let results = match &call.broker.access {
             None => {
-                let refused = disabled("No Authorizer is configured.");
-                vec![deleted(Err(refused)); request.filters.len()]
+                let refused = security_disabled("No Authorizer is configured.");
+                vec![deletion_result(Err(refused)); request.filters.len()]
             }
             Some(control) => delete_all(&call, control, &request.filters).await,
         };
@@ -217,11 +221,11 @@ pub(super) fn delete(call: Call, request: DeleteAclsRequest) -> Handled {
     })
 }
 
-fn deleted(result: Result<(), Refused>) -> DeleteAclsFilterResult {
+fn deletion_result(result: Result<(), Refused>) -> DeleteAclsFilterResult {
     let (error_code, why) = result.err().unwrap_or_default();
     DeleteAclsFilterResult {
         error_code,
-        error_message: message(&why),
+        error_message: error_message(&why),
         ..DeleteAclsFilterResult::default()
     }
 }
@@ -234,14 +238,14 @@ async fn delete_all(
 ) -> Vec<DeleteAclsFilterResult> {
     let (mut filters, mut results) = (Vec::new(), Vec::with_capacity(asked.len()));
     for (at, one) in asked.iter().enumerate() {
-        results.push(deleted(
+        results.push(deletion_result(
             delete_filter(one).map(|filter| filters.push((at, filter))),
         ));
     }
     let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
-    for resource in &candidates(control, &filters) {
+    for resource in &candidate_resources(control, &filters) {
         let mut found = Vec::new();
-        let delete = change(call, resource, |entries| {
+        let delete = update_acls(call, resource, |entries| {
             found.clear();
             entries.retain(|entry| {
                 let mut finders = filters.iter();
@@ -250,18 +254,18 @@ async fn delete_all(
                 finder.is_none()
             });
         });
-        let done = time_left.limit(delete).await;
+        let done = time_left.run_within(delete).await;
         for (at, entry) in &found {
             results[*at]
                 .matching_acls
-                .push(matching(resource, entry, &done));
+                .push(matching_acl(resource, entry, &done));
         }
     }
     results
 }
 
 fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refused> {
-    filter(&DescribeAclsRequest {
+    parse_filter(&DescribeAclsRequest {
         resource_type_filter: asked.resource_type_filter,
         resource_name_filter: asked.resource_name_filter.clone(),
         pattern_type_filter: asked.pattern_type_filter,
@@ -275,7 +279,10 @@ fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refused> {
 
 /// Resources that the filters may find: those known here, and those that a filter names. Another broker may have changed the
 /// latter a moment ago.
-fn candidates(control: &AccessControl, filters: &[(usize, AclFilter)]) -> BTreeSet<Resource> {
+fn candidate_resources(
+    control: &AccessControl,
+    filters: &[(usize, AclFilter)],
+) -> BTreeSet<Resource> {
     let authorizer = control.authorizer();
     let known = authorizer.acls.iter().map(|(resource, _)| resource);
     let is_found = |resource: &Resource| filters.iter().any(|(_, f)| f.matches_resource(resource));
@@ -292,7 +299,7 @@ fn candidates(control: &AccessControl, filters: &[(usize, AclFilter)]) -> BTreeS
     found
 }
 
-fn matching(
+fn matching_acl(
     resource: &Resource,
     entry: &AclEntry,
     done: &Result<(), Refused>,
@@ -300,7 +307,7 @@ fn matching(
     let (error_code, why) = done.clone().err().unwrap_or_default();
     DeleteAclsMatchingAcl {
         error_code,
-        error_message: message(&why),
+        error_message: error_message(&why),
         resource_type: resource.resource_type.code(),
         resource_name: (&*resource.name).into(),
         pattern_type: resource.pattern_type.code(),

@@ -13,9 +13,9 @@ use proto::kafka::messages::add_partitions_to_txn::{
 };
 use tokio::sync::oneshot;
 
-use super::groups::{answer, groups};
+use super::groups::{answer_when_ready, group_coordinator};
 use super::records::check_allowed;
-use super::transactions::{for_clients_before, transactions};
+use super::transactions::{downgrade_fenced_error, txn_coordinator};
 use super::{Call, Handled};
 use crate::metadata::{OFFSETS_TOPIC, is_internal};
 use crate::names::TopicPartition;
@@ -34,8 +34,8 @@ enum Asked {
 }
 
 pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Handled {
-    if call.api_version >= OF_BROKERS && !call.may_on_cluster(&[Operation::ClusterAction]) {
-        return call.now(&AddPartitionsToTxnResponse {
+    if call.api_version >= OF_BROKERS && !call.authorize_on_cluster(&[Operation::ClusterAction]) {
+        return call.answer_now(&AddPartitionsToTxnResponse {
             error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
             ..AddPartitionsToTxnResponse::default()
         });
@@ -51,7 +51,9 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
     }
     // in the order of the connection's requests
     let all = request.transactions.into_iter();
-    let asked: Vec<_> = all.map(|one| (ask(&call, &one), one)).collect();
+    let asked: Vec<_> = all
+        .map(|one| (submit_partitions(&call, &one), one))
+        .collect();
     Handled::pending(async move {
         let mut response = AddPartitionsToTxnResponse::default();
         for (asked, transaction) in asked {
@@ -72,7 +74,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
                     let code = codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR);
                     AddPartitionsToTxnPartitionResult {
                         partition_index,
-                        partition_error_code: for_clients_before(2, call.api_version, code).0,
+                        partition_error_code: downgrade_fenced_error(2, call.api_version, code).0,
                         ..AddPartitionsToTxnPartitionResult::default()
                     }
                 });
@@ -103,7 +105,7 @@ fn count(topics: &[AddPartitionsToTxnTopic]) -> usize {
     topics.iter().map(|topic| topic.partitions.len()).sum()
 }
 
-fn ask(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
+fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
     let all = request.topics.iter().flat_map(|topic| {
         let name: Arc<str> = topic.name.as_str().into();
         let partitions = topic.partitions.iter();
@@ -115,7 +117,7 @@ fn ask(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
     let partitions: Vec<TopicPartition> = all.collect();
     let is_of_client = call.api_version < OF_BROKERS;
     let id = &request.transactional_id;
-    if is_of_client && !call.may(Operation::Write, ResourceType::TransactionalId, id) {
+    if is_of_client && !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         return Asked::Known(vec![code; partitions.len()]);
     }
@@ -123,7 +125,7 @@ fn ask(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
     let is_closed = |topic: &str| is_of_client && is_internal(topic);
     let names = request.topics.iter().map(|topic| &topic.name);
     let names = names.filter(|name| is_of_client && !is_closed(name));
-    let denied = call.denied(Operation::Write, ResourceType::Topic, names);
+    let denied = call.denied_names(Operation::Write, ResourceType::Topic, names);
     let image = call.broker.metadata.load_full();
     let check = |at: &TopicPartition| match is_closed(&at.topic) {
         true => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -137,7 +139,7 @@ fn ask(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
         };
         return Asked::Known(partitions.iter().map(code).collect());
     }
-    let Some(coordinator) = transactions(call) else {
+    let Some(coordinator) = txn_coordinator(call) else {
         return Asked::Known(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; partitions.len()]);
     };
     let id: Arc<str> = request.transactional_id.as_str().into();
@@ -146,22 +148,22 @@ fn ask(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
         epoch: request.producer_epoch,
     };
     if request.verify_only {
-        let codes =
-            coordinator.ask(|machine, _| machine.verify_partitions(&id, producer, &partitions));
+        let codes = coordinator
+            .with_machine(|machine, _| machine.verify_partitions(&id, producer, &partitions));
         return Asked::Known(codes.unwrap_or_else(|code| vec![code; partitions.len()]));
     }
-    Asked::Waits(coordinator.call(|machine, now, token| {
+    Asked::Waits(coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, partitions);
     }))
 }
 
-fn offsets_added(call: &Call, reply: Option<Reply>) -> AddOffsetsToTxnResponse {
+fn add_offsets_response(call: &Call, reply: Option<Reply>) -> AddOffsetsToTxnResponse {
     let code = match reply {
         Some(Reply::Done(code)) => code,
         _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
     };
     AddOffsetsToTxnResponse {
-        error_code: for_clients_before(2, call.api_version, code),
+        error_code: downgrade_fenced_error(2, call.api_version, code),
         ..AddOffsetsToTxnResponse::default()
     }
 }
@@ -169,20 +171,20 @@ fn offsets_added(call: &Call, reply: Option<Reply>) -> AddOffsetsToTxnResponse {
 /// The partition of `__consumer_offsets` that has the group's offsets enters the transaction.
 pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Handled {
     let (id, group) = (&request.transactional_id, &request.group_id);
-    if !call.may(Operation::Write, ResourceType::TransactionalId, id) {
+    if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-        return call.now(&offsets_added(&call, Some(Reply::Done(code))));
+        return call.answer_now(&add_offsets_response(&call, Some(Reply::Done(code))));
     }
-    if !call.may(Operation::Read, ResourceType::Group, group) {
+    if !call.authorize(Operation::Read, ResourceType::Group, group) {
         let code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
-        return call.now(&offsets_added(&call, Some(Reply::Done(code))));
+        return call.answer_now(&add_offsets_response(&call, Some(Reply::Done(code))));
     }
-    let partition = groups(&call).and_then(|groups| {
+    let partition = group_coordinator(&call).and_then(|groups| {
         let group = request.group_id.as_str();
-        groups.ask(|machine, _| machine.partition_for(group))
+        groups.with_machine(|machine, _| machine.partition_for(group))
     });
-    let (Some(coordinator), Some(partition)) = (transactions(&call), partition) else {
-        return call.now(&offsets_added(&call, None));
+    let (Some(coordinator), Some(partition)) = (txn_coordinator(&call), partition) else {
+        return call.answer_now(&add_offsets_response(&call, None));
     };
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer {
@@ -190,8 +192,8 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
         epoch: request.producer_epoch,
     };
     let offsets = vec![TopicPartition::new(OFFSETS_TOPIC, partition)];
-    let reply = coordinator.call(|machine, now, token| {
+    let reply = coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, offsets);
     });
-    answer(call, reply, offsets_added)
+    answer_when_ready(call, reply, add_offsets_response)
 }

@@ -47,7 +47,7 @@ enum Operation {
 }
 
 impl Operation {
-    fn of(number: i8) -> Self {
+    fn from_code(number: i8) -> Self {
         match number {
             0 => Self::Set,
             1 => Self::Delete,
@@ -61,11 +61,11 @@ impl Operation {
 pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled {
     Handled::pending(async move {
         let resources = request.resources.iter();
-        let changes = resources.map(|resource| whole_change(resource, request.validate_only));
+        let changes = resources.map(|resource| parse_full_change(resource, request.validate_only));
         let done = alter_all(&call, changes.collect()).await;
         let mut response = whole::AlterConfigsResponse::default();
         for (resource, done) in request.resources.iter().zip(done) {
-            let (error_code, error_message) = error_of(done);
+            let (error_code, error_message) = code_and_message(done);
             response
                 .responses
                 .push(whole::AlterConfigsResourceResponse {
@@ -82,7 +82,7 @@ pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled
 
 /// The last value of a repeated name wins, as in Kafka 2.7: clients send the result of DescribeConfigs, followed by their
 /// changes. (Kafka 3.9 refuses that.)
-fn whole_change(resource: &whole::AlterConfigsResource, validate_only: bool) -> Change<'_> {
+fn parse_full_change(resource: &whole::AlterConfigsResource, validate_only: bool) -> Change<'_> {
     let mut steps = IndexMap::with_capacity(resource.configs.len());
     for config in &resource.configs {
         let step = Step {
@@ -107,11 +107,12 @@ pub(super) fn handle_incremental(
 ) -> Handled {
     Handled::pending(async move {
         let resources = request.resources.iter();
-        let changes = resources.map(|resource| step_change(resource, request.validate_only));
+        let changes =
+            resources.map(|resource| parse_incremental_change(resource, request.validate_only));
         let done = alter_all(&call, changes.collect()).await;
         let mut response = steps::IncrementalAlterConfigsResponse::default();
         for (resource, done) in request.resources.iter().zip(done) {
-            let (error_code, error_message) = error_of(done);
+            let (error_code, error_message) = code_and_message(done);
             response
                 .responses
                 .push(steps::AlterConfigsResourceResponse {
@@ -126,12 +127,15 @@ pub(super) fn handle_incremental(
     })
 }
 
-fn step_change(resource: &steps::AlterConfigsResource, validate_only: bool) -> Change<'_> {
+fn parse_incremental_change(
+    resource: &steps::AlterConfigsResource,
+    validate_only: bool,
+) -> Change<'_> {
     let mut steps = Vec::with_capacity(resource.configs.len());
     for config in &resource.configs {
         steps.push(Step {
             name: &config.name,
-            operation: Operation::of(config.config_operation),
+            operation: Operation::from_code(config.config_operation),
             value: config.value.as_deref(),
         });
     }
@@ -144,14 +148,14 @@ fn step_change(resource: &steps::AlterConfigsResource, validate_only: bool) -> C
     }
 }
 
-fn error_of(done: Result<(), Refused>) -> (ErrorCode, Option<Str>) {
+fn code_and_message(done: Result<(), Refused>) -> (ErrorCode, Option<Str>) {
     match done {
         Ok(()) => (ErrorCode::NONE, None),
         Err((code, why)) => (code, (!why.is_empty()).then(|| why.as_str().into())),
     }
 }
 
-fn invalid(why: impl Into<String>) -> Refused {
+fn invalid_request(why: impl Into<String>) -> Refused {
     (ErrorCode::INVALID_REQUEST, why.into())
 }
 
@@ -165,8 +169,8 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
     let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
     for change in &changes {
         done.push(match count.get(&(change.kind, change.name)) {
-            Some(1) => time_left.limit(alter(call, change)).await,
-            _ => Err(invalid("Each resource must appear at most once.")),
+            Some(1) => time_left.run_within(alter(call, change)).await,
+            _ => Err(invalid_request("Each resource must appear at most once.")),
         });
     }
     done
@@ -175,40 +179,40 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
 async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     let mut names = HashSet::new();
     if !change.steps.iter().all(|step| names.insert(step.name)) {
-        return Err(invalid("Error due to duplicate config keys"));
+        return Err(invalid_request("Error due to duplicate config keys"));
     }
     let needs = |step: &&Step| step.operation != Operation::Delete && step.value.is_none();
     let null: Vec<&str> = change.steps.iter().filter(needs).map(|s| s.name).collect();
     if !null.is_empty() {
         let why = format!("Null value not supported for : {}", null.join(", "));
-        return Err(invalid(why));
+        return Err(invalid_request(why));
     }
     let operation = security::Operation::AlterConfigs;
     check_allowed(call, operation, (change.kind, change.name))
         .map_err(|code| (code, String::new()))?;
     let (entity, configs) = match change.kind {
-        TOPIC => topic(call, change).await?,
-        BROKER => broker(call, change).await?,
+        TOPIC => new_topic_config(call, change).await?,
+        BROKER => new_broker_config(call, change).await?,
         BROKER_LOGGER => return change_loggers(call, change),
-        other => return Err(invalid(format!("Unknown resource type {other}"))),
+        other => return Err(invalid_request(format!("Unknown resource type {other}"))),
     };
     if change.validate_only {
         return Ok(());
     }
     let set = call.broker.zk.set_config(&entity, &configs).await;
-    set.map_err(|e| topics::zk_failed(&e))
+    set.map_err(|e| topics::zk_refusal(&e))
 }
 
 /// Returns the path below /config, and the configuration to store there.
-async fn topic(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
+async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
     if change.name.is_empty() {
-        return Err(invalid("Default topic resources are not allowed."));
+        return Err(invalid_request("Default topic resources are not allowed."));
     }
     let known = call.broker.metadata.load().topic(change.name).is_some();
     let entity = format!("topics/{}", change.name);
     let mut configs = Configs::new();
     if known && !change.replaces {
-        configs = stored(call, &entity).await?;
+        configs = read_stored_config(call, &entity).await?;
     }
     let key = |name: &str| keys::topic_key(name).map(|topic| &topic.key);
     apply(&change.steps, &mut configs, key)?;
@@ -229,7 +233,7 @@ async fn topic(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Re
     Ok((entity, configs))
 }
 
-async fn broker(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
+async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
     let entity = match change.name {
         "" => DEFAULT_ENTITY,
         name => {
@@ -240,7 +244,7 @@ async fn broker(call: &Call, change: &Change<'_>) -> Result<(String, Configs), R
     let entity = format!("brokers/{entity}");
     let mut configs = Configs::new();
     if !change.replaces {
-        configs = stored(call, &entity).await?;
+        configs = read_stored_config(call, &entity).await?;
     }
     apply(&change.steps, &mut configs, keys::broker_key)?;
     check_dynamic(call, change.name.is_empty(), &configs)?;
@@ -250,12 +254,12 @@ async fn broker(call: &Call, change: &Change<'_>) -> Result<(String, Configs), R
 /// Levels of loggers (KIP-412), which last until the broker ends. All steps or none.
 fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     if change.replaces {
-        return Err(invalid(
+        return Err(invalid_request(
             "AlterConfigs does not change loggers: use IncrementalAlterConfigs",
         ));
     }
     check_node(call, change.name)?;
-    let known = loggers::all(&service_common::logging::levels());
+    let known = loggers::logger_levels(&service_common::logging::levels());
     let mut levels = Vec::with_capacity(change.steps.len());
     for step in &change.steps {
         let (name, value) = (step.name, step.value.unwrap_or_default());
@@ -264,7 +268,7 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
             return wrong(format!("Logger {name} does not exist!"));
         }
         levels.push(match step.operation {
-            Operation::Set => match loggers::level(value) {
+            Operation::Set => match loggers::parse_level(value) {
                 Some(level) => Some(level),
                 None => {
                     return wrong(format!(
@@ -274,10 +278,10 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
                 }
             },
             Operation::Delete if name == loggers::ROOT => {
-                return Err(invalid("Removing the log level of the root logger is not allowed"));
+                return Err(invalid_request("Removing the log level of the root logger is not allowed"));
             }
             Operation::Delete => None,
-            _ => return Err(invalid("a logger has one level: only SET and DELETE are allowed")),
+            _ => return Err(invalid_request("a logger has one level: only SET and DELETE are allowed")),
         });
     }
     if !change.validate_only {
@@ -288,20 +292,20 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
     Ok(())
 }
 
-async fn stored(call: &Call, entity: &str) -> Result<Configs, Refused> {
+async fn read_stored_config(call: &Call, entity: &str) -> Result<Configs, Refused> {
     let read = call.broker.zk.read_config(entity).await;
-    read.map_err(|e| topics::zk_failed(&e))
+    read.map_err(|e| topics::zk_refusal(&e))
 }
 
 /// Only a broker itself knows what it can change.
 fn check_node(call: &Call, name: &str) -> Result<(), Refused> {
     match name.parse::<i32>() {
         Ok(id) if id == call.broker.id => Ok(()),
-        Ok(_) => Err(invalid(format!(
+        Ok(_) => Err(invalid_request(format!(
             "Unexpected broker id, expected {}, but received {name}",
             call.broker.id
         ))),
-        Err(_) => Err(invalid(format!(
+        Err(_) => Err(invalid_request(format!(
             "Node id must be an integer, but it is: {name}"
         ))),
     }
@@ -322,11 +326,12 @@ fn apply(
                 configs.remove(step.name);
             }
             Operation::Append | Operation::Subtract => {
-                let list = changed_list(step, value, configs.get(step.name), key(step.name))?;
+                let list =
+                    apply_list_operation(step, value, configs.get(step.name), key(step.name))?;
                 configs.insert(step.name.to_owned(), list);
             }
             Operation::Unknown(number) => {
-                return Err(invalid(format!("Unknown operations type {number}")));
+                return Err(invalid_request(format!("Unknown operations type {number}")));
             }
         }
     }
@@ -334,7 +339,7 @@ fn apply(
 }
 
 /// A list with more or fewer elements; the stored one, or the key's default.
-fn changed_list(
+fn apply_list_operation(
     step: &Step,
     value: &str,
     now: Option<&String>,
@@ -383,7 +388,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
     };
     let refuse = |why: &str, names: String| match names.is_empty() {
         true => Ok(()),
-        false => Err(invalid(format!("{why}: {names}"))),
+        false => Err(invalid_request(format!("{why}: {names}"))),
     };
     let fixed = |key: &Key| matches!(key.update, Update::ReadOnly | Update::Topic);
     refuse(
@@ -396,9 +401,9 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         set(names(&of_listeners)).replace("Set(", "HashSet("),
     )?;
     for (name, text) in configs {
-        let bare = bare(name);
+        let bare = base_key(name);
         if let Some(why) = keys::broker_key(bare).and_then(|key| key.invalid_value_message(text)) {
-            return Err(invalid(if bare == name {
+            return Err(invalid_request(if bare == name {
                 why
             } else {
                 // Java finds out when it tries the configuration as a whole.
@@ -410,7 +415,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         }
     }
     if default {
-        let of_one_broker = |name: &&String| match bare(name) {
+        let of_one_broker = |name: &&String| match base_key(name) {
             bare if bare == name.as_str() => {
                 keys::broker_key(bare).is_some_and(|key| key.update == Update::PerBroker)
             }
@@ -434,7 +439,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
     };
     check_pools(settings, &next)?;
     let next = KafkaConfig::new(next);
-    next.map(drop).map_err(|e| invalid(e.to_string()))
+    next.map(drop).map_err(|e| invalid_request(e.to_string()))
 }
 
 /// Keys that `listener.name.NAME.` may precede at the level of all brokers.
@@ -445,7 +450,7 @@ const OF_ALL_BROKERS: [&str; 3] = [
 ];
 
 /// The key without the listener that it is for.
-fn bare(name: &str) -> &str {
+fn base_key(name: &str) -> &str {
     strip_listener_prefix(name).unwrap_or(name)
 }
 
@@ -456,22 +461,24 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
         false => settings.dynamic_broker(),
     };
     for (name, value) in configs {
-        let Some(key) = keys::broker_key(bare(name)) else {
+        let Some(key) = keys::broker_key(base_key(name)) else {
             continue;
         };
         if key.kind == Kind::Password {
             let why = "Passwords cannot be kept in ZooKeeper by this version";
-            return Err(invalid(format!("{why}: {name}")));
+            return Err(invalid_request(format!("{why}: {name}")));
         }
-        if LISTENERS.contains(&key.name) && names_of(value) != names_of(&text_of(settings, key)) {
-            return Err(invalid(format!(
+        if LISTENERS.contains(&key.name)
+            && listener_names(value) != listener_names(&text_of(settings, key))
+        {
+            return Err(invalid_request(format!(
                 "{name} cannot get or lose a listener while this broker runs: write it to server.properties and \
                  start the broker again"
             )));
         }
         // what a Java broker has left there may stay, and what is so already
         let is_so = stored.get(name) == Some(value) || key.default == Some(value.as_str());
-        if is_so || value.is_empty() || tunes(key) {
+        if is_so || value.is_empty() || is_numeric(key) {
             continue;
         }
         if key.status == Status::Protection {
@@ -483,7 +490,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
                 true => ". Changed key stores are read without that",
                 false => "",
             };
-            return Err(invalid(format!(
+            return Err(invalid_request(format!(
                 "{name} cannot be set while this broker runs: write it to server.properties and start the broker \
                  again{stores}"
             )));
@@ -491,14 +498,14 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
         if let (Status::Security | Status::JavaClass, Some(note)) =
             (key.status, key.status.no_effect_reason())
         {
-            return Err(invalid(format!("{name} cannot be set: it {note}")));
+            return Err(invalid_request(format!("{name} cannot be set: it {note}")));
         }
     }
     Ok(())
 }
 
 /// A number keeps nothing safe: without the rest it is without effect.
-fn tunes(key: &Key) -> bool {
+fn is_numeric(key: &Key) -> bool {
     matches!(
         key.kind,
         Kind::Short | Kind::Int | Kind::Long | Kind::Double
@@ -517,7 +524,7 @@ fn text_of(settings: &Settings, key: &Key) -> String {
 }
 
 /// `A` and `B` of `A://host:1,B://host:2`.
-fn names_of(listeners: &str) -> BTreeSet<String> {
+fn listener_names(listeners: &str) -> BTreeSet<String> {
     let each = listeners
         .split(',')
         .map(|one| one.trim().split("://").next());
@@ -568,7 +575,7 @@ fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refused> {
             }
         };
         // as Java, which puts its own text in the place of the key, and the cause in that of the value
-        return Err(invalid(format!(
+        return Err(invalid_request(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {problem} for configuration Invalid dynamic configuration"
         )));
     }
@@ -592,7 +599,7 @@ mod tests {
             configs: vec![config("a", "1"), config("b", "2"), config("a", "3")],
             ..Default::default()
         };
-        let change = whole_change(&resource, false);
+        let change = parse_full_change(&resource, false);
         let steps: Vec<_> = change.steps.iter().map(|s| (s.name, s.value)).collect();
         assert_eq!(steps, [("a", Some("3")), ("b", Some("2"))]);
     }

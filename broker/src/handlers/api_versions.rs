@@ -8,17 +8,17 @@ use crate::controller::second_opinion;
 use crate::metrics::Account;
 use crate::service::Broker;
 
-use super::{Call, Handled, served};
+use super::{Call, Handled, served_apis};
 
 /// Answers, or refuses names of client software that KIP-511 does not allow.
 pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
     let named = call.api_version < 3
-        || (valid_name(&request.client_software_name)
-            && valid_name(&request.client_software_version));
+        || (is_valid_name(&request.client_software_name)
+            && is_valid_name(&request.client_software_version));
     let response = if named {
         // no finalized features: an epoch of 0 is what /feature has from its first writing on
         ApiVersionsResponse {
-            api_keys: all(),
+            api_keys: served_versions(),
             finalized_features_epoch: call.broker.finalized_features_epoch(),
             ..ApiVersionsResponse::default()
         }
@@ -28,10 +28,10 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
             ..ApiVersionsResponse::default()
         }
     };
-    match second_opinion::asked_about(&request).filter(|_| named) {
-        None => call.now(&response),
+    match second_opinion::queried_broker(&request).filter(|_| named) {
+        None => call.answer_now(&response),
         Some(id) => Handled::pending(async move {
-            let unknown_tags = second_opinion::answer(&*call.broker, id).await;
+            let unknown_tags = second_opinion::answer_query(&*call.broker, id).await;
             call.answer(&ApiVersionsResponse {
                 unknown_tags,
                 ..response
@@ -42,8 +42,8 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
 
 /// A version that is not known: answered in version 0 with the range of ApiVersions itself, so
 /// that the client can ask again (KIP-511).
-pub(super) fn unsupported(broker: &Broker, correlation_id: i32) -> Handled {
-    let own = all()
+pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -> Handled {
+    let own = served_versions()
         .into_iter()
         .filter(|api| api.api_key == ApiKey::ApiVersions as i16)
         .collect();
@@ -61,7 +61,10 @@ pub(super) fn unsupported(broker: &Broker, correlation_id: i32) -> Handled {
         &response,
     ) {
         Ok((frame, errors)) => {
-            broker.metrics.requests.errors(ApiKey::ApiVersions, &errors);
+            broker
+                .metrics
+                .requests
+                .record_errors(ApiKey::ApiVersions, &errors);
             Handled::Ready(frame, Account::default())
         }
         Err(_) => Handled::Close,
@@ -69,8 +72,8 @@ pub(super) fn unsupported(broker: &Broker, correlation_id: i32) -> Handled {
 }
 
 /// By rising number, as in Java.
-fn all() -> Vec<ApiVersion> {
-    let served = served().map(|(key, versions)| ApiVersion {
+fn served_versions() -> Vec<ApiVersion> {
+    let served = served_apis().map(|(key, versions)| ApiVersion {
         api_key: key as i16,
         min_version: versions.min,
         max_version: versions.max,
@@ -82,7 +85,7 @@ fn all() -> Vec<ApiVersion> {
 }
 
 /// `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`
-fn valid_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     let bytes = name.as_bytes();
     let ends = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     ends(bytes.first())
@@ -99,10 +102,10 @@ mod tests {
     #[test]
     fn names_of_client_software_follow_kip_511() {
         for good in ["a", "apache-kafka-java", "3.9.0"] {
-            assert!(valid_name(good), "{good}");
+            assert!(is_valid_name(good), "{good}");
         }
         for bad in ["", "-a", "a.", "a b", "a_b"] {
-            assert!(!valid_name(bad), "{bad}");
+            assert!(!is_valid_name(bad), "{bad}");
         }
     }
 }

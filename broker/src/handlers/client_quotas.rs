@@ -30,35 +30,35 @@ const TYPES: [(&str, &str); 3] = [(CLIENT, "clients"), (USER, "users"), (IP, "ip
 
 type Config = BTreeMap<String, String>;
 
-fn invalid(why: impl Into<String>) -> Refused {
+fn invalid_request(why: impl Into<String>) -> Refused {
     (ErrorCode::INVALID_REQUEST, why.into())
 }
 
 /// The answer to requests that Java fails at without a message.
-fn failed() -> Refused {
+fn unknown_server_error() -> Refused {
     (ErrorCode::UNKNOWN_SERVER_ERROR, String::new())
 }
 
-fn message(why: &str) -> Option<Str> {
+fn error_message(why: &str) -> Option<Str> {
     (!why.is_empty()).then(|| why.into())
 }
 
 /// A name as ZooKeeper has it; none is the default.
-fn encoded(name: Option<&Str>) -> String {
+fn encode_name(name: Option<&Str>) -> String {
     match name {
         None => DEFAULT_ENTITY.to_owned(),
         Some(name) => text::encode(name),
     }
 }
 
-fn decoded(name: &str) -> Option<Str> {
+fn decode_name(name: &str) -> Option<Str> {
     (name != DEFAULT_ENTITY).then(|| text::decode(name).into())
 }
 
 pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Handled {
     Handled::pending(async move {
         let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-        let found = time_left.limit(find(&call, &request)).await;
+        let found = time_left.run_within(find(&call, &request)).await;
         let response = match found {
             Ok(entries) => DescribeClientQuotasResponse {
                 // as Java's, empty and not null
@@ -68,7 +68,7 @@ pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Hand
             },
             Err((error_code, why)) => DescribeClientQuotasResponse {
                 error_code,
-                error_message: message(&why),
+                error_message: error_message(&why),
                 ..DescribeClientQuotasResponse::default()
             },
         };
@@ -77,25 +77,29 @@ pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Hand
 }
 
 /// Which names a component asks for.
-fn asked(component: &ComponentData) -> Result<Names, Refused> {
+fn requested_names(component: &ComponentData) -> Result<Names, Refused> {
     match (component.match_type, &component.r#match) {
         (0, Some(name)) => Ok(Names::One(text::encode(name))),
         (1, _) => Ok(Names::One(DEFAULT_ENTITY.to_owned())),
         (2, _) => Ok(Names::All),
-        _ => Err(failed()),
+        _ => Err(unknown_server_error()),
     }
 }
 
 /// Users, clients and addresses that the components ask for.
 fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refused> {
-    let names: Result<Vec<Names>, Refused> = components.iter().map(asked).collect();
+    let names: Result<Vec<Names>, Refused> = components.iter().map(requested_names).collect();
     let (mut user, mut client, mut ip) = (None, None, None);
     for (component, names) in components.iter().zip(names?) {
         let (place, what) = match &*component.entity_type {
             USER => (&mut user, "user"),
             CLIENT => (&mut client, "client"),
             IP => (&mut ip, "ip"),
-            "" => return Err(invalid("Unexpected empty filter component entity type")),
+            "" => {
+                return Err(invalid_request(
+                    "Unexpected empty filter component entity type",
+                ));
+            }
             other => {
                 let why = format!("Custom entity type '{other}' not supported");
                 return Err((ErrorCode::UNSUPPORTED_VERSION, why));
@@ -103,11 +107,11 @@ fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refused> {
         };
         if place.replace(names).is_some() {
             let why = format!("Duplicate {what} filter component entity type");
-            return Err(invalid(why));
+            return Err(invalid_request(why));
         }
     }
     if ip.is_some() && (user.is_some() || client.is_some()) {
-        return Err(invalid(
+        return Err(invalid_request(
             "Invalid entity filter component combination, IP filter component should not be used with user or \
              clientId filter component.",
         ));
@@ -120,7 +124,11 @@ async fn find(
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<EntryData>, Refused> {
     let [user, client, ip] = filter(&request.components)?;
-    let zk = call.broker.zk.client().map_err(|e| topics::zk_failed(&e))?;
+    let zk = call
+        .broker
+        .zk
+        .client()
+        .map_err(|e| topics::zk_refusal(&e))?;
     let read = async {
         let mut entities = Vec::new();
         // a strict filter omits entities with a part that no component names
@@ -147,21 +155,21 @@ async fn find(
         }
         quotas::read(&zk, entities).await
     };
-    let found = read.await.map_err(|e| topics::zk_failed(&e.into()))?;
+    let found = read.await.map_err(|e| topics::zk_refusal(&e.into()))?;
     let mut entries = Vec::with_capacity(found.len());
     for (entity, config) in &found {
-        entries.extend(entry(entity, config)?);
+        entries.extend(quota_entry(entity, config)?);
     }
     Ok(entries)
 }
 
 /// `None`: it has no limit.
-fn entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refused> {
+fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refused> {
     let mut values = Vec::new();
     for (key, value) in config.iter().filter(|(key, _)| is_limit(entity, key)) {
         values.push(ValueData {
             key: key.into(),
-            value: value.trim().parse().map_err(|_| failed())?,
+            value: value.trim().parse().map_err(|_| unknown_server_error())?,
             ..ValueData::default()
         });
     }
@@ -171,7 +179,7 @@ fn entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refused> {
             let known = TYPES.iter().find(|(_, path)| *path == kind);
             EntityData {
                 entity_type: known.map_or("", |(name, _)| *name).into(),
-                entity_name: decoded(name),
+                entity_name: decode_name(name),
                 ..EntityData::default()
             }
         });
@@ -210,8 +218,8 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
         let mut done: IndexMap<Entity, Result<(), Refused>> = IndexMap::new();
         for entry in &request.entries {
             let entity = entity_of(entry);
-            let change = change(&call, &entity, &entry.ops, request.validate_only);
-            let changed = time_left.limit(change).await;
+            let change = alter_entity(&call, &entity, &entry.ops, request.validate_only);
+            let changed = time_left.run_within(change).await;
             done.insert(entity, changed);
         }
         let entries = done.into_iter().map(|(entity, changed)| {
@@ -225,7 +233,7 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
                 });
             ResponseEntryData {
                 error_code,
-                error_message: message(&why),
+                error_message: error_message(&why),
                 entity: parts.collect(),
                 ..ResponseEntryData::default()
             }
@@ -240,7 +248,7 @@ pub(super) fn alter(call: Call, request: AlterClientQuotasRequest) -> Handled {
 /// Where ZooKeeper has it, below /config.
 fn path_of(entity: &Entity) -> Result<String, Refused> {
     if entity.is_empty() {
-        return Err(invalid("Invalid empty client quota entity"));
+        return Err(invalid_request("Invalid empty client quota entity"));
     }
     let (mut client, mut user, mut ip) = (None, None, None);
     for ((place, kind), name) in entity {
@@ -250,26 +258,26 @@ fn path_of(entity: &Entity) -> Result<String, Refused> {
             2 => &mut ip,
             _ => {
                 let why = format!("Unhandled client quota entity type: {kind}");
-                return Err(invalid(why));
+                return Err(invalid_request(why));
             }
         };
         if name.as_deref() == Some("") {
-            return Err(invalid(format!("Empty {kind} not supported")));
+            return Err(invalid_request(format!("Empty {kind} not supported")));
         }
-        *part = Some(encoded(name.as_ref()));
+        *part = Some(encode_name(name.as_ref()));
     }
     match (user, client, ip) {
         (Some(user), Some(client), None) => Ok(format!("users/{user}/clients/{client}")),
         (Some(user), None, None) => Ok(format!("users/{user}")),
         (None, Some(client), None) => Ok(format!("clients/{client}")),
         (None, None, Some(ip)) => Ok(format!("ips/{ip}")),
-        _ => Err(invalid(
+        _ => Err(invalid_request(
             "Invalid quota entity combination, IP entity should not be used with user/client ID entity.",
         )),
     }
 }
 
-async fn change(
+async fn alter_entity(
     call: &Call,
     entity: &Entity,
     ops: &[OpData],
@@ -280,39 +288,39 @@ async fn change(
     if let Some(host) = host.filter(|host| *host != DEFAULT_ENTITY) {
         let found = tokio::net::lookup_host((host, 0)).await;
         if found.is_err() {
-            return Err(invalid(format!(
+            return Err(invalid_request(format!(
                 "{host} is not a valid IP or resolvable host."
             )));
         }
     }
     let zk = &call.broker.zk;
     let read = zk.read_config(&path).await;
-    let mut config = read.map_err(|e| topics::zk_failed(&e))?;
+    let mut config = read.map_err(|e| topics::zk_refusal(&e))?;
     for op in ops {
         if op.remove {
             config.remove(&*op.key);
         } else {
-            config.insert(op.key.to_string(), value(&path, op)?);
+            config.insert(op.key.to_string(), stored_value(&path, op)?);
         }
     }
     if validate_only {
         return Ok(());
     }
     let set = zk.set_quotas(&path, &config).await;
-    set.map_err(|e| topics::zk_failed(&e))
+    set.map_err(|e| topics::zk_refusal(&e))
 }
 
 /// A value as ZooKeeper has it: bytes and connections are whole numbers.
-fn value(path: &str, op: &OpData) -> Result<String, Refused> {
+fn stored_value(path: &str, op: &OpData) -> Result<String, Refused> {
     const TOLERANCE: f64 = 1e-6;
     let (key, value) = (&*op.key, op.value);
     // users have credentials as well as limits
     let is_credential = Mechanism::by_name(key).is_some();
     if path.starts_with("users/") && is_credential {
-        return Err(failed());
+        return Err(unknown_server_error());
     }
     if !is_limit(path, key) {
-        return Err(invalid(format!("Invalid configuration key {key}")));
+        return Err(invalid_request(format!("Invalid configuration key {key}")));
     }
     let (whole, what) = match key {
         CONNECTION_RATE => (i64::from((value + TOLERANCE) as i32), "INT"),
@@ -320,7 +328,7 @@ fn value(path: &str, op: &OpData) -> Result<String, Refused> {
         _ => return Ok(text::format_double(value)),
     };
     if (whole as f64 - value).abs() > TOLERANCE {
-        return Err(invalid(format!(
+        return Err(invalid_request(format!(
             "Configuration {key} must be a {what} value"
         )));
     }
@@ -341,7 +349,8 @@ mod tests {
 
     #[test]
     fn values_are_written_as_java_writes_them() {
-        let written = |path, key, number| value(path, &op(key, number)).map_err(|(_, why)| why);
+        let written =
+            |path, key, number| stored_value(path, &op(key, number)).map_err(|(_, why)| why);
         let ok = |text: &str| Ok(text.to_owned());
         assert_eq!(
             written("users/u", "producer_byte_rate", 1e7),

@@ -51,7 +51,7 @@ pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handle
                 ..LeaderAndIsrResponse::default()
             });
         }
-        let mut response = call.broker.leader_and_isr(&request).await;
+        let mut response = call.broker.apply_leader_and_isr(&request).await;
         if call.api_version < 5 {
             let topics = std::mem::take(&mut response.topics);
             response
@@ -90,7 +90,7 @@ pub(super) fn stop_replica(call: Call, request: StopReplicaRequest) -> Handled {
 }
 
 /// Asks the controller in this broker, if it is here.
-pub(super) async fn ask<T>(
+pub(super) async fn ask_controller<T>(
     call: &Call,
     command: impl FnOnce(oneshot::Sender<Result<T, ErrorCode>>) -> ControllerRequest,
 ) -> Result<T, ErrorCode> {
@@ -105,7 +105,7 @@ pub(super) async fn ask<T>(
 
 pub(super) fn controlled_shutdown(call: Call, request: ControlledShutdownRequest) -> Handled {
     Handled::pending(async move {
-        let remaining = ask(&call, |answer| ControllerRequest::ControlledShutdown {
+        let remaining = ask_controller(&call, |answer| ControllerRequest::ControlledShutdown {
             broker: request.broker_id,
             broker_epoch: request.broker_epoch,
             answer,
@@ -128,7 +128,7 @@ pub(super) fn controlled_shutdown(call: Call, request: ControlledShutdownRequest
 
 pub(super) fn allocate_producer_ids(call: Call, request: AllocateProducerIdsRequest) -> Handled {
     Handled::pending(async move {
-        let block = ask(&call, |answer| ControllerRequest::ProducerIds {
+        let block = ask_controller(&call, |answer| ControllerRequest::ProducerIds {
             broker: request.broker_id,
             broker_epoch: request.broker_epoch,
             answer,
@@ -147,7 +147,7 @@ pub(super) fn allocate_producer_ids(call: Call, request: AllocateProducerIdsRequ
 
 /// Names of the topics with these ids. A new controller knows topics that its broker has not received yet, and a leader does
 /// not ask again about an unknown topic.
-async fn names_of(call: &Call, mut ids: Vec<Uuid>) -> HashMap<Uuid, Str> {
+async fn resolve_topic_names(call: &Call, mut ids: Vec<Uuid>) -> HashMap<Uuid, Str> {
     let mut names = HashMap::new();
     {
         let image = call.broker.metadata.load();
@@ -158,7 +158,7 @@ async fn names_of(call: &Call, mut ids: Vec<Uuid>) -> HashMap<Uuid, Str> {
         });
     }
     if !ids.is_empty() {
-        let found = ask(call, |answer| ControllerRequest::TopicNames { ids, answer });
+        let found = ask_controller(call, |answer| ControllerRequest::TopicNames { ids, answer });
         names.extend(found.await.unwrap_or_default());
     }
     names
@@ -174,7 +174,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
         let ids = request.topics.iter().map(|topic| topic.topic_id);
         let names = match call.api_version {
             0..=1 => HashMap::new(),
-            _ => names_of(&call, ids.collect()).await,
+            _ => resolve_topic_names(&call, ids.collect()).await,
         };
         for topic in request.topics {
             let known = match call.api_version {
@@ -189,7 +189,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
                 };
                 match &known {
                     Some(name) => {
-                        proposals.push(proposal(name, partition));
+                        proposals.push(parse_isr_change(name, partition));
                         places.push((response.topics.len(), partitions.len()));
                     }
                     None => answer.error_code = ErrorCode::UNKNOWN_TOPIC_ID,
@@ -203,7 +203,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
                 ..ResponseTopicData::default()
             });
         }
-        let answers = ask(&call, |answer| ControllerRequest::ChangeIsr {
+        let answers = ask_controller(&call, |answer| ControllerRequest::ChangeIsr {
             leader: request.broker_id,
             broker_epoch: request.broker_epoch,
             proposals,
@@ -240,7 +240,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
     })
 }
 
-fn proposal(topic: &str, partition: RequestPartitionData) -> SubmittedIsrChange {
+fn parse_isr_change(topic: &str, partition: RequestPartitionData) -> SubmittedIsrChange {
     let with_epochs = partition.new_isr_with_epochs.iter();
     let mut isr = partition.new_isr;
     isr.extend(with_epochs.clone().map(|replica| replica.broker_id));

@@ -29,7 +29,7 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
         let is_controller = call.broker.is_controller();
         let names = request.topics.iter().map(|topic| &topic.name);
         let names = names.filter(|name| is_controller && count[*name] == 1);
-        let denied = call.denied(Operation::Alter, ResourceType::Topic, names);
+        let denied = call.denied_names(Operation::Alter, ResourceType::Topic, names);
         let mut grown = Vec::new();
         let mut time_left = topics::TimeLeft::new(request.timeout_ms);
         for topic in &request.topics {
@@ -48,8 +48,8 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
                 let why = "The topic authorization is failed.".to_owned();
                 Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
             } else {
-                let grow = grow(&call, topic, request.validate_only);
-                time_left.limit(grow).await
+                let grow = add_partitions(&call, topic, request.validate_only);
+                time_left.run_within(grow).await
             };
             grown.push((&topic.name, done));
         }
@@ -102,7 +102,7 @@ fn check_alive(partitions: &BTreeMap<i32, Vec<i32>>, image: &ClusterImage) -> Re
 }
 
 /// Adds partitions, and returns the new number.
-async fn grow(
+async fn add_partitions(
     call: &Call,
     topic: &CreatePartitionsTopic,
     validate_only: bool,
@@ -113,13 +113,13 @@ async fn grow(
         .zk
         .read_topic(&topic.name)
         .await
-        .map_err(|e| topics::zk_failed(&e))?;
+        .map_err(|e| topics::zk_refusal(&e))?;
     let Some((mut assignment, version)) = read else {
         let why = format!("The topic '{}' does not exist.", &*topic.name);
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
     let marked = broker.zk.is_marked_for_deletion(&topic.name).await;
-    if marked.map_err(|e| topics::zk_failed(&e))? {
+    if marked.map_err(|e| topics::zk_refusal(&e))? {
         let why = "The topic is queued for deletion.".to_owned();
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
@@ -152,7 +152,7 @@ async fn grow(
         .map(|p| p.replicas.clone())
         .unwrap_or_default();
     let new = match &topic.assignments {
-        None => topics::assign(
+        None => topics::assign_replicas(
             &image,
             wanted - old,
             first.len(),
@@ -196,6 +196,6 @@ async fn grow(
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
             "The topic is being changed by somebody else.".to_owned(),
         )),
-        Err(e) => Err(topics::zk_failed(&e)),
+        Err(e) => Err(topics::zk_refusal(&e)),
     }
 }

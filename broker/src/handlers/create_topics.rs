@@ -28,10 +28,10 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
             *count.entry(&topic.name).or_default() += 1;
         }
         let is_controller = call.broker.is_controller();
-        let needs_each = is_controller && !call.has_on_cluster(Operation::Create);
+        let needs_each = is_controller && !call.is_allowed_on_cluster(Operation::Create);
         let names = request.topics.iter().map(|topic| &topic.name);
         let names = names.filter(|name| needs_each && name.as_str() != topics::KRAFT_TOPIC);
-        let denied = call.denied(Operation::Create, ResourceType::Topic, names);
+        let denied = call.denied_names(Operation::Create, ResourceType::Topic, names);
         let mut results = Vec::new();
         let mut made = Vec::new();
         let mut time_left = topics::TimeLeft::new(request.timeout_ms);
@@ -64,7 +64,7 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
                 Err((ErrorCode::INVALID_PARTITIONS, why))
             } else {
                 let create = create(&call, topic, request.validate_only);
-                time_left.limit(create).await
+                time_left.run_within(create).await
             };
             if let Ok((assignment, _)) = &created {
                 made.push((
@@ -73,7 +73,7 @@ pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
                     assignment.partitions.len(),
                 ));
             }
-            results.push(result(&call, topic, created));
+            results.push(topic_result(&call, topic, created));
         }
         if !request.validate_only {
             let deadline = topics::deadline(request.timeout_ms);
@@ -113,7 +113,7 @@ async fn create(
         let why = format!("Null value not supported for topic configs: {names}");
         return Err((ErrorCode::INVALID_CONFIG, why));
     }
-    let partitions = partitions(call, topic, &image)?;
+    let partitions = replica_assignment(call, topic, &image)?;
     topics::check_new(&image, &topic.name)?;
     TopicConfig::validate(&configs).map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
     if validate_only {
@@ -141,7 +141,7 @@ async fn create(
 }
 
 /// The assignment of the request, or one that follows from its numbers and the broker's defaults.
-fn partitions(
+fn replica_assignment(
     call: &Call,
     topic: &CreatableTopic,
     image: &ClusterImage,
@@ -159,7 +159,7 @@ fn partitions(
             topic.replication_factor.into()
         };
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
-        return topics::assign(image, size(count), size(factor), 0, None);
+        return topics::assign_replicas(image, size(count), size(factor), 0, None);
     }
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         return Err((
@@ -205,7 +205,7 @@ pub(super) fn check_assignment(
     Ok(())
 }
 
-fn result(
+fn topic_result(
     call: &Call,
     topic: &CreatableTopic,
     created: Result<(TopicAssignment, TopicOverrides), Refused>,
@@ -247,13 +247,13 @@ fn result(
                 .and_then(|p| i16::try_from(p.replicas.len()).ok())
                 .unwrap_or(-1),
             // older answers have no place for them
-            configs: (call.api_version >= 5).then(|| configs(call, &overrides)),
+            configs: (call.api_version >= 5).then(|| describe_configs(call, &overrides)),
             ..CreatableTopicResult::default()
         },
     }
 }
 
-fn configs(call: &Call, overrides: &TopicOverrides) -> Vec<CreatableTopicConfigs> {
+fn describe_configs(call: &Call, overrides: &TopicOverrides) -> Vec<CreatableTopicConfigs> {
     let described = describe_topic(&call.broker.config().settings, overrides);
     let entries = described.into_iter().map(|entry| CreatableTopicConfigs {
         name: entry.name.as_str().into(),

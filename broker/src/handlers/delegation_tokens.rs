@@ -18,7 +18,7 @@ use proto::kafka::{ErrorCode, Str};
 use service_common::zk_client::{Error, ZkClient};
 use tracing::{info, warn};
 
-use super::topics::{TimeLeft, zk_failed};
+use super::topics::{TimeLeft, zk_refusal};
 use super::{Call, Handled};
 use crate::clock::now_ms;
 use crate::security::{DelegationToken, Operation, Principal, ResourceType, TokenChange};
@@ -31,7 +31,7 @@ const MAX_TOKEN_BYTES: usize = 64 << 10;
 /// The first version with the requester of a token.
 const REQUESTER_SINCE: i16 = 3;
 
-fn parts(principal: &Principal) -> (Str, Str) {
+fn type_and_name(principal: &Principal) -> (Str, Str) {
     (principal.kind().into(), principal.name().into())
 }
 
@@ -42,24 +42,27 @@ fn check_connection(call: &Call) -> Result<(), ErrorCode> {
     }
 }
 
-fn store(call: &Call) -> Result<&TokenStore, ErrorCode> {
+fn token_store(call: &Call) -> Result<&TokenStore, ErrorCode> {
     check_connection(call)?;
     let store = call.broker.tokens.as_ref();
     store.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
-fn client(call: &Call) -> Result<ZkClient, ErrorCode> {
-    call.broker.zk.client().map_err(|error| zk_failed(&error).0)
+fn zk_client(call: &Call) -> Result<ZkClient, ErrorCode> {
+    call.broker
+        .zk
+        .client()
+        .map_err(|error| zk_refusal(&error).0)
 }
 
 /// Limits the time of a write. The answers have no field for a message, so the log has it.
-async fn written<T>(
+async fn write_with_timeout<T>(
     call: &Call,
     write: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, ErrorCode> {
-    let write = async { write.await.map_err(|error| zk_failed(&error.into())) };
+    let write = async { write.await.map_err(|error| zk_refusal(&error.into())) };
     let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
-    time_left.limit(write).await.map_err(|(code, why)| {
+    time_left.run_within(write).await.map_err(|(code, why)| {
         warn!("{} of {}: {why}", call.api_key, call.peer.address);
         code
     })
@@ -73,7 +76,7 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
             Some(name) if !name.is_empty() => Principal::new(kind, name),
             _ => call.peer.principal.clone(),
         };
-        let (principal_type, principal_name) = parts(&owner);
+        let (principal_type, principal_name) = type_and_name(&owner);
         let mut response = CreateDelegationTokenResponse {
             principal_type,
             principal_name,
@@ -86,9 +89,9 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
             (
                 response.token_requester_principal_type,
                 response.token_requester_principal_name,
-            ) = parts(&call.peer.principal);
+            ) = type_and_name(&call.peer.principal);
         }
-        match issue(&call, owner, &request).await {
+        match issue_token(&call, owner, &request).await {
             Ok((token, hmac)) => {
                 response.issue_timestamp_ms = token.issued_ms;
                 response.expiry_timestamp_ms = token.expires_ms;
@@ -102,14 +105,15 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
 }
 
 /// Returns the new token and its HMAC.
-async fn issue(
+async fn issue_token(
     call: &Call,
     owner: Principal,
     request: &CreateDelegationTokenRequest,
 ) -> Result<(DelegationToken, Vec<u8>), ErrorCode> {
     check_connection(call)?;
     let requester = call.peer.principal.clone();
-    if owner != requester && !call.may(Operation::CreateTokens, ResourceType::User, owner.as_str())
+    if owner != requester
+        && !call.authorize(Operation::CreateTokens, ResourceType::User, owner.as_str())
     {
         return Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
@@ -120,7 +124,7 @@ async fn issue(
     {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
     }
-    let store = store(call)?;
+    let store = token_store(call)?;
     let renewers = request.renewers.iter();
     let renewers = renewers
         .map(|one| Principal::user(&one.principal_name))
@@ -134,7 +138,7 @@ async fn issue(
     if token.encode().len() > MAX_TOKEN_BYTES {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    written(call, store.create(&client(call)?, &token)).await?;
+    write_with_timeout(call, store.create(&zk_client(call)?, &token)).await?;
     info!(
         "Created a delegation token: {} for owner: {:?}",
         token.id,
@@ -170,14 +174,14 @@ pub(super) fn expire(call: Call, request: ExpireDelegationTokenRequest) -> Handl
 
 /// Returns the token's new expiry time.
 async fn apply(call: &Call, hmac: &[u8], change: TokenChange) -> Result<i64, ErrorCode> {
-    let (store, principal) = (store(call)?, &call.peer.principal);
+    let (store, principal) = (token_store(call)?, &call.peer.principal);
     // repeated if another broker has changed the token meanwhile
     loop {
-        let stored = store.by_hmac(hmac);
+        let stored = store.find_by_hmac(hmac);
         let stored = stored.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
         let (token, now) = (&stored.token, now_ms());
         let expiry = store.rules.new_expiry(token, principal, change, now)?;
-        if written(call, store.update(&client(call)?, &stored, expiry)).await? {
+        if write_with_timeout(call, store.update(&zk_client(call)?, &stored, expiry)).await? {
             let expiry = expiry.unwrap_or(now);
             info!(
                 "{} of {principal}: token {} expires in {} ms",
@@ -213,26 +217,28 @@ pub(super) fn describe(call: Call, request: DescribeDelegationTokenRequest) -> H
                 ))
     };
     let mut response = DescribeDelegationTokenResponse::default();
-    match store(&call) {
+    match token_store(&call) {
         Ok(store) => {
             let shown = store.all().into_iter().filter(|one| is_shown(&one.token));
-            response.tokens = shown.map(|one| described(&one, call.api_version)).collect();
+            response.tokens = shown
+                .map(|one| describe_token(&one, call.api_version))
+                .collect();
         }
         Err(code) => response.error_code = code,
     }
-    call.now(&response)
+    call.answer_now(&response)
 }
 
-fn described(stored: &StoredToken, version: i16) -> DescribedDelegationToken {
+fn describe_token(stored: &StoredToken, version: i16) -> DescribedDelegationToken {
     let token = &stored.token;
     let renewer = |renewer: &Principal| DescribedDelegationTokenRenewer {
         principal_type: renewer.kind().into(),
         principal_name: renewer.name().into(),
         ..DescribedDelegationTokenRenewer::default()
     };
-    let (principal_type, principal_name) = parts(&token.owner);
+    let (principal_type, principal_name) = type_and_name(&token.owner);
     let (token_requester_principal_type, token_requester_principal_name) = match version {
-        REQUESTER_SINCE.. => parts(&token.requester),
+        REQUESTER_SINCE.. => type_and_name(&token.requester),
         _ => Default::default(),
     };
     DescribedDelegationToken {

@@ -5,20 +5,20 @@ use proto::kafka::messages::delete_groups::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::groups::groups;
+use super::groups::group_coordinator;
 use super::{Call, Handled};
 use crate::group::effect::Reply;
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
-    let Some(groups) = groups(&call) else {
+    let Some(groups) = group_coordinator(&call) else {
         let all = request.groups_names.into_iter();
         let refused = all
             .map(|name| (name, ErrorCode::COORDINATOR_NOT_AVAILABLE))
             .collect();
-        return call.now(&response(refused));
+        return call.answer_now(&response(refused));
     };
-    let denied = call.denied(
+    let denied = call.denied_names(
         Operation::Delete,
         ResourceType::Group,
         &request.groups_names,
@@ -28,7 +28,9 @@ pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
         .into_iter()
         .map(|name| {
             let reply = (!denied.contains(&name)).then(|| {
-                groups.call(|coordinator, now, token| coordinator.delete_group(now, token, &name))
+                groups.submit_request(|coordinator, now, token| {
+                    coordinator.delete_group(now, token, &name)
+                })
             });
             (name, reply)
         })

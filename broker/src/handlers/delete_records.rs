@@ -26,7 +26,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
         let deadline = Instant::now() + limit;
         // All partitions get the request before the first wait, so that their followers catch up in parallel.
         let names = request.topics.iter().map(|topic| &topic.name);
-        let denied = call.denied(Operation::Delete, ResourceType::Topic, names);
+        let denied = call.denied_names(Operation::Delete, ResourceType::Topic, names);
         let mut starts = Vec::new();
         for topic in &request.topics {
             for asked in &topic.partitions {
@@ -41,7 +41,9 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
             for (asked, deleted) in topic.partitions.iter().zip(&mut starts) {
                 let index = asked.partition_index;
                 let (error_code, low_watermark) = match deleted {
-                    Ok(start) => deleted_by_all(&call, &topic.name, index, start, deadline).await,
+                    Ok(start) => {
+                        wait_for_low_watermark(&call, &topic.name, index, start, deadline).await
+                    }
                     Err(error_code) => (error_code, -1),
                 };
                 partitions.push(DeleteRecordsPartitionResult {
@@ -65,7 +67,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the logs of all replicas that live start there: where they do.
-async fn deleted_by_all(
+async fn wait_for_low_watermark(
     call: &Call,
     topic: &str,
     index: i32,
@@ -76,7 +78,7 @@ async fn deleted_by_all(
         let look = call
             .broker
             .shards()
-            .with(partition(topic, index), |p| p.low_watermark());
+            .run_on(partition(topic, index), |p| p.low_watermark());
         let Ok(Ok(low)) = look.await else {
             return (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1);
         };
@@ -103,7 +105,7 @@ async fn delete(
     }
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let shards = call.broker.shards();
-    let work = shards.with(partition(topic, index), move |hosted| {
+    let work = shards.run_on(partition(topic, index), move |hosted| {
         hosted.check_leader(None)?;
         if !hosted.log.config().delete {
             return Ok(Err(ErrorCode::POLICY_VIOLATION));

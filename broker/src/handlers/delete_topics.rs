@@ -22,7 +22,7 @@ pub(super) fn handle(call: Call, request: DeleteTopicsRequest) -> Handled {
         let mut responses = Vec::new();
         let mut time_left = topics::TimeLeft::new(request.timeout_ms);
         let ambiguous = request.topics.iter().any(is_ambiguous);
-        for topic in asked(&call, &request) {
+        for topic in requested_topics(&call, &request) {
             responses.push(delete(&call, &mut time_left, topic, ambiguous).await);
         }
         wait_until_gone(&call, &mut responses, request.timeout_ms).await;
@@ -45,7 +45,7 @@ struct Asked {
     is_by_id: bool,
 }
 
-fn asked(call: &Call, request: &DeleteTopicsRequest) -> Vec<Asked> {
+fn requested_topics(call: &Call, request: &DeleteTopicsRequest) -> Vec<Asked> {
     let image = call.broker.metadata.load();
     let by_name = |name: &Str| Asked {
         name: Some(name.clone()),
@@ -73,7 +73,7 @@ fn may_delete(call: &Call, topic: &mut Asked) -> bool {
     let Some(name) = topic.name.clone() else {
         return true;
     };
-    let may = |operation| call.may(operation, ResourceType::Topic, &name);
+    let may = |operation| call.authorize(operation, ResourceType::Topic, &name);
     if topic.is_by_id && !may(Operation::Describe) {
         topic.name = None;
     } else if may(Operation::Delete) {
@@ -113,8 +113,8 @@ async fn delete(
         _ if !is_allowed => (ErrorCode::TOPIC_AUTHORIZATION_FAILED, None),
         None => (ErrorCode::UNKNOWN_TOPIC_ID, None),
         Some(_) if !known => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
-        Some(name) => match time_left.limit(request_deletion(call, name)).await {
-            Ok(()) => (ErrorCode::NONE, waits_for(&image, name)),
+        Some(name) => match time_left.run_within(request_deletion(call, name)).await {
+            Ok(()) => (ErrorCode::NONE, absent_brokers_note(&image, name)),
             Err((code, why)) => (code, Some(why).filter(|why| !why.is_empty())),
         },
     };
@@ -135,10 +135,10 @@ async fn delete(
 }
 
 /// A topic is gone at once for clients; what its replicas on absent brokers take up is not.
-fn waits_for(image: &ClusterImage, topic: &str) -> Option<String> {
+fn absent_brokers_note(image: &ClusterImage, topic: &str) -> Option<String> {
     let partitions = image.topic(topic)?.partitions.values();
     let replicas = partitions.flat_map(|partition| partition.replicas.iter().copied());
-    let away = topics::away(image, replicas)?;
+    let away = topics::describe_absent_brokers(image, replicas)?;
     Some(format!(
         "Topic '{topic}' is marked for deletion. It waits for {away}."
     ))
@@ -150,7 +150,7 @@ async fn request_deletion(call: &Call, name: &str) -> Result<(), topics::Refused
     call.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     match call.broker.zk.request_deletion(name).await {
         // asked for already: one waits for the same end
-        Err(e) if !e.has_code(ZkCode::NodeExists) => Err(topics::zk_failed(&e)),
+        Err(e) if !e.has_code(ZkCode::NodeExists) => Err(topics::zk_refusal(&e)),
         _ => Ok(()),
     }
 }

@@ -23,11 +23,11 @@ pub(super) fn handle(call: Call, request: DescribeClusterRequest) -> Handled {
         };
         response.error_message = Some(Str::from_static("This endpoint is that of brokers."));
         response.endpoint_type = BROKERS;
-        return call.now(&response);
+        return call.answer_now(&response);
     }
     let image = call.broker.metadata.load();
     let brokers = image.nodes.values().filter_map(|node| {
-        let point = node.on(&call.peer.listener)?;
+        let point = node.end_point(&call.peer.listener)?;
         Some(DescribeClusterBroker {
             broker_id: node.id,
             host: point.host.clone(),
@@ -43,5 +43,5 @@ pub(super) fn handle(call: Call, request: DescribeClusterRequest) -> Handled {
         response.cluster_authorized_operations = call.authorized_cluster_operations();
     }
     drop(image);
-    call.now(&response)
+    call.answer_now(&response)
 }

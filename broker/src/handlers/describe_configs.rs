@@ -9,7 +9,7 @@ use proto::kafka::messages::describe_configs::{
 use proto::kafka::{ErrorCode, Str};
 
 use super::topics::{self, Refused, TimeLeft};
-use super::{Call, Handled, once};
+use super::{Call, Handled, unique_by};
 use crate::config::describe::{
     Described, describe_broker, describe_cluster_default, describe_topic,
 };
@@ -22,9 +22,9 @@ pub(super) const BROKER: i8 = 4;
 pub(super) const BROKER_LOGGER: i8 = 8;
 
 pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
-    let elsewhere = elsewhere(&call, &request);
+    let elsewhere = topics_hosted_elsewhere(&call, &request);
     if elsewhere.is_empty() {
-        return call.now(&respond(&call, &request));
+        return call.answer_now(&respond(&call, &request));
     }
     Handled::pending(async move {
         let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
@@ -34,14 +34,14 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
                 Ok(())
             };
             // without ZooKeeper what is known has to do
-            let _ = time_left.limit(read).await;
+            let _ = time_left.run_within(read).await;
         }
         call.answer(&respond(&call, &request))
     })
 }
 
 /// Topics that only other brokers have: this broker was never sent their configuration.
-fn elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTreeSet<Str> {
+fn topics_hosted_elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTreeSet<Str> {
     let image = call.broker.metadata.load();
     let topics = request
         .resources
@@ -58,7 +58,7 @@ fn elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTreeSet<Str> {
 }
 
 fn respond(call: &Call, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let resources = once(&request.resources, |r| (r.resource_type, &r.resource_name));
+    let resources = unique_by(&request.resources, |r| (r.resource_type, &r.resource_name));
     let results = resources.map(|resource| describe(call, request, resource));
     DescribeConfigsResponse {
         results: results.collect(),
@@ -76,7 +76,7 @@ fn describe(
         resource_name: resource.resource_name.clone(),
         ..DescribeConfigsResult::default()
     };
-    match entries(call, resource) {
+    match config_entries(call, resource) {
         Ok(entries) => {
             result.error_message = Some(Str::EMPTY);
             let wanted = |entry: &Described| match &resource.configuration_keys {
@@ -110,7 +110,10 @@ fn describe_loggers() -> Vec<Described> {
         documentation: "",
         synonyms: Vec::new(),
     };
-    loggers::all(&levels).into_iter().map(logger).collect()
+    loggers::logger_levels(&levels)
+        .into_iter()
+        .map(logger)
+        .collect()
 }
 
 /// The right to see or change configurations: of a topic its own, else the cluster's.
@@ -121,11 +124,11 @@ pub(super) fn check_allowed(
 ) -> Result<(), ErrorCode> {
     let (is_allowed, code) = match resource_type {
         TOPIC => (
-            call.may(operation, ResourceType::Topic, name),
+            call.authorize(operation, ResourceType::Topic, name),
             ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         ),
         _ => (
-            call.may_on_cluster(&[operation]),
+            call.authorize_on_cluster(&[operation]),
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         ),
     };
@@ -135,7 +138,10 @@ pub(super) fn check_allowed(
     }
 }
 
-fn entries(call: &Call, resource: &DescribeConfigsResource) -> Result<Vec<Described>, Refused> {
+fn config_entries(
+    call: &Call,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<Described>, Refused> {
     let asked = (resource.resource_type, &*resource.resource_name);
     check_allowed(call, Operation::DescribeConfigs, asked).map_err(|code| {
         let why = match code {

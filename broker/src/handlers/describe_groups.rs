@@ -5,13 +5,13 @@ use proto::kafka::messages::describe_groups::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::groups::{groups, text};
-use super::{Call, Handled, once};
+use super::groups::{group_coordinator, to_wire_str};
+use super::{Call, Handled, unique_by};
 use crate::group::effect::{DescribedMember, GroupDescription};
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
-    let coordinator = groups(&call);
+    let coordinator = group_coordinator(&call);
     let failed = |error| GroupDescription {
         error,
         state: "",
@@ -20,31 +20,31 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
         members: Vec::new(),
     };
     let one = |group_id: &Str| {
-        let is_allowed = call.may(Operation::Describe, ResourceType::Group, group_id);
+        let is_allowed = call.authorize(Operation::Describe, ResourceType::Group, group_id);
         let description = match &coordinator {
             _ if !is_allowed => failed(ErrorCode::GROUP_AUTHORIZATION_FAILED),
-            Some(groups) => groups.ask(|coordinator, _| coordinator.describe(group_id)),
+            Some(groups) => groups.with_machine(|coordinator, _| coordinator.describe(group_id)),
             None => failed(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         };
-        let mut group = described(group_id, description);
+        let mut group = described_group(group_id, description);
         if request.include_authorized_operations && group.error_code == ErrorCode::NONE {
             group.authorized_operations = call.authorized_operations(ResourceType::Group, group_id);
         }
         group
     };
-    let groups = once(&request.groups, |id| id).map(one).collect();
-    call.now(&DescribeGroupsResponse {
+    let groups = unique_by(&request.groups, |id| id).map(one).collect();
+    call.answer_now(&DescribeGroupsResponse {
         groups,
         ..DescribeGroupsResponse::default()
     })
 }
 
-fn described(group_id: &Str, description: GroupDescription) -> DescribedGroup {
+fn described_group(group_id: &Str, description: GroupDescription) -> DescribedGroup {
     let member = |m: DescribedMember| DescribedGroupMember {
-        member_id: text(&m.member_id),
-        group_instance_id: m.group_instance_id.as_deref().map(text),
-        client_id: text(&m.client_id),
-        client_host: text(&m.client_host),
+        member_id: to_wire_str(&m.member_id),
+        group_instance_id: m.group_instance_id.as_deref().map(to_wire_str),
+        client_id: to_wire_str(&m.client_id),
+        client_host: to_wire_str(&m.client_host),
         member_metadata: m.metadata,
         member_assignment: m.assignment,
         ..DescribedGroupMember::default()
@@ -52,9 +52,9 @@ fn described(group_id: &Str, description: GroupDescription) -> DescribedGroup {
     DescribedGroup {
         error_code: description.error,
         group_id: group_id.clone(),
-        group_state: text(description.state),
-        protocol_type: text(&description.protocol_type),
-        protocol_data: text(&description.protocol),
+        group_state: to_wire_str(description.state),
+        protocol_type: to_wire_str(&description.protocol_type),
+        protocol_data: to_wire_str(&description.protocol),
         members: description.members.into_iter().map(member).collect(),
         ..DescribedGroup::default()
     }

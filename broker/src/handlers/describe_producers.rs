@@ -8,19 +8,19 @@ use proto::kafka::messages::describe_producers::{
 use proto::kafka::{ErrorCode, Str};
 
 use super::records::{check_known, partition};
-use super::{Call, Handled, once, topics};
+use super::{Call, Handled, topics, unique_by};
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
     Handled::pending(async move {
         let mut response = DescribeProducersResponse::default();
-        for topic in once(&request.topics, |topic| topic.name.as_str()) {
+        for topic in unique_by(&request.topics, |topic| topic.name.as_str()) {
             let mut partitions = Vec::new();
             let is_allowed = topics::check_name(&topic.name).is_err()
-                || call.may(Operation::Read, ResourceType::Topic, &topic.name);
-            for &partition_index in once(&topic.partition_indexes, |index| *index) {
+                || call.authorize(Operation::Read, ResourceType::Topic, &topic.name);
+            for &partition_index in unique_by(&topic.partition_indexes, |index| *index) {
                 let found = match is_allowed {
-                    true => producers(&call, &topic.name, partition_index).await,
+                    true => active_producers(&call, &topic.name, partition_index).await,
                     false => Err((
                         ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                         Some(Str::from_static("Topic authorization failed.")),
@@ -48,7 +48,7 @@ pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
     })
 }
 
-async fn producers(
+async fn active_producers(
     call: &Call,
     topic: &Str,
     index: i32,
@@ -57,7 +57,7 @@ async fn producers(
     topics::check_name(topic).map_err(with_text)?;
     check_known(&call.broker.metadata.load(), topic, index).map_err(|code| (code, None))?;
     let shards = call.broker.shards();
-    let found = shards.with(partition(topic, index), |hosted| {
+    let found = shards.run_on(partition(topic, index), |hosted| {
         let producers = hosted.log.active_producers();
         let mut found: Vec<_> = producers
             .map(|(producer_id, producer)| ProducerState {

@@ -8,8 +8,8 @@ use proto::kafka::messages::elect_leaders::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::control::ask;
-use super::{Call, Handled, once};
+use super::control::ask_controller;
+use super::{Call, Handled, unique_by};
 use crate::controller::request::ControllerRequest;
 use crate::controller::{Election, Refusal};
 use crate::metadata::ClusterImage;
@@ -34,11 +34,11 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
                     indexes.map(|index| TopicPartition::new(&topic.topic, *index))
                 });
                 let named: Vec<_> = named.collect();
-                once(&named, |tp| tp).cloned().collect()
+                unique_by(&named, |tp| tp).cloned().collect()
             }
-            None => all(&call.broker.metadata.load()),
+            None => all_partitions(&call.broker.metadata.load()),
         };
-        let asked = ask(&call, |answer| ControllerRequest::Elect {
+        let asked = ask_controller(&call, |answer| ControllerRequest::Elect {
             partitions: partitions.clone(),
             kind,
             answer,
@@ -53,7 +53,7 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
     })
 }
 
-fn all(image: &ClusterImage) -> Vec<TopicPartition> {
+fn all_partitions(image: &ClusterImage) -> Vec<TopicPartition> {
     let topics = image.topics.values();
     let partitions = topics.flat_map(|topic| {
         let indexes = topic.partitions.keys();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
-use super::groups::answer;
-use super::transactions::{for_clients_before, transactions};
+use super::groups::answer_when_ready;
+use super::transactions::{downgrade_fenced_error, txn_coordinator};
 use super::{Call, Handled};
 use crate::security::{Operation, ResourceType};
 use crate::txn::effect::{Producer, Reply};
@@ -17,26 +17,27 @@ fn response(call: &Call, reply: Option<Reply>) -> EndTxnResponse {
         _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
     };
     EndTxnResponse {
-        error_code: for_clients_before(2, call.api_version, code),
+        error_code: downgrade_fenced_error(2, call.api_version, code),
         ..EndTxnResponse::default()
     }
 }
 
 pub(super) fn handle(call: Call, request: EndTxnRequest) -> Handled {
     let id = &request.transactional_id;
-    if !call.may(Operation::Write, ResourceType::TransactionalId, id) {
+    if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-        return call.now(&response(&call, Some(Reply::Done(code))));
+        return call.answer_now(&response(&call, Some(Reply::Done(code))));
     }
-    let Some(coordinator) = transactions(&call) else {
-        return call.now(&response(&call, None));
+    let Some(coordinator) = txn_coordinator(&call) else {
+        return call.answer_now(&response(&call, None));
     };
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer {
         id: request.producer_id,
         epoch: request.producer_epoch,
     };
-    let reply = coordinator
-        .call(|machine, now, token| machine.end(now, token, &id, producer, request.committed));
-    answer(call, reply, response)
+    let reply = coordinator.submit_request(|machine, now, token| {
+        machine.end_transaction(now, token, &id, producer, request.committed)
+    });
+    answer_when_ready(call, reply, response)
 }

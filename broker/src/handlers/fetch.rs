@@ -19,7 +19,7 @@ use super::records::{self, leader_of};
 use super::{Answer, Call, Handled};
 use crate::fetch::convert::{self, ConvertError, Stored};
 use crate::fetch::plan::Budget;
-use crate::fetch::session::{Answered, BegunFetch, Context, ReadConditions, Wanted, follower};
+use crate::fetch::session::{Answered, BegunFetch, Context, ReadConditions, Wanted, follower_id};
 use crate::log::{Isolation, LogError, ReadPlan, file};
 use crate::metadata::{ClusterImage, Node};
 use crate::security::{Operation, ResourceType};
@@ -48,19 +48,21 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         wanted,
         idle,
     } = sessions.begin(now_ms, conditions, &request, &image);
-    let follower = follower(&request);
+    let follower = follower_id(&request);
     // it gets records that are not committed, and no quota counts for it
-    let is_foreign = follower.is_some() && !call.may_on_cluster(&[Operation::ClusterAction]);
+    let is_foreign = follower.is_some() && !call.authorize_on_cluster(&[Operation::ClusterAction]);
     call.account.follower = follower.is_some() && !is_foreign;
     let denied = match follower {
         Some(_) => Denied::default(),
         None => {
             let names = wanted.iter().filter_map(|one| one.topic.as_ref());
-            call.denied(Operation::Read, ResourceType::Topic, names)
+            call.denied_names(Operation::Read, ResourceType::Topic, names)
         }
     };
     let near = match follower {
-        None if call.api_version >= FROM_ANY_REPLICA => near(&call, &request.rack_id, &image),
+        None if call.api_version >= FROM_ANY_REPLICA => {
+            brokers_in_rack(&call, &request.rack_id, &image)
+        }
         _ => None,
     };
     let fetch = Fetch {
@@ -79,12 +81,12 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     for one in wanted {
         let error = match is_foreign {
             true => Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-            false => fetch.refuse(&one, &denied),
+            false => fetch.precheck_error(&one, &denied),
         };
         match error {
             Some(error) => refused.push(Answered {
                 wanted: one,
-                data: failed(error),
+                data: error_partition(error),
                 is_idle: false,
             }),
             None => reading.push(one),
@@ -95,7 +97,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     }
     // a partition has few followers, and may have thousands of consumers
     let is_direct =
-        fetch.call.account.follower && convert::magic_of(fetch.call.api_version).is_none();
+        fetch.call.account.follower && convert::max_magic_for(fetch.call.api_version).is_none();
     let answer = Box::pin(fetch.run(round, reading, idle, refused));
     match is_direct {
         true => Handled::Direct(answer),
@@ -120,7 +122,7 @@ impl Limits {
                 .broker
                 .config()
                 .fetch_max_bytes
-                .min(call.most_fetched()),
+                .min(call.max_fetch_bytes()),
         };
         let max_bytes = size(request.max_bytes.min(most));
         Self {
@@ -137,7 +139,7 @@ impl Limits {
 }
 
 /// Brokers in the consumer's rack, if this one is elsewhere (RackAwareReplicaSelector).
-fn near(call: &Call, rack: &str, image: &ClusterImage) -> Option<Arc<[i32]>> {
+fn brokers_in_rack(call: &Call, rack: &str, image: &ClusterImage) -> Option<Arc<[i32]>> {
     if rack.is_empty() || !call.broker.config().has_rack_aware_selector() {
         return None;
     }
@@ -152,7 +154,7 @@ fn size(bytes: i32) -> usize {
 }
 
 /// `FetchResponse.partitionResponse`
-fn failed(error_code: ErrorCode) -> PartitionData {
+fn error_partition(error_code: ErrorCode) -> PartitionData {
     PartitionData {
         error_code,
         high_watermark: -1,
@@ -184,7 +186,7 @@ struct Fetch {
 
 impl Fetch {
     /// Why a partition is not even looked for.
-    fn refuse(&self, one: &Wanted, denied: &Denied) -> Option<ErrorCode> {
+    fn precheck_error(&self, one: &Wanted, denied: &Denied) -> Option<ErrorCode> {
         let Some(topic) = &one.topic else {
             return Some(ErrorCode::UNKNOWN_TOPIC_ID);
         };
@@ -228,35 +230,35 @@ impl Fetch {
         let Ok(results) = self.read(&round, items.collect(), idle).await else {
             return Answer::Close;
         };
-        let results = self.context.arrange(reading, results);
+        let results = self.context.order_results(reading, results);
         let bytes = || {
             let mut budget = budget;
             let found = results.iter();
             let found = found.filter_map(|(one, found)| Some((one, found.result.as_ref().ok()?)));
             let taken = found.map(|(one, plan)| {
-                budget.take(plan.len, plan.first_batch_len, size(one.max_bytes))
+                budget.grant_bytes(plan.len, plan.first_batch_len, size(one.max_bytes))
             });
             taken.sum()
         };
         if !self.call.charge_fetch(bytes) {
-            return self.throttled();
+            return self.throttled_answer();
         }
         let mut answers = Vec::with_capacity(results.len() + refused.len());
         let metrics = self.call.broker.metrics.clone();
         let stats = &metrics.topics;
         let reassigned = match self.follower {
-            Some(_) => self.call.broker.replicas.reassigned(),
+            Some(_) => self.call.broker.replicas.reassigning_partitions(),
             None => Arc::default(),
         };
         for (one, Found { result, is_idle }) in results {
             let answer = match result {
-                Ok(plan) => self.found(&mut budget, &one, plan).await,
-                Err(e) => self.not_found(&one, &e),
+                Ok(plan) => self.partition_data(&mut budget, &one, plan).await,
+                Err(e) => self.read_error_data(&one, &e),
             };
             let topic = one.topic.as_deref().unwrap_or_default();
             let ours = answer.error_code == ErrorCode::UNKNOWN_SERVER_ERROR;
             let bytes = answer.records.len() as u64;
-            stats.fetched(topic, bytes, self.follower.is_some(), ours);
+            stats.record_fetch(topic, bytes, self.follower.is_some(), ours);
             if let Some((follower, _)) = self.follower {
                 self.count(topic, one.partition, answer.records.len());
                 let adding = (!reassigned.is_empty())
@@ -279,7 +281,7 @@ impl Fetch {
     /// never throttled.
     fn count(&self, topic: &str, partition: i32, bytes: usize) {
         let throttle = &self.call.broker.shards().throttles().leader;
-        if throttle.concerns(topic, partition) {
+        if throttle.applies_to(topic, partition) {
             throttle.record(bytes);
         }
     }
@@ -300,7 +302,7 @@ impl Fetch {
             return shards.fetch(round, items, wait).await;
         }
         let waiting = &self.call.broker.metrics.waiting;
-        let _waits = waiting.fetch.enter(items.len() + idle);
+        let _waits = waiting.fetch.track_wait(items.len() + idle);
         let begun = Instant::now();
         let results = shards.fetch(round, items, wait).await;
         if begun.elapsed() >= wait.max_wait {
@@ -309,15 +311,22 @@ impl Fetch {
         results
     }
 
-    async fn found(&mut self, budget: &mut Budget, one: &Wanted, plan: ReadPlan) -> PartitionData {
-        let len = budget.take(plan.len, plan.first_batch_len, size(one.max_bytes));
+    async fn partition_data(
+        &mut self,
+        budget: &mut Budget,
+        one: &Wanted,
+        plan: ReadPlan,
+    ) -> PartitionData {
+        let len = budget.grant_bytes(plan.len, plan.first_batch_len, size(one.max_bytes));
         if plan.zstd && self.call.api_version < 10 {
-            return failed(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
+            return error_partition(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
         }
         let records = match plan.file {
-            Some(file) if len > 0 => match convert::magic_of(self.call.api_version) {
-                None => self.stored(file, plan.position, len, plan.in_memory),
-                Some(_) if !plan.down_conversion => return failed(ErrorCode::UNSUPPORTED_VERSION),
+            Some(file) if len > 0 => match convert::max_magic_for(self.call.api_version) {
+                None => self.stored_records(file, plan.position, len, plan.in_memory),
+                Some(_) if !plan.down_conversion => {
+                    return error_partition(ErrorCode::UNSUPPORTED_VERSION);
+                }
                 Some(magic) => {
                     let stored = Stored {
                         file,
@@ -326,10 +335,10 @@ impl Fetch {
                         first_batch: plan.first_batch_len,
                         first_offset: one.fetch_offset,
                     };
-                    let converted = self.converted(one, stored, magic);
+                    let converted = self.convert_records(one, stored, magic);
                     match converted.await {
                         Ok(records) => records,
-                        Err(error) => return failed(error),
+                        Err(error) => return error_partition(error),
                     }
                 }
             },
@@ -363,7 +372,13 @@ impl Fetch {
     }
 
     /// Records as the file has them.
-    fn stored(&mut self, file: Arc<File>, position: u64, len: usize, in_memory: bool) -> Records {
+    fn stored_records(
+        &mut self,
+        file: Arc<File>,
+        position: u64,
+        len: usize,
+        in_memory: bool,
+    ) -> Records {
         if in_memory && self.copied_bytes + len <= MAX_COPIED_BYTES {
             if let Some(bytes) = file::read_cached(&file, position, len) {
                 self.copied_bytes += len;
@@ -379,7 +394,7 @@ impl Fetch {
     }
 
     /// Records rewritten for an old client.
-    async fn converted(
+    async fn convert_records(
         &mut self,
         one: &Wanted,
         mut stored: Stored,
@@ -389,7 +404,7 @@ impl Fetch {
         let (len, share) =
             broker
                 .conversions
-                .share(stored.len, stored.first_batch, !self.has_converted);
+                .reserve_memory(stored.len, stored.first_batch, !self.has_converted);
         if len == 0 {
             return Ok(no_records());
         }
@@ -400,8 +415,12 @@ impl Fetch {
         match stored.convert(magic, &broker.conversions, share).await {
             Ok(bytes) => {
                 let account = &mut self.call.account;
-                account.converted(begun.elapsed(), read + bytes.len());
-                self.call.broker.metrics.topics.converted_for_fetch(topic);
+                account.record_conversion(begun.elapsed(), read + bytes.len());
+                self.call
+                    .broker
+                    .metrics
+                    .topics
+                    .record_fetch_conversion(topic);
                 Ok(Records::Bytes(bytes))
             }
             Err(ConvertError::Records(e)) => {
@@ -415,7 +434,7 @@ impl Fetch {
         }
     }
 
-    fn not_found(&self, one: &Wanted, error: &LogError) -> PartitionData {
+    fn read_error_data(&self, one: &Wanted, error: &LogError) -> PartitionData {
         let mut code = error.code();
         debug!(
             "fetch of {} from {}-{}: {error}",
@@ -429,12 +448,12 @@ impl Fetch {
         }
         PartitionData {
             aborted_transactions: None,
-            ..failed(code)
+            ..error_partition(code)
         }
     }
 
     /// Nothing, for a consumer that has had too much. Its session stays as it is, and a new one does not begin.
-    fn throttled(mut self) -> Answer {
+    fn throttled_answer(mut self) -> Answer {
         self.context = self.context.without_answers();
         self.respond(Vec::new())
     }
@@ -460,7 +479,7 @@ impl Fetch {
                 add_current_leader(&self.call, &self.image, &one, &mut answer, &mut response);
             }
             match response.responses.last_mut() {
-                Some(topic) if is_same(topic, &one) => topic.partitions.push(answer),
+                Some(topic) if is_same_topic(topic, &one) => topic.partitions.push(answer),
                 _ => response.responses.push(FetchableTopicResponse {
                     topic: one.topic.unwrap_or_default(),
                     topic_id: one.topic_id,
@@ -473,7 +492,7 @@ impl Fetch {
     }
 }
 
-fn is_same(topic: &FetchableTopicResponse, one: &Wanted) -> bool {
+fn is_same_topic(topic: &FetchableTopicResponse, one: &Wanted) -> bool {
     topic.topic_id == one.topic_id
         && (topic.topic_id != Uuid::ZERO || Some(&topic.topic) == one.topic.as_ref())
 }

@@ -31,7 +31,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(key_type: i8) -> Option<Self> {
+    fn from_key_type(key_type: i8) -> Option<Self> {
         match key_type {
             GROUP => Some(Self::Group),
             TRANSACTION => Some(Self::Transaction),
@@ -54,7 +54,7 @@ impl Kind {
     }
 
     /// The code for a client that may not know its coordinator.
-    fn refusal(self) -> ErrorCode {
+    fn authorization_error(self) -> ErrorCode {
         match self {
             Self::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,
             Self::Transaction => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -62,7 +62,7 @@ impl Kind {
     }
 
     /// One of those that wait where there is no coordinator.
-    fn word(self) -> &'static str {
+    fn noun(self) -> &'static str {
         match self {
             Self::Group => "group",
             Self::Transaction => "transaction",
@@ -70,7 +70,7 @@ impl Kind {
     }
 
     /// The key that says how many replicas the topic gets, and its value.
-    fn factor(self, broker: &Broker) -> (&'static str, i16) {
+    fn replication_factor(self, broker: &Broker) -> (&'static str, i16) {
         let config = broker.config();
         match self {
             Self::Group => (
@@ -93,20 +93,20 @@ impl Kind {
 }
 
 pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
-    let kind = Kind::of(request.key_type);
+    let kind = Kind::from_key_type(request.key_type);
     let keys = match call.api_version {
         4.. => &request.coordinator_keys[..],
         _ => std::slice::from_ref(&request.key),
     };
     let denied = kind.map_or_else(Denied::default, |kind| {
-        call.denied(Operation::Describe, kind.resource_type(), keys)
+        call.denied_names(Operation::Describe, kind.resource_type(), keys)
     });
     let may_ask = keys.iter().any(|key| !denied.contains(key));
     let missing =
         kind.filter(|kind| may_ask && call.broker.metadata.load().topic(kind.topic()).is_none());
     let Some(kind) = missing else {
         let response = respond(&call, &request, &denied, None);
-        return call.now(&response);
+        return call.answer_now(&response);
     };
     Handled::pending(async move {
         let mut time_left = TimeLeft::to_auto_create();
@@ -119,8 +119,8 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
 
 /// Why there are no coordinators at all, for clients and, once, for the log.
 fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
-    let (topic, word) = (kind.topic(), kind.word());
-    let (key, factor) = kind.factor(broker);
+    let (topic, word) = (kind.topic(), kind.noun());
+    let (key, factor) = kind.replication_factor(broker);
     let place = broker.config().settings.location_of(key);
     let live = broker.metadata.load().nodes.len();
     // clients ask again and again
@@ -172,7 +172,7 @@ fn find(call: &Call, key: &Str, key_type: i8, denied: &Denied, why: Option<&str>
         error_message: Some(why.map_or(Str::EMPTY, Str::from)),
         ..Coordinator::default()
     };
-    let Some(kind) = Kind::of(key_type) else {
+    let Some(kind) = Kind::from_key_type(key_type) else {
         if key_type == SHARE && call.api_version >= 6 {
             return no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
         }
@@ -180,7 +180,7 @@ fn find(call: &Call, key: &Str, key_type: i8, denied: &Denied, why: Option<&str>
         return no_coordinator(ErrorCode::INVALID_REQUEST, Some(why));
     };
     if denied.contains(key) {
-        return no_coordinator(kind.refusal(), None);
+        return no_coordinator(kind.authorization_error(), None);
     }
     let image = call.broker.metadata.load();
     let count = image
@@ -214,7 +214,7 @@ fn warn_of_dead_coordinator(
     name: &str,
     partition: i32,
 ) -> Option<String> {
-    let (topic, word) = (kind.topic(), kind.word());
+    let (topic, word) = (kind.topic(), kind.noun());
     let what = match kind {
         Kind::Group => "the offsets of group",
         Kind::Transaction => "the state of transactional id",

@@ -10,13 +10,13 @@ use crate::group::Groups;
 use crate::group::effect::Identity;
 
 /// The coordinator; `None` while the broker starts or stops.
-pub(super) fn groups(call: &Call) -> Option<Arc<Groups>> {
+pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
     call.broker.groups.get().cloned()
 }
 
 /// Answers with what `respond` makes of the reply: at once when it is there already. A reply that
 /// never comes means that the broker is going down.
-pub(super) fn answer<R: Send + 'static, M: Message + Send + 'static>(
+pub(super) fn answer_when_ready<R: Send + 'static, M: Message + Send + 'static>(
     call: Call,
     mut reply: oneshot::Receiver<R>,
     respond: impl FnOnce(&Call, Option<R>) -> M + Send + 'static,
@@ -24,7 +24,7 @@ pub(super) fn answer<R: Send + 'static, M: Message + Send + 'static>(
     match reply.try_recv() {
         Ok(reply) => {
             let body = respond(&call, Some(reply));
-            call.now(&body)
+            call.answer_now(&body)
         }
         Err(_) => Handled::pending(async move {
             let reply = reply.await.ok();
@@ -42,6 +42,6 @@ pub(super) fn identity(member_id: &Str, group_instance_id: Option<&Str>) -> Iden
 }
 
 /// Text of the coordinator for a response.
-pub(super) fn text(text: &str) -> Str {
+pub(super) fn to_wire_str(text: &str) -> Str {
     Str::from(text)
 }

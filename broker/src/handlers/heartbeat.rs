@@ -3,23 +3,23 @@
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
-use super::groups::{groups, identity};
+use super::groups::{group_coordinator, identity};
 use super::{Call, Handled};
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: HeartbeatRequest) -> Handled {
-    let is_allowed = call.may(Operation::Read, ResourceType::Group, &request.group_id);
-    let error_code = match groups(&call) {
+    let is_allowed = call.authorize(Operation::Read, ResourceType::Group, &request.group_id);
+    let error_code = match group_coordinator(&call) {
         _ if !is_allowed => ErrorCode::GROUP_AUTHORIZATION_FAILED,
         None => ErrorCode::COORDINATOR_NOT_AVAILABLE,
         Some(groups) => {
             let member = identity(&request.member_id, request.group_instance_id.as_ref());
-            groups.ask(|coordinator, now| {
+            groups.with_machine(|coordinator, now| {
                 coordinator.heartbeat(now, &request.group_id, &member, request.generation_id)
             })
         }
     };
-    call.now(&HeartbeatResponse {
+    call.answer_now(&HeartbeatResponse {
         error_code,
         ..HeartbeatResponse::default()
     })

@@ -4,7 +4,7 @@
 use proto::kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use proto::kafka::{ErrorCode, Str};
 
-use super::transactions::{for_clients_before, transactions};
+use super::transactions::{downgrade_fenced_error, txn_coordinator};
 use super::{Call, Handled};
 use crate::security::{Operation, ResourceType};
 use crate::txn::effect::{InitRequest, Producer, Reply};
@@ -13,16 +13,16 @@ const NONE: i64 = -1;
 
 pub(super) fn handle(call: Call, request: InitProducerIdRequest) -> Handled {
     if let Err(code) = check_allowed(&call, &request) {
-        return call.now(&response(&call, Err(code)));
+        return call.answer_now(&response(&call, Err(code)));
     }
     let goes_on = match check(&request) {
         Ok(goes_on) => goes_on,
-        Err(code) => return call.now(&response(&call, Err(code))),
+        Err(code) => return call.answer_now(&response(&call, Err(code))),
     };
     Handled::pending(async move {
         let producer = match &request.transactional_id {
             None => new_id(&call).await.map(|id| Producer { id, epoch: 0 }),
-            Some(id) => of_coordinator(&call, id, &request, goes_on).await,
+            Some(id) => init_transactional(&call, id, &request, goes_on).await,
         };
         call.answer(&response(&call, producer))
     })
@@ -32,12 +32,12 @@ pub(super) fn handle(call: Call, request: InitProducerIdRequest) -> Handled {
 fn check_allowed(call: &Call, request: &InitProducerIdRequest) -> Result<(), ErrorCode> {
     let (is_allowed, code) = match &request.transactional_id {
         Some(id) => (
-            call.may(Operation::Write, ResourceType::TransactionalId, id),
+            call.authorize(Operation::Write, ResourceType::TransactionalId, id),
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
         ),
         None => (
-            call.has_somewhere(Operation::Write, ResourceType::Topic)
-                || call.may_on_cluster(&[Operation::IdempotentWrite]),
+            call.is_allowed_on_any(Operation::Write, ResourceType::Topic)
+                || call.authorize_on_cluster(&[Operation::IdempotentWrite]),
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         ),
     };
@@ -60,30 +60,30 @@ fn check(request: &InitProducerIdRequest) -> Result<Option<Producer>, ErrorCode>
 /// Allocates an unused producer id.
 async fn new_id(call: &Call) -> Result<i64, ErrorCode> {
     let id = match call.broker.producer_ids.get() {
-        Some(ids) => ids.next().await,
+        Some(ids) => ids.next_id().await,
         None => None,
     };
     // what makes every client ask again
     id.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
 }
 
-async fn of_coordinator(
+async fn init_transactional(
     call: &Call,
     transactional_id: &Str,
     request: &InitProducerIdRequest,
     goes_on: Option<Producer>,
 ) -> Result<Producer, ErrorCode> {
-    let coordinator = transactions(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+    let coordinator = txn_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let request = InitRequest {
         transactional_id: transactional_id.as_str().into(),
         timeout_ms: request.transaction_timeout_ms,
         goes_on,
     };
-    let new_id = match coordinator.ask(|machine, _| machine.needs_producer_id(&request)) {
+    let new_id = match coordinator.with_machine(|machine, _| machine.needs_producer_id(&request)) {
         true => Some(new_id(call).await?),
         false => None,
     };
-    let reply = coordinator.call(|machine, now, token| {
+    let reply = coordinator.submit_request(|machine, now, token| {
         machine.init_producer(now, token, &request, new_id);
     });
     match reply.await {
@@ -100,7 +100,7 @@ fn response(call: &Call, producer: Result<Producer, ErrorCode>) -> InitProducerI
             ..InitProducerIdResponse::default()
         },
         Err(code) => InitProducerIdResponse {
-            error_code: for_clients_before(4, call.api_version, code),
+            error_code: downgrade_fenced_error(4, call.api_version, code),
             producer_id: NONE,
             producer_epoch: -1,
             ..InitProducerIdResponse::default()

@@ -8,7 +8,7 @@ use proto::kafka::messages::join_group::{
     JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember,
 };
 
-use super::groups::{answer, groups, text};
+use super::groups::{answer_when_ready, group_coordinator, to_wire_str};
 use super::{Call, Handled};
 use crate::group::effect::{JoinReply, JoinRequest, Reply};
 use crate::security::{Operation, ResourceType};
@@ -16,23 +16,32 @@ use crate::security::{Operation, ResourceType};
 pub(super) fn handle(call: Call, request: JoinGroupRequest) -> Handled {
     let member_id = request.member_id.to_string();
     if request.group_instance_id.is_some() && call.api_version < 5 {
-        return call.now(&failed(&call, &member_id, ErrorCode::UNSUPPORTED_VERSION));
+        return call.answer_now(&error_response(
+            &call,
+            &member_id,
+            ErrorCode::UNSUPPORTED_VERSION,
+        ));
     }
-    if !call.may(Operation::Read, ResourceType::Group, &request.group_id) {
-        return call.now(&failed(&call, "", ErrorCode::GROUP_AUTHORIZATION_FAILED));
+    if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
+        return call.answer_now(&error_response(
+            &call,
+            "",
+            ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ));
     }
-    let Some(groups) = groups(&call) else {
-        return call.now(&failed(
+    let Some(groups) = group_coordinator(&call) else {
+        return call.answer_now(&error_response(
             &call,
             &member_id,
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
         ));
     };
     let request = join_request(&call, request);
-    let reply = groups.call(|coordinator, now, token| coordinator.join(now, token, request));
-    answer(call, reply, move |call, reply| match reply {
+    let reply =
+        groups.submit_request(|coordinator, now, token| coordinator.join(now, token, request));
+    answer_when_ready(call, reply, move |call, reply| match reply {
         Some(Reply::Join(reply)) => response(call, reply),
-        _ => failed(call, &member_id, ErrorCode::COORDINATOR_NOT_AVAILABLE),
+        _ => error_response(call, &member_id, ErrorCode::COORDINATOR_NOT_AVAILABLE),
     })
 }
 
@@ -71,29 +80,29 @@ fn join_request(call: &Call, request: JoinGroupRequest) -> JoinRequest {
     }
 }
 
-fn failed(call: &Call, member_id: &str, error: ErrorCode) -> JoinGroupResponse {
+fn error_response(call: &Call, member_id: &str, error: ErrorCode) -> JoinGroupResponse {
     response(call, JoinReply::error(member_id, error))
 }
 
 fn response(call: &Call, reply: JoinReply) -> JoinGroupResponse {
-    let protocol = reply.protocol.as_deref().map(text);
+    let protocol = reply.protocol.as_deref().map(to_wire_str);
     JoinGroupResponse {
         error_code: reply.error,
         generation_id: reply.generation,
-        protocol_type: reply.protocol_type.as_deref().map(text),
+        protocol_type: reply.protocol_type.as_deref().map(to_wire_str),
         protocol_name: match call.api_version {
             7.. => protocol,
             _ => Some(protocol.unwrap_or_default()),
         },
-        leader: reply.leader.as_deref().map(text).unwrap_or_default(),
+        leader: reply.leader.as_deref().map(to_wire_str).unwrap_or_default(),
         skip_assignment: reply.skip_assignment,
-        member_id: text(&reply.member_id),
+        member_id: to_wire_str(&reply.member_id),
         members: reply
             .members
             .into_iter()
             .map(|m| JoinGroupResponseMember {
-                member_id: text(&m.member_id),
-                group_instance_id: m.group_instance_id.as_deref().map(text),
+                member_id: to_wire_str(&m.member_id),
+                group_instance_id: m.group_instance_id.as_deref().map(to_wire_str),
                 metadata: m.metadata,
                 ..JoinGroupResponseMember::default()
             })

@@ -14,14 +14,14 @@ use proto::kafka::messages::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
-use super::{Call, Handled, once};
+use super::{Call, Handled, unique_by};
 
 /// `FeatureUpdate.UpgradeType`: the highest number that it knows
 const UNSAFE_DOWNGRADE: i8 = 3;
 const UPGRADE: i8 = 1;
 
 pub(super) fn heartbeat(call: Call, _: ConsumerGroupHeartbeatRequest) -> Handled {
-    call.now(&ConsumerGroupHeartbeatResponse {
+    call.answer_now(&ConsumerGroupHeartbeatResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
         ..ConsumerGroupHeartbeatResponse::default()
     })
@@ -36,7 +36,7 @@ pub(super) fn describe_groups(call: Call, request: ConsumerGroupDescribeRequest)
             group_id,
             ..DescribedGroup::default()
         });
-    call.now(&ConsumerGroupDescribeResponse {
+    call.answer_now(&ConsumerGroupDescribeResponse {
         groups: groups.collect(),
         ..ConsumerGroupDescribeResponse::default()
     })
@@ -44,21 +44,21 @@ pub(super) fn describe_groups(call: Call, request: ConsumerGroupDescribeRequest)
 
 /// Brokers in ZooKeeper mode support no feature, so each update is refused.
 pub(super) fn update_features(call: Call, request: UpdateFeaturesRequest) -> Handled {
-    let updates = once(&request.feature_updates, |update| update.feature.as_str());
+    let updates = unique_by(&request.feature_updates, |update| update.feature.as_str());
     let results = updates.map(|update| UpdatableFeatureResult {
         feature: update.feature.clone(),
         error_code: ErrorCode::INVALID_REQUEST,
-        error_message: Some(refusal(update, call.api_version).into()),
+        error_message: Some(feature_update_error(update, call.api_version).into()),
         ..UpdatableFeatureResult::default()
     });
-    call.now(&UpdateFeaturesResponse {
+    call.answer_now(&UpdateFeaturesResponse {
         results: results.collect(),
         ..UpdateFeaturesResponse::default()
     })
 }
 
 /// `KafkaController.validateFeatureUpdate`
-fn refusal(update: &FeatureUpdateKey, version: i16) -> String {
+fn feature_update_error(update: &FeatureUpdateKey, version: i16) -> String {
     let level = update.max_version_level;
     let may_downgrade = match version {
         0 => update.allow_downgrade,
@@ -82,7 +82,7 @@ fn refusal(update: &FeatureUpdateKey, version: i16) -> String {
 
 /// Different from Java on purpose, whose brokers close the connection: one that forwards would dial again for ever.
 pub(super) fn envelope(call: Call, _: EnvelopeRequest) -> Handled {
-    call.now(&EnvelopeResponse {
+    call.answer_now(&EnvelopeResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
         ..EnvelopeResponse::default()
     })

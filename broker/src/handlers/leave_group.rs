@@ -6,7 +6,7 @@ use proto::kafka::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
 };
 
-use super::groups::{groups, identity};
+use super::groups::{group_coordinator, identity};
 use super::{Call, Handled};
 use crate::security::{Operation, ResourceType};
 
@@ -18,8 +18,8 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
         }],
         _ => request.members.clone(),
     };
-    let is_allowed = call.may(Operation::Read, ResourceType::Group, &request.group_id);
-    let left = match groups(&call) {
+    let is_allowed = call.authorize(Operation::Read, ResourceType::Group, &request.group_id);
+    let left = match group_coordinator(&call) {
         _ if !is_allowed => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
         None => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         Some(groups) => {
@@ -30,7 +30,7 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
                     (identity(&m.member_id, m.group_instance_id.as_ref()), reason)
                 })
                 .collect();
-            groups.ask(|coordinator, now| coordinator.leave(now, &request.group_id, &who))
+            groups.with_machine(|coordinator, now| coordinator.leave(now, &request.group_id, &who))
         }
     };
     let response = match left {
@@ -51,7 +51,7 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
             ..LeaveGroupResponse::default()
         },
     };
-    call.now(&response)
+    call.answer_now(&response)
 }
 
 fn member_response((member, error_code): (MemberIdentity, ErrorCode)) -> MemberResponse {

@@ -41,19 +41,19 @@ enum Early {
 
 pub(super) fn handle(call: Call, request: ListOffsetsRequest) -> Handled {
     let mut questions = Vec::new();
-    let early = sort(&call, &request, &mut questions);
+    let early = precheck_partitions(&call, &request, &mut questions);
     Handled::pending(answer(call, request, early, questions))
 }
 
-fn sort(
+fn precheck_partitions(
     call: &Call,
     request: &ListOffsetsRequest,
     questions: &mut Vec<Question>,
 ) -> Vec<Vec<Early>> {
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.name);
-    let denied = call.denied(Operation::Describe, ResourceType::Topic, names);
-    let (duplicates, mentions) = duplicates(request);
+    let denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
+    let (duplicates, mentions) = find_duplicates(request);
     let refuses_duplicates = call.api_version > 0 || mentions > MAX_REPEATED_PARTITIONS;
     let mut early = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
@@ -62,13 +62,13 @@ fn sort(
             let index = asked.partition_index;
             let known = check_known(&image, &topic.name, index);
             partitions.push(if denied.contains(&topic.name) {
-                Early::Known(failed(index, ErrorCode::TOPIC_AUTHORIZATION_FAILED))
+                Early::Known(error_response(index, ErrorCode::TOPIC_AUTHORIZATION_FAILED))
             } else if refuses_duplicates && duplicates.contains(&(&*topic.name, index)) {
-                Early::Known(failed(index, ErrorCode::INVALID_REQUEST))
+                Early::Known(error_response(index, ErrorCode::INVALID_REQUEST))
             } else if call.api_version > 0 && asked.timestamp == LATEST_TIERED {
-                Early::Known(tiered(call.api_version, index, known))
+                Early::Known(tiered_offset_response(call.api_version, index, known))
             } else {
-                match query(call.api_version, request, asked)
+                match parse_query(call.api_version, request, asked)
                     .and_then(|query| known.map(|()| query))
                 {
                     Ok(query) => {
@@ -77,7 +77,7 @@ fn sort(
                         questions.push((partition(&topic.name, index), query, epoch));
                         Early::Asked(index)
                     }
-                    Err(error) => Early::Known(failed(index, error)),
+                    Err(error) => Early::Known(error_response(index, error)),
                 }
             });
         }
@@ -87,7 +87,7 @@ fn sort(
 }
 
 /// The partitions that are asked about more than once, and how often that is.
-fn duplicates(request: &ListOffsetsRequest) -> (HashSet<(&str, i32)>, usize) {
+fn find_duplicates(request: &ListOffsetsRequest) -> (HashSet<(&str, i32)>, usize) {
     let (mut seen, mut mentions) = (HashSet::new(), 0);
     let all = request.topics.iter().flat_map(|topic| {
         let name: &str = &topic.name;
@@ -104,7 +104,7 @@ fn duplicates(request: &ListOffsetsRequest) -> (HashSet<(&str, i32)>, usize) {
     (duplicates.collect(), mentions)
 }
 
-fn query(
+fn parse_query(
     version: i16,
     request: &ListOffsetsRequest,
     asked: &ListOffsetsPartition,
@@ -133,15 +133,19 @@ fn query(
 }
 
 /// There is no tiered storage here, so nothing of the log has moved there.
-fn tiered(version: i16, index: i32, known: Result<(), ErrorCode>) -> ListOffsetsPartitionResponse {
+fn tiered_offset_response(
+    version: i16,
+    index: i32,
+    known: Result<(), ErrorCode>,
+) -> ListOffsetsPartitionResponse {
     match known {
-        _ if version < 9 => failed(index, ErrorCode::UNSUPPORTED_VERSION),
-        Ok(()) => failed(index, ErrorCode::NONE),
-        Err(error) => failed(index, error),
+        _ if version < 9 => error_response(index, ErrorCode::UNSUPPORTED_VERSION),
+        Ok(()) => error_response(index, ErrorCode::NONE),
+        Err(error) => error_response(index, error),
     }
 }
 
-fn failed(partition_index: i32, error_code: ErrorCode) -> ListOffsetsPartitionResponse {
+fn error_response(partition_index: i32, error_code: ErrorCode) -> ListOffsetsPartitionResponse {
     ListOffsetsPartitionResponse {
         partition_index,
         error_code,
@@ -158,7 +162,7 @@ async fn answer(
     let Ok(found) = call.broker.shards().list_offsets(questions).await else {
         return Answer::Close;
     };
-    let Some(found) = offload::search(&call.broker, found).await else {
+    let Some(found) = offload::run_deferred_searches(&call.broker, found).await else {
         return Answer::Close;
     };
     let mut found = found.into_iter();
@@ -170,7 +174,7 @@ async fn answer(
                 Early::Known(known) => known,
                 Early::Asked(index) => match found.next() {
                     Some(found) => partition_response(call.api_version, index, found),
-                    None => failed(index, ErrorCode::UNKNOWN_SERVER_ERROR),
+                    None => error_response(index, ErrorCode::UNKNOWN_SERVER_ERROR),
                 },
             });
         }
@@ -188,7 +192,7 @@ fn partition_response(
     index: i32,
     found: Result<OffsetsFound, LogError>,
 ) -> ListOffsetsPartitionResponse {
-    let mut response = failed(index, ErrorCode::NONE);
+    let mut response = error_response(index, ErrorCode::NONE);
     match found {
         Ok(OffsetsFound::One(Some(found))) => {
             response.timestamp = found.timestamp;

@@ -34,7 +34,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             each.collect::<HashSet<_>>()
         });
         let dirs = call.broker.replicas.describe_log_dirs().await;
-        let results = dirs.into_iter().map(|dir| result(dir, wanted.as_ref()));
+        let results = dirs.into_iter().map(|dir| dir_result(dir, wanted.as_ref()));
         call.answer(&DescribeLogDirsResponse {
             results: results.collect(),
             ..DescribeLogDirsResponse::default()
@@ -42,7 +42,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     })
 }
 
-fn result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogDirsResult {
+fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogDirsResult {
     let log_dir = Str::from(dir.name.display().to_string().as_str());
     if dir.has_failed {
         return DescribeLogDirsResult {
@@ -56,7 +56,7 @@ fn result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogD
     for log in dir.logs.into_iter().filter(is_wanted) {
         let partition = DescribeLogDirsPartition {
             partition_index: log.partition.partition,
-            partition_size: signed(log.size),
+            partition_size: saturating_i64(log.size),
             offset_lag: log.lag,
             is_future_key: log.is_future,
             ..DescribeLogDirsPartition::default()
@@ -78,13 +78,13 @@ fn result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogD
     DescribeLogDirsResult {
         log_dir,
         topics: topics.collect(),
-        total_bytes: total.map_or(-1, signed),
-        usable_bytes: usable.map_or(-1, signed),
+        total_bytes: total.map_or(-1, saturating_i64),
+        usable_bytes: usable.map_or(-1, saturating_i64),
         ..DescribeLogDirsResult::default()
     }
 }
 
-fn signed(bytes: u64) -> i64 {
+fn saturating_i64(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    fn of_user(name: &str) -> Self {
+    fn from_user(name: &str) -> Self {
         Self {
             principal: Principal::user(name),
             expires_ms: None,
@@ -134,7 +134,7 @@ impl Verifier<'_> {
             Some(_) => Failure::from(error),
             None => Failure::Refused(error, "sasl.jaas.config has no such user".to_owned()),
         })?;
-        Ok((Vec::new(), Progress::Done(Identity::of_user(&user))))
+        Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
     }
 
     async fn begin_scram(&mut self, mechanism: scram::Mechanism, message: &[u8]) -> Reply {
@@ -142,7 +142,7 @@ impl Verifier<'_> {
         let user = first.user();
         *self.user = Some(user.to_owned());
         let (credential, identity) = if first.is_token() {
-            self.delegated(user, mechanism).await?
+            self.look_up_token(user, mechanism).await?
         } else {
             let credential = self.broker.scram_credential(user, mechanism);
             let credential = credential.ok_or_else(|| {
@@ -152,7 +152,7 @@ impl Verifier<'_> {
                 );
                 self.refuse_unless_new(invalid_credential(), &why)
             })?;
-            (credential, Identity::of_user(user))
+            (credential, Identity::from_user(user))
         };
         let mut random = [0; 24];
         if getrandom::fill(&mut random).is_err() {
@@ -168,7 +168,7 @@ impl Verifier<'_> {
     }
 
     /// Looks up a delegation token.
-    async fn delegated(
+    async fn look_up_token(
         &self,
         id: &str,
         mechanism: scram::Mechanism,
@@ -215,7 +215,7 @@ impl Verifier<'_> {
             let why = format!("{why}: see sasl.kerberos.principal.to.local.rules");
             Failure::Refused(invalid_credential(), why)
         })?;
-        Ok((Vec::new(), Progress::Done(Identity::of_user(&user))))
+        Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
     }
 
     async fn check_bearer(&mut self, message: &[u8]) -> Reply {
@@ -238,7 +238,7 @@ impl Verifier<'_> {
         bearer.accept(&valid.principal)?;
         let identity = Identity {
             expires_ms: Some(valid.expires_ms),
-            ..Identity::of_user(&valid.principal)
+            ..Identity::from_user(&valid.principal)
         };
         Ok((Vec::new(), Progress::Done(identity)))
     }

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use super::access::{Denied, NOT_ASKED};
 use super::topics::{self, TimeLeft};
-use super::{Call, Handled, once};
+use super::{Call, Handled, unique_by};
 use crate::metadata::{ClusterImage, PartitionImage, TopicImage};
 use crate::security::{Operation, ResourceType};
 use crate::service::Broker;
@@ -30,8 +30,8 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
     let mut known = Known::default();
     let names = request.topics.iter().flatten();
     let names = names.filter_map(|topic| name_of(&image, topic));
-    known.denied = call.denied(Operation::Describe, ResourceType::Topic, names);
-    let mut unknown = unknown_names(&call, &request, &image, &mut known);
+    known.denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
+    let mut unknown = topics_to_create(&call, &request, &image, &mut known);
     if unknown.len() > MOST_MADE {
         info!(
             "A client ({}) asks for {} topics that do not exist: each request makes {MOST_MADE} of them, and the others \
@@ -45,13 +45,13 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
     }
     if unknown.is_empty() {
         let response = respond(&call, &request, &image, &known);
-        return call.now(&response);
+        return call.answer_now(&response);
     }
     Handled::pending(async move {
         let mut time_left = TimeLeft::to_auto_create();
         for name in unknown {
             let (error, why) = topics::auto_create(&call.broker, &name, &mut time_left).await;
-            report(&call.broker, &name, error, &why);
+            warn_of_too_few_brokers(&call.broker, &name, error, &why);
             if error == ErrorCode::LEADER_NOT_AVAILABLE {
                 call.has_made_topic();
             }
@@ -62,7 +62,7 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
 }
 
 /// Warns of topics that want more replicas than there are brokers. Clients ask again and again: once is enough.
-fn report(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
+fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
     let was_logged = &broker.logged_why_topics_wait;
     if error == ErrorCode::LEADER_NOT_AVAILABLE {
         was_logged.store(false, Ordering::Relaxed);
@@ -76,8 +76,8 @@ fn report(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
     let image = broker.metadata.load();
     let partitions = image.topics.values().flat_map(|t| t.partitions.values());
     let known = partitions.flat_map(|partition| partition.replicas.iter().copied());
-    let away =
-        topics::away(&image, known).map_or_else(String::new, |away| format!(" Away: {away}."));
+    let away = topics::describe_absent_brokers(&image, known)
+        .map_or_else(String::new, |away| format!(" Away: {away}."));
     let config = broker.config();
     warn!(
         "Topic {name}, which a client asks for, cannot be created: {why}{away} Start more brokers or set \
@@ -104,7 +104,7 @@ fn name_of<'a>(image: &'a ClusterImage, asked: &'a MetadataRequestTopic) -> Opti
 }
 
 /// Names that are to be created. Those that the client may not create get an error.
-fn unknown_names(
+fn topics_to_create(
     call: &Call,
     request: &MetadataRequest,
     image: &ClusterImage,
@@ -121,10 +121,10 @@ fn unknown_names(
         .filter(|name| enabled || topics::is_internal(name))
         .filter(|name| !known.denied.contains(name))
         .collect();
-    if unknown.is_empty() || call.has_on_cluster(Operation::Create) {
+    if unknown.is_empty() || call.is_allowed_on_cluster(Operation::Create) {
         return unknown.into_iter().collect();
     }
-    let denied = call.denied(Operation::Create, ResourceType::Topic, &unknown);
+    let denied = call.denied_names(Operation::Create, ResourceType::Topic, &unknown);
     let (refused, allowed) = unknown.into_iter().partition(|name| denied.contains(name));
     let refused: Vec<Str> = refused;
     if enabled {
@@ -148,7 +148,7 @@ fn respond(
         has_operations: request.include_topic_authorized_operations,
     };
     let brokers = image.nodes.values().filter_map(|node| {
-        let point = node.on(&call.peer.listener)?;
+        let point = node.end_point(&call.peer.listener)?;
         Some(MetadataResponseBroker {
             node_id: node.id,
             host: point.host.clone(),
@@ -167,13 +167,13 @@ fn respond(
             call.may_list(Operation::Describe, ResourceType::Topic, &topic.name)
         };
         let seen = image.topics.values().filter(is_seen);
-        seen.map(|topic| view.topic(topic)).collect()
+        seen.map(|topic| view.topic_metadata(topic)).collect()
     } else {
         let asked = request.topics.as_deref().unwrap_or_default();
-        once(asked, |topic| (&topic.name, topic.topic_id))
+        unique_by(asked, |topic| (&topic.name, topic.topic_id))
             .map(|topic| match name_of(image, topic) {
-                Some(name) if known.denied.contains(name) => view.denied(topic),
-                _ => view.asked(topic.name.as_ref(), topic.topic_id, &known.errors),
+                Some(name) if known.denied.contains(name) => view.denied_topic(topic),
+                _ => view.requested_topic(topic.name.as_ref(), topic.topic_id, &known.errors),
             })
             .collect()
     };
@@ -200,7 +200,7 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    fn operations(&self, topic: &str) -> i32 {
+    fn authorized_operations(&self, topic: &str) -> i32 {
         match self.has_operations {
             true => self.call.authorized_operations(ResourceType::Topic, topic),
             false => NOT_ASKED,
@@ -208,7 +208,7 @@ impl View<'_> {
     }
 
     /// A topic that the client may not describe, whether it exists or not. By its id it has no name.
-    fn denied(&self, asked: &MetadataRequestTopic) -> MetadataResponseTopic {
+    fn denied_topic(&self, asked: &MetadataRequestTopic) -> MetadataResponseTopic {
         let name = asked.name.clone().filter(|name| !name.is_empty());
         MetadataResponseTopic {
             error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
@@ -223,7 +223,7 @@ impl View<'_> {
         }
     }
 
-    fn asked(
+    fn requested_topic(
         &self,
         name: Option<&Str>,
         id: Uuid,
@@ -238,7 +238,7 @@ impl View<'_> {
             name.and_then(|name| self.image.topic(name))
         };
         if let Some(topic) = found {
-            return self.topic(topic);
+            return self.topic_metadata(topic);
         }
         let error = match name {
             _ if by_id => ErrorCode::UNKNOWN_TOPIC_ID,
@@ -258,7 +258,7 @@ impl View<'_> {
         let is_internal = name.as_deref().is_some_and(topics::is_internal);
         let has_operations = !by_id && error != ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         let operations = match &name {
-            Some(name) if has_operations => self.operations(name),
+            Some(name) if has_operations => self.authorized_operations(name),
             _ => NOT_ASKED,
         };
         MetadataResponseTopic {
@@ -271,7 +271,7 @@ impl View<'_> {
         }
     }
 
-    fn topic(&self, topic: &Arc<TopicImage>) -> MetadataResponseTopic {
+    fn topic_metadata(&self, topic: &Arc<TopicImage>) -> MetadataResponseTopic {
         MetadataResponseTopic {
             name: Some(topic.name.clone()),
             topic_id: topic.id,
@@ -279,9 +279,9 @@ impl View<'_> {
             partitions: topic
                 .partitions
                 .values()
-                .map(|partition| self.partition(partition))
+                .map(|partition| self.partition_metadata(partition))
                 .collect(),
-            topic_authorized_operations: self.operations(&topic.name),
+            topic_authorized_operations: self.authorized_operations(&topic.name),
             ..MetadataResponseTopic::default()
         }
     }
@@ -290,10 +290,10 @@ impl View<'_> {
         self.image
             .nodes
             .get(&broker)
-            .is_some_and(|node| node.on(&self.call.peer.listener).is_some())
+            .is_some_and(|node| node.end_point(&self.call.peer.listener).is_some())
     }
 
-    fn partition(&self, partition: &PartitionImage) -> MetadataResponsePartition {
+    fn partition_metadata(&self, partition: &PartitionImage) -> MetadataResponsePartition {
         // version 0 promises that every replica in an answer can be reached
         let strict = self.call.api_version == 0;
         let shown = |ids: &[i32]| -> Vec<i32> {

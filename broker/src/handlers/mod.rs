@@ -122,7 +122,7 @@ impl From<Answer> for Handled {
 
 /// Each of `all` once, in order. A name of a few bytes is answered with thousands: whoever repeats it gets
 /// no more for that.
-fn once<'a, T, K: Hash + Eq>(
+fn unique_by<'a, T, K: Hash + Eq>(
     all: &'a [T],
     key: impl Fn(&'a T) -> K,
 ) -> impl Iterator<Item = &'a T> {
@@ -156,7 +156,7 @@ impl Call {
         match frame::encode_response_counted(key, version, id, throttled, body) {
             Ok((frame, errors)) => {
                 let requests = &self.broker.metrics.requests;
-                requests.errors(self.api_key, &errors);
+                requests.record_errors(self.api_key, &errors);
                 let mut account = self.account;
                 account.throttled = Duration::from_millis(throttled.0.max(0) as u64);
                 Answer::Frame(frame, account)
@@ -169,7 +169,7 @@ impl Call {
     }
 
     /// Answers at once.
-    pub fn now<M: Message>(&self, body: &M) -> Handled {
+    pub fn answer_now<M: Message>(&self, body: &M) -> Handled {
         self.answer(body).into()
     }
 }
@@ -205,7 +205,7 @@ macro_rules! api {
         api!(
             @ $key,
             Needs::Cluster(&[$(Operation::$operation),+]),
-            |call, request| guarded(call, request, $handler)
+            |call, request| authorize_and_handle(call, request, $handler)
         )
     };
     (@ $key:ident, $needs:expr, $handler:expr) => {
@@ -213,7 +213,7 @@ macro_rules! api {
             key: ApiKey::$key,
             versions: ApiKey::$key.versions(),
             needs: $needs,
-            handle: |call, decoder| typed(call, decoder, $handler),
+            handle: |call, decoder| decode_and_handle(call, decoder, $handler),
         }
     };
 }
@@ -285,12 +285,16 @@ static APIS: &[Api] = &[
 ];
 
 /// Calls the handler if the client has one of the operations on the cluster.
-fn guarded<R: Refusable>(mut call: Call, request: R, handler: fn(Call, R) -> Handled) -> Handled {
+fn authorize_and_handle<R: Refusable>(
+    mut call: Call,
+    request: R,
+    handler: fn(Call, R) -> Handled,
+) -> Handled {
     let operations = match call.needs {
         Needs::Cluster(operations) => operations,
         Needs::Nothing | Needs::Resources => &[],
     };
-    if call.may_on_cluster(operations) {
+    if call.authorize_on_cluster(operations) {
         return handler(call, request);
     }
     call.is_refused = true;
@@ -300,11 +304,11 @@ fn guarded<R: Refusable>(mut call: Call, request: R, handler: fn(Call, R) -> Han
         operations.last().map_or("", |operation| operation.name())
     );
     let refusal = request.refused(call.api_version, &why.into());
-    call.now(&refusal)
+    call.answer_now(&refusal)
 }
 
 /// Reads the body and calls the handler.
-fn typed<R: Request>(
+fn decode_and_handle<R: Request>(
     call: Call,
     decoder: &mut Decoder<'_>,
     handler: fn(Call, R) -> Handled,
@@ -322,7 +326,7 @@ fn typed<R: Request>(
 }
 
 /// The APIs and versions that are served, for ApiVersions.
-fn served() -> impl Iterator<Item = (ApiKey, VersionRange)> {
+fn served_apis() -> impl Iterator<Item = (ApiKey, VersionRange)> {
     APIS.iter().map(|api| (api.key, api.versions))
 }
 
@@ -347,7 +351,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
     let api = find(header.api_key);
     if api.is_none_or(|api| !api.versions.contains(header.api_version)) {
         if header.api_key == ApiKey::ApiVersions {
-            return api_versions::unsupported(broker, header.correlation_id);
+            return api_versions::answer_unsupported_version(broker, header.correlation_id);
         }
         debug!(
             "{} of {}: version {} is not served",
@@ -372,7 +376,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
     };
     if !broker.cluster_known.is_open() && needs_cluster(api.key) {
         let body = frame.slice(frame.len() - decoder.remaining()..);
-        return Handled::barrier(hold(api, call, body));
+        return Handled::barrier(wait_for_cluster(api, call, body));
     }
     (api.handle)(call, &mut decoder)
 }
@@ -400,7 +404,7 @@ fn needs_cluster(key: ApiKey) -> bool {
 
 /// The port is open before the controller has sent the cluster's metadata: a client that is quicker would
 /// see one without brokers. (Java opens its port then too, and answers so for a moment.)
-async fn hold(api: &'static Api, call: Call, body: Bytes) -> Handled {
+async fn wait_for_cluster(api: &'static Api, call: Call, body: Bytes) -> Handled {
     let _ = tokio::time::timeout(CLUSTER_WAIT, call.broker.cluster_known.wait()).await;
     (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }

@@ -10,12 +10,12 @@ use crate::log::{self, LogConfig, LogError};
 use crate::service::Broker;
 use crate::shard::{AppendItem, Checked, OffsetsFound};
 
-pub(super) fn takes_long(records: &[u8]) -> bool {
-    matches!(BatchHeader::parse(records), Ok(Some(header)) if log::takes_long(&header))
+pub(super) fn is_slow_to_decompress(records: &[u8]) -> bool {
+    matches!(BatchHeader::parse(records), Ok(Some(header)) if log::is_slow_to_decompress(&header))
 }
 
 /// Works in its turn, on a thread that may take its time; `None`: the broker is going down.
-async fn in_turn<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     broker: &Broker,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
@@ -30,7 +30,7 @@ async fn in_turn<T: Send + 'static>(
 type Found = Vec<Result<OffsetsFound, LogError>>;
 
 /// Runs the searches that logs have deferred to the caller.
-pub(super) async fn search(broker: &Broker, found: Found) -> Option<Found> {
+pub(super) async fn run_deferred_searches(broker: &Broker, found: Found) -> Option<Found> {
     let is_left = |one: &Result<_, _>| matches!(one, Err(LogError::DeferredSearch(_)));
     if !found.iter().any(is_left) {
         return Some(found);
@@ -39,20 +39,20 @@ pub(super) async fn search(broker: &Broker, found: Found) -> Option<Found> {
         Err(LogError::DeferredSearch(search)) => search.run().map(OffsetsFound::One),
         other => other,
     };
-    in_turn(broker, move || found.into_iter().map(done).collect()).await
+    run_blocking(broker, move || found.into_iter().map(done).collect()).await
 }
 
 /// Checks those that take long; `None`: the broker is going down.
 pub(super) async fn check(broker: &Broker, mut items: Vec<AppendItem>) -> Option<Vec<AppendItem>> {
-    let heavy = items
-        .iter()
-        .map(|item| takes_long(&item.records).then(|| broker.log_config(&item.partition.topic)));
+    let heavy = items.iter().map(|item| {
+        is_slow_to_decompress(&item.records).then(|| broker.log_config(&item.partition.topic))
+    });
     let heavy: Vec<Option<LogConfig>> = heavy.collect();
-    in_turn(broker, move || {
+    run_blocking(broker, move || {
         let mut scratch = Vec::new();
         for (item, config) in items.iter_mut().zip(heavy) {
             if let Some(config) = config {
-                item.checked = Some(checked(item, &config, &mut scratch));
+                item.checked = Some(validate_item(item, &config, &mut scratch));
             }
         }
         items
@@ -61,7 +61,7 @@ pub(super) async fn check(broker: &Broker, mut items: Vec<AppendItem>) -> Option
 }
 
 #[allow(clippy::disallowed_methods, reason = "measures the work")]
-fn checked(item: &AppendItem, config: &LogConfig, scratch: &mut Vec<u8>) -> Checked {
+fn validate_item(item: &AppendItem, config: &LogConfig, scratch: &mut Vec<u8>) -> Checked {
     let begun = Instant::now();
     let name = item.partition.to_string();
     // offset and epoch are the shard's to give

@@ -10,7 +10,7 @@ use proto::kafka::messages::offset_commit::{
 use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
-use super::groups::{answer, groups, identity};
+use super::groups::{answer_when_ready, group_coordinator, identity};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::effect::{CommitRequest, CommittedOffset, Reply};
@@ -22,21 +22,21 @@ use crate::zk::consumer_offsets;
 type Checked = Result<(), ErrorCode>;
 
 pub(super) fn handle(call: Call, request: OffsetCommitRequest) -> Handled {
-    if !call.may(Operation::Read, ResourceType::Group, &request.group_id) {
-        return call.now(&response(&request, || {
+    if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
+        return call.answer_now(&response(&request, || {
             ErrorCode::GROUP_AUTHORIZATION_FAILED
         }));
     }
     if request.group_instance_id.is_some() && call.api_version < 7 {
-        return call.now(&response(&request, || ErrorCode::UNSUPPORTED_VERSION));
+        return call.answer_now(&response(&request, || ErrorCode::UNSUPPORTED_VERSION));
     }
     let checked = check(&call, &request);
     if !checked.iter().any(Result::is_ok) {
-        return call.now(&merged(&request, &checked, Vec::new()));
+        return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     }
     match call.api_version {
-        0 => to_zookeeper(call, request, checked),
-        _ => to_coordinator(call, request, checked),
+        0 => commit_to_zookeeper(call, request, checked),
+        _ => commit_to_coordinator(call, request, checked),
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) fn handle(call: Call, request: OffsetCommitRequest) -> Handled {
 fn check(call: &Call, request: &OffsetCommitRequest) -> Vec<Checked> {
     let metadata = call.broker.metadata.load();
     let names = request.topics.iter().map(|topic| &topic.name);
-    let denied = call.denied(Operation::Read, ResourceType::Topic, names);
+    let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
     let topics = request.topics.iter();
     let checked = topics.flat_map(|topic| {
         let partitions = topic.partitions.iter();
@@ -54,7 +54,7 @@ fn check(call: &Call, request: &OffsetCommitRequest) -> Vec<Checked> {
 }
 
 /// The request's partitions whose offsets may be committed, with their topics' names.
-fn wanted<'a>(
+fn accepted_partitions<'a>(
     request: &'a OffsetCommitRequest,
     checked: &'a [Checked],
 ) -> impl Iterator<Item = (&'a Str, &'a OffsetCommitRequestPartition)> {
@@ -66,7 +66,7 @@ fn wanted<'a>(
 }
 
 /// One code for each partition of the request: of those that may be committed the next of `codes`.
-fn merged(
+fn merged_response(
     request: &OffsetCommitRequest,
     checked: &[Checked],
     codes: Vec<ErrorCode>,
@@ -78,32 +78,37 @@ fn merged(
     })
 }
 
-fn to_coordinator(call: Call, request: OffsetCommitRequest, checked: Vec<Checked>) -> Handled {
-    let Some(groups) = groups(&call) else {
-        return call.now(&merged(&request, &checked, Vec::new()));
+fn commit_to_coordinator(
+    call: Call,
+    request: OffsetCommitRequest,
+    checked: Vec<Checked>,
+) -> Handled {
+    let Some(groups) = group_coordinator(&call) else {
+        return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     };
     let commit = CommitRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id_or_member_epoch,
         member: identity(&request.member_id, request.group_instance_id.as_ref()),
         producer: None,
-        offsets: offsets(&request, &checked, groups.now().wall_ms),
+        offsets: offsets_to_commit(&request, &checked, groups.now().wall_ms),
     };
-    let reply = groups.call(|coordinator, now, token| coordinator.commit(now, token, commit));
-    answer(call, reply, move |_, reply| {
+    let reply =
+        groups.submit_request(|coordinator, now, token| coordinator.commit(now, token, commit));
+    answer_when_ready(call, reply, move |_, reply| {
         let codes = match reply {
             Some(Reply::Commit(codes)) => codes,
             _ => Vec::new(),
         };
-        merged(&request, &checked, codes)
+        merged_response(&request, &checked, codes)
     })
 }
 
 /// Version 0 has neither members nor generations: its offsets lie in ZooKeeper
 /// (`KafkaApis.commitOffsetsToZookeeper`).
-fn to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Checked>) -> Handled {
+fn commit_to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Checked>) -> Handled {
     let Ok(client) = call.broker.zk.client() else {
-        return call.now(&merged(&request, &checked, Vec::new()));
+        return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     };
     Handled::pending(async move {
         let most = call.broker.config().offset_metadata_max_bytes;
@@ -112,13 +117,13 @@ fn to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Checked>)
             let metadata = p.committed_metadata.as_deref().unwrap_or_default();
             metadata.encode_utf16().count() <= most
         };
-        let fitting = wanted(&request, &checked).filter(|(_, p)| fits(p));
+        let fitting = accepted_partitions(&request, &checked).filter(|(_, p)| fits(p));
         let offsets = fitting.map(|(topic, p)| {
             let path = consumer_offsets::path(&request.group_id, topic, p.partition_index);
             (path, p.committed_offset)
         });
         let mut set = consumer_offsets::set(&client, offsets).await.into_iter();
-        let codes = wanted(&request, &checked).map(|(_, p)| match fits(p) {
+        let codes = accepted_partitions(&request, &checked).map(|(_, p)| match fits(p) {
             false => ErrorCode::OFFSET_METADATA_TOO_LARGE,
             true => match set.next() {
                 Some(Ok(())) => ErrorCode::NONE,
@@ -130,11 +135,11 @@ fn to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Checked>)
             },
         });
         let codes = codes.collect();
-        call.answer(&merged(&request, &checked, codes))
+        call.answer(&merged_response(&request, &checked, codes))
     })
 }
 
-fn offsets(
+fn offsets_to_commit(
     request: &OffsetCommitRequest,
     checked: &[Checked],
     now_ms: i64,
@@ -156,7 +161,7 @@ fn offsets(
     };
     let mut name: Arc<str> = "".into();
     let mut offsets = Vec::new();
-    for (topic, partition) in wanted(request, checked) {
+    for (topic, partition) in accepted_partitions(request, checked) {
         if *name != **topic {
             name = topic.as_str().into();
         }

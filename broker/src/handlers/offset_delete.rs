@@ -6,7 +6,7 @@ use proto::kafka::messages::offset_delete::{
     OffsetDeleteResponseTopic,
 };
 
-use super::groups::{answer, groups};
+use super::groups::{answer_when_ready, group_coordinator};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::effect::Reply;
@@ -18,14 +18,14 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
         error_code,
         ..OffsetDeleteResponse::default()
     };
-    if !call.may(Operation::Delete, ResourceType::Group, &request.group_id) {
-        return call.now(&failed(ErrorCode::GROUP_AUTHORIZATION_FAILED));
+    if !call.authorize(Operation::Delete, ResourceType::Group, &request.group_id) {
+        return call.answer_now(&failed(ErrorCode::GROUP_AUTHORIZATION_FAILED));
     }
-    let Some(groups) = groups(&call) else {
-        return call.now(&failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    let Some(groups) = group_coordinator(&call) else {
+        return call.answer_now(&failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     };
     let names = request.topics.iter().map(|topic| &topic.name);
-    let denied = call.denied(Operation::Read, ResourceType::Topic, names);
+    let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
     let metadata = call.broker.metadata.load_full();
     let all: Vec<TopicPartition> = request
         .topics
@@ -47,10 +47,10 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
         .map(|(at, _)| at.clone())
         .collect();
     let mut codes = Vec::new();
-    let reply = groups.call(|coordinator, now, token| {
+    let reply = groups.submit_request(|coordinator, now, token| {
         codes = coordinator.delete_offsets(now, token, &request.group_id, &deletable);
     });
-    answer(call, reply, move |_, reply| {
+    answer_when_ready(call, reply, move |_, reply| {
         let group_error = match reply {
             Some(Reply::Deleted(error)) => error,
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,

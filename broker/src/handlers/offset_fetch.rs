@@ -12,8 +12,8 @@ use proto::kafka::messages::offset_fetch::{
 use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
-use super::groups::{groups, text};
-use super::{Call, Handled, once};
+use super::groups::{group_coordinator, to_wire_str};
+use super::{Call, Handled, unique_by};
 use crate::group::effect::{CommittedOffset, FetchedOffset};
 use crate::names::TopicPartition;
 use crate::security::{Operation, ResourceType};
@@ -38,9 +38,9 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
                 fetch(&call, &group.group_id, wanted, stable),
             )
         };
-        let groups = once(&request.groups, |group| &group.group_id);
+        let groups = unique_by(&request.groups, |group| &group.group_id);
         let groups = groups.map(one).collect();
-        return call.now(&OffsetFetchResponse {
+        return call.answer_now(&OffsetFetchResponse {
             groups,
             ..OffsetFetchResponse::default()
         });
@@ -52,26 +52,26 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
             .collect()
     });
     if call.api_version == 0 {
-        return from_zookeeper(call, request.group_id, wanted);
+        return fetch_from_zookeeper(call, request.group_id, wanted);
     }
     let fetched = fetch(&call, &request.group_id, wanted.clone(), stable);
-    call.now(&single_response(call.api_version, wanted, fetched))
+    call.answer_now(&single_response(call.api_version, wanted, fetched))
 }
 
 /// Reads the offsets that version 0 of OffsetCommit wrote
 /// (`KafkaApis.handleOffsetFetchRequestFromZookeeper`).
-fn from_zookeeper(call: Call, group: Str, wanted: Wanted) -> Handled {
+fn fetch_from_zookeeper(call: Call, group: Str, wanted: Wanted) -> Handled {
     let Ok(client) = call.broker.zk.client() else {
         let error = Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
-        return call.now(&single_response(0, wanted, error));
+        return call.answer_now(&single_response(0, wanted, error));
     };
-    if !call.may(Operation::Describe, ResourceType::Group, &group) {
+    if !call.authorize(Operation::Describe, ResourceType::Group, &group) {
         let error = Err(ErrorCode::GROUP_AUTHORIZATION_FAILED);
-        return call.now(&single_response(0, wanted, error));
+        return call.answer_now(&single_response(0, wanted, error));
     }
     Handled::pending(async move {
-        let (asked, denied) = allowed(&call, wanted.unwrap_or_default());
-        let asked = flatten(asked);
+        let (asked, denied) = split_by_authorization(&call, wanted.unwrap_or_default());
+        let asked = unique_partitions(asked);
         let metadata = call.broker.metadata.load_full();
         let known = |at: &TopicPartition| metadata.partition(&at.topic, at.partition).is_some();
         let paths = asked.iter().filter(|at| known(at));
@@ -90,7 +90,7 @@ fn from_zookeeper(call: Call, group: Str, wanted: Wanted) -> Handled {
                 Some(Some(Ok(Some(offset)))) => (Some(offset), ErrorCode::NONE),
                 Some(Some(Err(_)) | None) => (None, ErrorCode::UNKNOWN_SERVER_ERROR),
             };
-            let offset = offset.map(CommittedOffset::bare);
+            let offset = offset.map(CommittedOffset::from_offset);
             FetchedOffset { at, offset, error }
         });
         let fetched = Ok(fetched.chain(denied).collect());
@@ -104,14 +104,16 @@ fn fetch(
     wanted: Wanted,
     require_stable: bool,
 ) -> Result<Vec<FetchedOffset>, ErrorCode> {
-    if !call.may(Operation::Describe, ResourceType::Group, group) {
+    if !call.authorize(Operation::Describe, ResourceType::Group, group) {
         return Err(ErrorCode::GROUP_AUTHORIZATION_FAILED);
     }
-    let groups = groups(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+    let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let asks_for_all = wanted.is_none();
-    let (wanted, denied) = wanted.map(|wanted| allowed(call, wanted)).unzip();
-    let partitions = wanted.map(flatten);
-    let mut fetched = groups.ask(|coordinator, _| {
+    let (wanted, denied) = wanted
+        .map(|wanted| split_by_authorization(call, wanted))
+        .unzip();
+    let partitions = wanted.map(unique_partitions);
+    let mut fetched = groups.with_machine(|coordinator, _| {
         coordinator.fetch_offsets(group, partitions.as_deref(), require_stable)
     })?;
     if asks_for_all {
@@ -123,24 +125,26 @@ fn fetch(
 }
 
 /// Takes out the topics that the client may not describe. Their partitions get a code instead of an offset.
-fn allowed(
+fn split_by_authorization(
     call: &Call,
     wanted: Vec<(Str, Vec<i32>)>,
 ) -> (Vec<(Str, Vec<i32>)>, Vec<FetchedOffset>) {
     let names = wanted.iter().map(|(name, _)| name);
-    let denied = call.denied(Operation::Describe, ResourceType::Topic, names);
+    let denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
     let is_denied = |(name, _): &(Str, Vec<i32>)| denied.contains(name);
     let (refused, allowed) = wanted.into_iter().partition(is_denied);
-    let refused = flatten(refused).into_iter().map(|at| FetchedOffset {
-        at,
-        offset: None,
-        error: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-    });
+    let refused = unique_partitions(refused)
+        .into_iter()
+        .map(|at| FetchedOffset {
+            at,
+            offset: None,
+            error: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        });
     (allowed, refused.collect())
 }
 
 /// Each partition once: with an answer comes metadata, much longer than the question.
-fn flatten(topics: Vec<(Str, Vec<i32>)>) -> Vec<TopicPartition> {
+fn unique_partitions(topics: Vec<(Str, Vec<i32>)>) -> Vec<TopicPartition> {
     let mut all = IndexSet::new();
     for (name, partitions) in topics {
         let topic: Arc<str> = name.as_str().into();
@@ -152,7 +156,7 @@ fn flatten(topics: Vec<(Str, Vec<i32>)>) -> Vec<TopicPartition> {
     all.into_iter().collect()
 }
 
-fn by_topic(fetched: Vec<FetchedOffset>) -> IndexMap<Arc<str>, Vec<FetchedOffset>> {
+fn group_by_topic(fetched: Vec<FetchedOffset>) -> IndexMap<Arc<str>, Vec<FetchedOffset>> {
     let mut topics: IndexMap<Arc<str>, Vec<FetchedOffset>> = IndexMap::new();
     for offset in fetched {
         topics
@@ -172,7 +176,7 @@ fn group_response(
         Err(error) => (error, Vec::new()),
     };
     let partition = |f: FetchedOffset| {
-        let (committed_offset, committed_leader_epoch, metadata) = values(&f);
+        let (committed_offset, committed_leader_epoch, metadata) = response_fields(&f);
         OffsetFetchResponsePartitions {
             partition_index: f.at.partition,
             committed_offset,
@@ -183,13 +187,13 @@ fn group_response(
         }
     };
     let topic = |(name, fetched): (Arc<str>, Vec<FetchedOffset>)| OffsetFetchResponseTopics {
-        name: text(&name),
+        name: to_wire_str(&name),
         partitions: fetched.into_iter().map(partition).collect(),
         ..OffsetFetchResponseTopics::default()
     };
     OffsetFetchResponseGroup {
         group_id: group_id.clone(),
-        topics: by_topic(fetched).into_iter().map(topic).collect(),
+        topics: group_by_topic(fetched).into_iter().map(topic).collect(),
         error_code,
         ..OffsetFetchResponseGroup::default()
     }
@@ -204,7 +208,7 @@ fn single_response(
         Ok(fetched) => (ErrorCode::NONE, fetched),
         // Before version 2 there is no place for an error but the partitions.
         Err(error) if version < 2 => {
-            let all = flatten(wanted.unwrap_or_default());
+            let all = unique_partitions(wanted.unwrap_or_default());
             let failed = |at| FetchedOffset {
                 at,
                 offset: None,
@@ -215,7 +219,7 @@ fn single_response(
         Err(error) => (error, Vec::new()),
     };
     let partition = |f: FetchedOffset| {
-        let (committed_offset, committed_leader_epoch, metadata) = values(&f);
+        let (committed_offset, committed_leader_epoch, metadata) = response_fields(&f);
         OffsetFetchResponsePartition {
             partition_index: f.at.partition,
             committed_offset,
@@ -226,25 +230,25 @@ fn single_response(
         }
     };
     let topic = |(name, fetched): (Arc<str>, Vec<FetchedOffset>)| OffsetFetchResponseTopic {
-        name: text(&name),
+        name: to_wire_str(&name),
         partitions: fetched.into_iter().map(partition).collect(),
         ..OffsetFetchResponseTopic::default()
     };
     OffsetFetchResponse {
-        topics: by_topic(fetched).into_iter().map(topic).collect(),
+        topics: group_by_topic(fetched).into_iter().map(topic).collect(),
         error_code,
         ..OffsetFetchResponse::default()
     }
 }
 
 /// Offset, leader epoch and metadata as a response has them; -1 for nothing committed.
-fn values(fetched: &FetchedOffset) -> (i64, i32, Option<Str>) {
+fn response_fields(fetched: &FetchedOffset) -> (i64, i32, Option<Str>) {
     match &fetched.offset {
         None => (-1, -1, Some(Str::EMPTY)),
         Some(offset) => (
             offset.offset,
             offset.leader_epoch,
-            Some(text(&offset.metadata)),
+            Some(to_wire_str(&offset.metadata)),
         ),
     }
 }

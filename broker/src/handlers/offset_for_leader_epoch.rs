@@ -16,11 +16,11 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
     Handled::pending(async move {
         let mut response = OffsetForLeaderEpochResponse::default();
         // brokers ask as well as consumers (KIP-320)
-        let denied = match call.has_on_cluster(Operation::ClusterAction) {
+        let denied = match call.is_allowed_on_cluster(Operation::ClusterAction) {
             true => Denied::default(),
             false => {
                 let names = request.topics.iter().map(|topic| &topic.topic);
-                call.denied(Operation::Describe, ResourceType::Topic, names)
+                call.denied_names(Operation::Describe, ResourceType::Topic, names)
             }
         };
         for topic in &request.topics {
@@ -58,7 +58,7 @@ async fn end_of_epoch(
     check_allowed(denied, &call.broker.metadata.load(), topic, asked.partition)?;
     let shards = call.broker.shards();
     let (current, epoch) = (asked.current_leader_epoch, asked.leader_epoch);
-    let found = shards.with(partition(topic, asked.partition), move |hosted| {
+    let found = shards.run_on(partition(topic, asked.partition), move |hosted| {
         hosted.check_leader((current >= 0).then_some(current))?;
         Ok(hosted.log.end_offset_for_epoch(epoch))
     });

@@ -52,33 +52,33 @@ impl Peer {
     }
 
     /// Nothing is read from it, and no further request begun, before this millisecond. Whether that is later than before.
-    pub fn hold_until(&self, ms: u64) -> bool {
+    pub fn mute_until(&self, ms: u64) -> bool {
         self.held_until_ms.fetch_max(ms, Ordering::Relaxed) < ms
     }
 
-    pub fn held_until(&self) -> u64 {
+    pub fn muted_until(&self) -> u64 {
         self.held_until_ms.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn is_held(&self) -> bool {
-        self.held_until() != 0
+    pub(crate) fn is_muted(&self) -> bool {
+        self.muted_until() != 0
     }
 
     /// The time is over, unless it is another by now.
-    pub(crate) fn release(&self, ms: u64) {
+    pub(crate) fn unmute(&self, ms: u64) {
         let (exchanged, failed) = (Ordering::Relaxed, Ordering::Relaxed);
         let _ = self
             .held_until_ms
             .compare_exchange(ms, 0, exchanged, failed);
     }
 
-    pub fn spend(&self, time: Duration) {
+    pub fn add_thread_time(&self, time: Duration) {
         let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.spent_ns.fetch_add(ns, Ordering::Relaxed);
     }
 
     /// Returns the thread time spent since the last call.
-    pub fn take_spent(&self) -> Duration {
+    pub fn take_thread_time(&self) -> Duration {
         Duration::from_nanos(self.spent_ns.swap(0, Ordering::Relaxed))
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
     if !may_write_transactions(&produce.call, &request) {
         return produce.refuse_all(&request).into();
     }
-    let items = produce.sort(request);
+    let items = produce.precheck_partitions(request);
     if items.is_empty() {
         return produce.respond().into();
     }
@@ -58,7 +58,9 @@ pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
         .config()
         .transaction_partition_verification_enable;
     let transactional_id = transactional_id.filter(|_| verifies && transactions::has_any(&items));
-    let takes_long = items.iter().any(|item| offload::takes_long(&item.records));
+    let takes_long = items
+        .iter()
+        .any(|item| offload::is_slow_to_decompress(&item.records));
     if !takes_long && transactional_id.is_none() {
         return submit(produce, items);
     }
@@ -91,7 +93,7 @@ fn may_write_transactions(call: &Call, request: &ProduceRequest) -> bool {
         return true;
     }
     let id = request.transactional_id.as_ref();
-    id.is_some_and(|id| call.may(Operation::Write, ResourceType::TransactionalId, id))
+    id.is_some_and(|id| call.authorize(Operation::Write, ResourceType::TransactionalId, id))
 }
 
 /// Gets records into the shards' queues.
@@ -101,7 +103,7 @@ fn submit(produce: Produce, items: Vec<AppendItem>) -> Handled {
     match shards.submit_append(items, Origin::Client, commit_within) {
         Ok(Submitted::Queued(pending)) => Handled::pending(produce.run(pending)),
         Ok(Submitted::Full(full)) => Handled::barrier(async move {
-            match full.enter(&shards).await {
+            match full.wait_and_submit(&shards).await {
                 Ok(pending) => Handled::pending(produce.run(pending)),
                 Err(ShardGone) => Handled::Close,
             }
@@ -158,12 +160,12 @@ impl Produce {
     }
 
     /// Sorts out what cannot be appended, and gives the rest.
-    fn sort(&mut self, request: ProduceRequest) -> Vec<AppendItem> {
+    fn precheck_partitions(&mut self, request: ProduceRequest) -> Vec<AppendItem> {
         let image = self.call.broker.metadata.load_full();
         let names = request.topic_data.iter().map(|topic| &topic.name);
         let denied = self
             .call
-            .denied(Operation::Write, ResourceType::Topic, names);
+            .denied_names(Operation::Write, ResourceType::Topic, names);
         let transactional_id = request.transactional_id.is_some();
         let mut items = Vec::with_capacity(1);
         for topic in request.topic_data {
@@ -251,33 +253,33 @@ impl Produce {
     }
 
     async fn run(mut self, pending: PendingAppend) -> Answer {
-        let begun = self.call.begins_work();
+        let begun = self.call.start_work_timer();
         let Ok(done) = pending.wait().await else {
             return Answer::Close;
         };
         // the way over the shard was this broker's own work, the wait for others was not
         let waited = done.iter().map(|appended| appended.waited).max();
         self.call.account.waited = waited;
-        self.call.worked(begun, waited);
+        self.call.record_work_time(begun, waited);
         for (at, appended) in done.iter().enumerate() {
-            self.fill(at, appended);
-            if let Some((time, bytes)) = appended.conversion() {
-                self.call.account.converted(time, bytes);
+            self.fill_response(at, appended);
+            if let Some((time, bytes)) = appended.conversion_cost() {
+                self.call.account.record_conversion(time, bytes);
             }
         }
         self.respond()
     }
 
-    fn answer(&mut self, at: usize) -> &mut PartitionProduceResponse {
+    fn partition_response_mut(&mut self, at: usize) -> &mut PartitionProduceResponse {
         let Place {
             topic, partition, ..
         } = self.at[at];
         &mut self.response.responses[topic].partition_responses[partition]
     }
 
-    fn fill(&mut self, at: usize, appended: &Appended) {
-        self.count(at, &appended.result);
-        let answer = self.answer(at);
+    fn fill_response(&mut self, at: usize, appended: &Appended) {
+        self.record_metrics(at, &appended.result);
+        let answer = self.partition_response_mut(at);
         match &appended.result {
             Ok(info) => {
                 let AppendInfo {
@@ -295,14 +297,14 @@ impl Produce {
             }
             Err(error) => {
                 let index = answer.index;
-                refuse(answer, error, appended.offsets.log_start);
+                set_error(answer, error, appended.offsets.log_start);
                 let address = self.call.peer.address;
                 debug!("produce of {address} to partition {index}: {error}");
             }
         }
     }
 
-    fn count(&self, at: usize, result: &Result<AppendInfo, LogError>) {
+    fn record_metrics(&self, at: usize, result: &Result<AppendInfo, LogError>) {
         let Place { topic, bytes, .. } = self.at[at];
         let topic = &self.response.responses[topic].name;
         let bytes = bytes as u64;
@@ -334,7 +336,11 @@ impl Produce {
                 },
             },
         };
-        self.call.broker.metrics.topics.produced(topic, produced);
+        self.call
+            .broker
+            .metrics
+            .topics
+            .record_produce(topic, produced);
     }
 
     fn respond(mut self) -> Answer {
@@ -345,7 +351,7 @@ impl Produce {
             .iter()
             .flat_map(|t| &t.partition_responses);
         if self.acks == 0 {
-            self.call.takes_no_answer();
+            self.call.discard_thread_time();
             return match partitions.find(|p| failed(p)) {
                 None => Answer::Nothing,
                 // the only sign that such a client gets: it asks for metadata again
@@ -409,7 +415,7 @@ fn is_expected(code: ErrorCode) -> bool {
     )
 }
 
-fn refuse(answer: &mut PartitionProduceResponse, error: &LogError, log_start: i64) {
+fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start: i64) {
     let code = error.code();
     answer.error_code = code;
     if !is_expected(code) {

@@ -11,8 +11,8 @@ use proto::kafka::messages::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 
-use super::control::ask;
-use super::{Call, Handled, once};
+use super::control::ask_controller;
+use super::{Call, Handled, unique_by};
 use crate::controller::request::ControllerRequest;
 use crate::names::TopicPartition;
 
@@ -23,14 +23,14 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
             ..AlterPartitionReassignmentsResponse::default()
         };
         let mut requests = Vec::new();
-        for topic in once(&request.topics, |topic| &topic.name) {
-            for partition in once(&topic.partitions, |partition| partition.partition_index) {
+        for topic in unique_by(&request.topics, |topic| &topic.name) {
+            for partition in unique_by(&topic.partitions, |partition| partition.partition_index) {
                 let tp = TopicPartition::new(&topic.name, partition.partition_index);
                 requests.push((tp, partition.replicas.clone()));
             }
         }
         let partitions: Vec<TopicPartition> = requests.iter().map(|(tp, _)| tp.clone()).collect();
-        let answers = ask(&call, |answer| ControllerRequest::Reassign {
+        let answers = ask_controller(&call, |answer| ControllerRequest::Reassign {
             requests,
             answer,
         })
@@ -73,9 +73,9 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                 indexes.map(|index| TopicPartition::new(&topic.name, *index))
             });
             let all: Vec<TopicPartition> = all.collect();
-            once(&all, |tp| tp).cloned().collect()
+            unique_by(&all, |tp| tp).cloned().collect()
         });
-        match ask(&call, |answer| ControllerRequest::Reassignments {
+        match ask_controller(&call, |answer| ControllerRequest::Reassignments {
             wanted,
             answer,
         })

@@ -48,7 +48,7 @@ pub(super) fn leader_of(
     };
     let node = image.nodes.get(&known.leader);
     let address = node.and_then(|node| {
-        let point = node.on(listener)?;
+        let point = node.end_point(listener)?;
         Some((point.host.clone(), point.port, node.rack.clone()))
     });
     (known.leader, known.leader_epoch, address)

@@ -35,7 +35,7 @@ use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetad
 use proto::kafka::messages::write_txn_markers as markers;
 use proto::kafka::{ErrorCode, Request, Str};
 
-use super::once;
+use super::unique_by;
 
 const CODE: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 
@@ -236,7 +236,7 @@ impl Refusable for alter_users::AlterUserScramCredentialsRequest {
         let deletions = self.deletions.iter().map(|one| one.name.clone());
         let upsertions = self.upsertions.iter().map(|one| one.name.clone());
         let users: Vec<Str> = deletions.chain(upsertions).collect();
-        let results = once(&users, |user| user.as_str());
+        let results = unique_by(&users, |user| user.as_str());
         let results = results.map(|user| alter_users::AlterUserScramCredentialsResult {
             user: user.clone(),
             error_code: CODE,

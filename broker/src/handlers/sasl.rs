@@ -25,7 +25,7 @@ use crate::service::Broker;
 const GSSAPI_TAG: u8 = 0x60;
 
 pub(super) fn handshake(call: Call, _: SaslHandshakeRequest) -> Handled {
-    call.now(&SaslHandshakeResponse {
+    call.answer_now(&SaslHandshakeResponse {
         error_code: ErrorCode::ILLEGAL_SASL_STATE,
         ..SaslHandshakeResponse::default()
     })
@@ -33,7 +33,7 @@ pub(super) fn handshake(call: Call, _: SaslHandshakeRequest) -> Handled {
 
 pub(super) fn authenticate(call: Call, _: SaslAuthenticateRequest) -> Handled {
     let why = "SaslAuthenticate request received after successful authentication";
-    call.now(&SaslAuthenticateResponse {
+    call.answer_now(&SaslAuthenticateResponse {
         error_code: ErrorCode::ILLEGAL_SASL_STATE,
         error_message: Some(Str::from_static(why)),
         ..SaslAuthenticateResponse::default()
@@ -87,7 +87,7 @@ pub(crate) struct Refusal {
     pub(crate) why: String,
 }
 
-fn closed(why: impl Into<String>) -> Refusal {
+fn silent_refusal(why: impl Into<String>) -> Refusal {
     Refusal {
         answer: None,
         why: why.into(),
@@ -95,7 +95,7 @@ fn closed(why: impl Into<String>) -> Refusal {
 }
 
 /// A stranger's text for the log.
-fn shown(text: &str) -> String {
+fn quote_for_log(text: &str) -> String {
     const MAX_CHARS: usize = 100;
     format!("{:?}", text.chars().take(MAX_CHARS).collect::<String>())
 }
@@ -110,9 +110,9 @@ fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
 fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R, Refusal> {
     let (key, version) = (header.api_key, header.api_version);
     if !key.versions().contains(version) {
-        return Err(closed(format!("{key} v{version} is not served")));
+        return Err(silent_refusal(format!("{key} v{version} is not served")));
     }
-    R::decode(body, version).map_err(|error| closed(format!("{key} v{version}: {error}")))
+    R::decode(body, version).map_err(|error| silent_refusal(format!("{key} v{version}: {error}")))
 }
 
 impl Login {
@@ -132,16 +132,16 @@ impl Login {
     }
 
     /// Mechanism and user, as far as they are known.
-    pub(crate) fn attempt(&self) -> String {
+    pub(crate) fn describe_attempt(&self) -> String {
         let mechanism = self.mechanism.map_or("", Mechanism::name);
         match &self.user {
-            Some(user) => format!("{mechanism} user {}", shown(user)),
+            Some(user) => format!("{mechanism} user {}", quote_for_log(user)),
             None => mechanism.to_owned(),
         }
     }
 
     /// `authentication` or `re-authentication`
-    pub(crate) fn kind(&self) -> &'static str {
+    pub(crate) fn auth_kind_name(&self) -> &'static str {
         match self.previous {
             Some(_) => "re-authentication",
             None => "authentication",
@@ -154,7 +154,7 @@ impl Login {
             return None;
         };
         match &**expected {
-            Expected::Confirmation(refusal) => Some(closed(&refusal.reason)),
+            Expected::Confirmation(refusal) => Some(silent_refusal(&refusal.reason)),
             _ => None,
         }
     }
@@ -180,30 +180,35 @@ impl Login {
             self.mechanism,
         ) {
             (Stage::Token(expected), Some(mechanism)) => (*expected, mechanism),
-            (stage, _) => return self.begin(broker, peer, message, &stage),
+            (stage, _) => return self.handle_first_request(broker, peer, message, &stage),
         };
         if !self.has_headers {
-            let answer = self.token(broker, mechanism, expected, &message).await;
+            let answer = self
+                .handle_token(broker, mechanism, expected, &message)
+                .await;
             let (answer, granted) = answer.map_err(|failure| match failure {
-                Failure::Refused(_, why) | Failure::Unready(why) => closed(why),
+                Failure::Refused(_, why) | Failure::Unready(why) => silent_refusal(why),
             })?;
             // The last token of Kerberos has no answer, not even an empty one.
             if mechanism == Mechanism::Gssapi && granted.is_some() {
-                return Ok(step(Bytes::new(), granted));
+                return Ok(next_step(Bytes::new(), granted));
             }
             let size = i32::try_from(answer.len()).unwrap_or(0);
             let answer = [&size.to_be_bytes()[..], &answer].concat().into();
-            return Ok(step(answer, granted));
+            return Ok(next_step(answer, granted));
         }
         let mut decoder = Decoder::new(&message);
-        let header = RequestHeader::read(&mut decoder).map_err(|e| closed(e.to_string()))?;
+        let header =
+            RequestHeader::read(&mut decoder).map_err(|e| silent_refusal(e.to_string()))?;
         if header.api_key != ApiKey::SaslAuthenticate {
             let key = header.api_key;
-            return Err(closed(format!("it sent {key} before its login was done")));
+            return Err(silent_refusal(format!(
+                "it sent {key} before its login was done"
+            )));
         }
         let request: SaslAuthenticateRequest = read(&header, &mut decoder)?;
         match self
-            .token(broker, mechanism, expected, &request.auth_bytes)
+            .handle_token(broker, mechanism, expected, &request.auth_bytes)
             .await
         {
             Ok((answer, granted)) => {
@@ -215,16 +220,16 @@ impl Login {
                     auth_bytes: answer.into(),
                     ..SaslAuthenticateResponse::default()
                 };
-                let answer = response(&header, &body).ok_or_else(|| closed("no answer"))?;
-                Ok(step(answer, granted))
+                let answer = response(&header, &body).ok_or_else(|| silent_refusal("no answer"))?;
+                Ok(next_step(answer, granted))
             }
-            Err(Failure::Unready(why)) => Err(closed(why)),
+            Err(Failure::Unready(why)) => Err(silent_refusal(why)),
             Err(Failure::Refused(error, why)) => {
                 let message = match error {
                     SaslError::Public(text) => text.into_owned(),
                     SaslError::Private(_) => format!(
                         "Authentication failed during {} due to invalid credentials with SASL mechanism {}",
-                        self.kind(),
+                        self.auth_kind_name(),
                         mechanism.name()
                     ),
                 };
@@ -239,7 +244,7 @@ impl Login {
         }
     }
 
-    fn begin(
+    fn handle_first_request(
         &mut self,
         broker: &Arc<Broker>,
         peer: &Arc<Peer>,
@@ -248,11 +253,11 @@ impl Login {
     ) -> Result<Step, Refusal> {
         let mut decoder = Decoder::new(&message);
         let header = RequestHeader::read(&mut decoder).map_err(|_| {
-            closed("its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)")
+            silent_refusal("its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)")
         })?;
         match (header.api_key, stage) {
             (ApiKey::ApiVersions, Stage::Start) => {
-                let unserved = || closed("a request of ApiVersions that only brokers send");
+                let unserved = || silent_refusal("a request of ApiVersions that only brokers send");
                 let Handled::Ready(answer, _) = dispatch(broker, peer, message.clone()) else {
                     return Err(unserved());
                 };
@@ -265,14 +270,14 @@ impl Login {
                 };
                 Ok(Step::Continue(answer))
             }
-            (ApiKey::SaslHandshake, _) => self.shake_hands(&header, &mut decoder),
-            (other, _) => Err(closed(format!(
+            (ApiKey::SaslHandshake, _) => self.handle_handshake(&header, &mut decoder),
+            (other, _) => Err(silent_refusal(format!(
                 "it sent {other} without a login: set security.protocol, sasl.mechanism and sasl.jaas.config in the client"
             ))),
         }
     }
 
-    fn shake_hands(
+    fn handle_handshake(
         &mut self,
         header: &RequestHeader,
         body: &mut Decoder<'_>,
@@ -288,7 +293,7 @@ impl Login {
         let Some(mechanism) = wanted else {
             let why = format!(
                 "it wants {}, and {holder} has {}: set sasl.mechanism in the client",
-                shown(&request.mechanism),
+                quote_for_log(&request.mechanism),
                 names.join(", ")
             );
             let body = SaslHandshakeResponse {
@@ -306,12 +311,12 @@ impl Login {
             mechanisms: names,
             ..SaslHandshakeResponse::default()
         };
-        let answer = response(header, &body).ok_or_else(|| closed("no answer"))?;
+        let answer = response(header, &body).ok_or_else(|| silent_refusal("no answer"))?;
         Ok(Step::Continue(answer))
     }
 
     /// Returns the answer to a token, and the login once it is done.
-    async fn token(
+    async fn handle_token(
         &mut self,
         broker: &Broker,
         mechanism: Mechanism,
@@ -337,7 +342,7 @@ impl Login {
     fn grant(&self, mechanism: Mechanism, identity: Identity) -> Result<Granted, Failure> {
         let new = &identity.principal;
         if let Some((_, old)) = self.previous.as_ref().filter(|(_, old)| old != new) {
-            let why = format!("its session is that of {}", shown(old.as_str()));
+            let why = format!("its session is that of {}", quote_for_log(old.as_str()));
             let [old, new] = [old, new].map(|one| format!("{}.{}", one.kind(), one.name()));
             let message =
                 format!("Cannot change principals during re-authentication from {old}: {new}");
@@ -356,7 +361,7 @@ impl Login {
     }
 }
 
-fn step(answer: Bytes, granted: Option<Granted>) -> Step {
+fn next_step(answer: Bytes, granted: Option<Granted>) -> Step {
     match granted {
         Some(granted) => Step::Done(answer, granted),
         None => Step::Continue(answer),

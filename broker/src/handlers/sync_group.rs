@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
-use super::groups::{answer, groups, text};
+use super::groups::{answer_when_ready, group_coordinator, to_wire_str};
 use super::{Call, Handled};
 use crate::group::effect::{Reply, SyncReply, SyncRequest};
 use crate::security::{Operation, ResourceType};
@@ -14,17 +14,17 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
     let incomplete = call.api_version >= 5
         && (request.protocol_type.is_none() || request.protocol_name.is_none());
     if incomplete {
-        return call.now(&response(SyncReply::error(
+        return call.answer_now(&response(SyncReply::error(
             ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
         )));
     }
-    if !call.may(Operation::Read, ResourceType::Group, &request.group_id) {
-        return call.now(&response(SyncReply::error(
+    if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
+        return call.answer_now(&response(SyncReply::error(
             ErrorCode::GROUP_AUTHORIZATION_FAILED,
         )));
     }
-    let Some(groups) = groups(&call) else {
-        return call.now(&response(SyncReply::error(
+    let Some(groups) = group_coordinator(&call) else {
+        return call.answer_now(&response(SyncReply::error(
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
         )));
     };
@@ -46,8 +46,9 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
             })
             .collect(),
     };
-    let reply = groups.call(|coordinator, now, token| coordinator.sync(now, token, request));
-    answer(call, reply, |_, reply| match reply {
+    let reply =
+        groups.submit_request(|coordinator, now, token| coordinator.sync(now, token, request));
+    answer_when_ready(call, reply, |_, reply| match reply {
         Some(Reply::Sync(reply)) => response(reply),
         _ => response(SyncReply::error(ErrorCode::COORDINATOR_NOT_AVAILABLE)),
     })
@@ -56,8 +57,8 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
 fn response(reply: SyncReply) -> SyncGroupResponse {
     SyncGroupResponse {
         error_code: reply.error,
-        protocol_type: reply.protocol_type.as_deref().map(text),
-        protocol_name: reply.protocol.as_deref().map(text),
+        protocol_type: reply.protocol_type.as_deref().map(to_wire_str),
+        protocol_name: reply.protocol.as_deref().map(to_wire_str),
         assignment: reply.assignment,
         ..SyncGroupResponse::default()
     }

@@ -40,13 +40,13 @@ impl Call {
     }
 
     /// Stops reading from this connection for `ms` milliseconds.
-    fn hold(&self, kind: Kind, ms: u64) {
+    fn mute_for(&self, kind: Kind, ms: u64) {
         let now_ms = self.broker.uptime_ms();
         // the throttle time in a response holds about three weeks
         let ms = ms.min(i32::MAX as u64);
-        if ms > 0 && self.peer.hold_until(now_ms + ms) {
+        if ms > 0 && self.peer.mute_until(now_ms + ms) {
             let quotas = &self.broker.quotas;
-            quotas.with(|usage| usage.waits(kind, self.client(), ms, now_ms));
+            quotas.with_usage(|usage| usage.record_throttle(kind, self.client(), ms, now_ms));
         }
     }
 
@@ -56,19 +56,19 @@ impl Call {
         let quotas = &self.broker.quotas;
         if quotas.are_set() {
             let (now_ms, bytes) = (self.broker.uptime_ms(), self.size as f64);
-            let wait_ms =
-                quotas.with(|usage| usage.record(Kind::Produce, self.client(), bytes, now_ms));
-            self.hold(Kind::Produce, wait_ms);
+            let wait_ms = quotas
+                .with_usage(|usage| usage.record(Kind::Produce, self.client(), bytes, now_ms));
+            self.mute_for(Kind::Produce, wait_ms);
         }
     }
 
     /// The most that this consumer gets at once.
-    pub(super) fn most_fetched(&self) -> i32 {
+    pub(super) fn max_fetch_bytes(&self) -> i32 {
         let quotas = &self.broker.quotas;
         if !quotas.are_set() || self.is_exempt() {
             return i32::MAX;
         }
-        let most = quotas.with(|usage| usage.most_at_once(self.client()));
+        let most = quotas.with_usage(|usage| usage.max_fetch_bytes(self.client()));
         most.map_or(i32::MAX, |bytes| bytes as i32)
     }
 
@@ -79,8 +79,9 @@ impl Call {
             return true;
         }
         let (now_ms, bytes) = (self.broker.uptime_ms(), bytes() as f64);
-        let (gets_it, wait_ms) = quotas.with(|usage| usage.fetch(self.client(), bytes, now_ms));
-        self.hold(Kind::Fetch, wait_ms);
+        let (gets_it, wait_ms) =
+            quotas.with_usage(|usage| usage.fetch(self.client(), bytes, now_ms));
+        self.mute_for(Kind::Fetch, wait_ms);
         gets_it
     }
 
@@ -93,9 +94,10 @@ impl Call {
         }
         let (now_ms, count) = (self.broker.uptime_ms(), partitions as f64);
         let is_strict = self.api_version >= strict;
-        let counted = quotas.with(|usage| usage.mutate(self.client(), count, is_strict, now_ms));
+        let counted = quotas
+            .with_usage(|usage| usage.record_mutations(self.client(), count, is_strict, now_ms));
         let (Ok(wait_ms) | Err(wait_ms)) = counted;
-        self.hold(Kind::ControllerMutation, wait_ms);
+        self.mute_for(Kind::ControllerMutation, wait_ms);
         let refused = (ErrorCode::THROTTLING_QUOTA_EXCEEDED, String::new());
         counted.map(drop).map_err(|_| refused)
     }
@@ -106,27 +108,30 @@ impl Call {
         if quotas.are_set() {
             let partitions = self.broker.config().num_partitions.into();
             let now_ms = self.broker.uptime_ms();
-            let _ = quotas.with(|usage| usage.mutate(self.client(), partitions, false, now_ms));
+            let _ = quotas.with_usage(|usage| {
+                usage.record_mutations(self.client(), partitions, false, now_ms)
+            });
         }
     }
 
-    /// Other threads are at work for this request, until [`Self::worked`].
-    pub(super) fn begins_work(&self) -> Option<Instant> {
+    /// Other threads are at work for this request, until [`Self::record_work_time`].
+    pub(super) fn start_work_timer(&self) -> Option<Instant> {
         self.broker.quotas.are_set().then(Instant::now)
     }
 
     /// Part of the time they only waited for others.
-    pub(super) fn worked(&self, begun: Option<Instant>, waited: Option<Duration>) {
+    pub(super) fn record_work_time(&self, begun: Option<Instant>, waited: Option<Duration>) {
         if let Some(begun) = begun {
             let waited = waited.unwrap_or_default();
-            self.peer.spend(begun.elapsed().saturating_sub(waited));
+            self.peer
+                .add_thread_time(begun.elapsed().saturating_sub(waited));
         }
     }
 
     /// Exempts a request without an answer from the time quota, as no throttle time can be sent.
-    pub(super) fn takes_no_answer(&self) {
+    pub(super) fn discard_thread_time(&self) {
         if self.broker.quotas.are_set() {
-            self.peer.take_spent();
+            self.peer.take_thread_time();
         }
     }
 
@@ -137,21 +142,21 @@ impl Call {
         if !quotas.are_set() {
             return ThrottleTime::default();
         }
-        let spent = self.peer.take_spent();
+        let spent = self.peer.take_thread_time();
         if self.is_exempt() {
             return ThrottleTime::default();
         }
         let now_ms = self.broker.uptime_ms();
-        let percent = percent(spent);
+        let percent = percent_of_thread(spent);
         let wait_ms =
-            quotas.with(|usage| usage.record(Kind::Request, self.client(), percent, now_ms));
-        self.hold(Kind::Request, wait_ms);
-        let held_ms = self.peer.held_until().saturating_sub(now_ms);
+            quotas.with_usage(|usage| usage.record(Kind::Request, self.client(), percent, now_ms));
+        self.mute_for(Kind::Request, wait_ms);
+        let held_ms = self.peer.muted_until().saturating_sub(now_ms);
         ThrottleTime(i32::try_from(held_ms).unwrap_or(i32::MAX))
     }
 }
 
 /// Of a second of one thread.
-fn percent(spent: Duration) -> f64 {
+fn percent_of_thread(spent: Duration) -> f64 {
     spent.as_secs_f64() * 100.0
 }

@@ -47,7 +47,7 @@ pub(super) fn check_name(name: &str) -> Result<(), Refused> {
 }
 
 /// A topic whose name would have the same metric names: `a.b` and `a_b`.
-fn collision<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
+fn find_colliding_topic<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
     if !name.contains(['.', '_']) {
         return None;
     }
@@ -63,7 +63,7 @@ fn collision<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
 pub(super) fn check_new(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     check_name(name)?;
     check_absent(image, name)?;
-    match collision(image, name) {
+    match find_colliding_topic(image, name) {
         Some(other) => Err((
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             format!("Topic '{name}' collides with existing topics: {other}"),
@@ -89,15 +89,15 @@ fn exists(name: &str) -> Refused {
 /// A topic that is being deleted is in no broker's metadata, but its name is taken until all its replicas are gone.
 pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Refused> {
     let marked = broker.zk.is_marked_for_deletion(name).await;
-    if !marked.map_err(|e| zk_failed(&e))? {
+    if !marked.map_err(|e| zk_refusal(&e))? {
         return Ok(());
     }
     let topic = broker.zk.read_topic(name).await;
-    let topic = topic.map_err(|e| zk_failed(&e))?;
+    let topic = topic.map_err(|e| zk_refusal(&e))?;
     let partitions = topic.into_iter().flat_map(|(topic, _)| topic.partitions);
     let replicas = partitions.flat_map(|(_, assignment)| assignment.replicas);
     let why = format!("Topic '{name}' is marked for deletion.");
-    let why = match away(&broker.metadata.load(), replicas) {
+    let why = match describe_absent_brokers(&broker.metadata.load(), replicas) {
         Some(away) => format!("{why} It waits for {away}."),
         None => why,
     };
@@ -105,7 +105,10 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
 }
 
 /// The brokers of these that are not there, as text for a message.
-pub(super) fn away(image: &ClusterImage, brokers: impl IntoIterator<Item = i32>) -> Option<String> {
+pub(super) fn describe_absent_brokers(
+    image: &ClusterImage,
+    brokers: impl IntoIterator<Item = i32>,
+) -> Option<String> {
     let away = brokers
         .into_iter()
         .filter(|id| !image.nodes.contains_key(id));
@@ -126,7 +129,7 @@ pub(super) const MOST_PARTITIONS_AT_ONCE: usize = 10 * MOST_PARTITIONS;
 pub(super) const MOST_TOPICS_AT_ONCE: usize = 10_000;
 
 /// Replicas of new partitions on the live brokers.
-pub(super) fn assign(
+pub(super) fn assign_replicas(
     image: &ClusterImage,
     partitions: usize,
     factor: usize,
@@ -158,8 +161,8 @@ pub(super) fn assign(
             shift: index,
         },
         None => Start {
-            index: random(candidates.len()),
-            shift: random(candidates.len()),
+            index: random_below(candidates.len()),
+            shift: random_below(candidates.len()),
         },
     };
     let made =
@@ -188,7 +191,7 @@ pub(super) fn assign(
     })
 }
 
-fn random(below: usize) -> usize {
+fn random_below(below: usize) -> usize {
     let mut bytes = [0; size_of::<usize>()];
     match getrandom::fill(&mut bytes) {
         Ok(()) if below > 0 => usize::from_le_bytes(bytes) % below,
@@ -227,11 +230,11 @@ pub(super) async fn create(
             check_deletion(broker, name).await?;
             Err(exists(name))
         }
-        Err(e) => Err(zk_failed(&e)),
+        Err(e) => Err(zk_refusal(&e)),
     }
 }
 
-pub(super) fn zk_failed(error: &ZkError) -> Refused {
+pub(super) fn zk_refusal(error: &ZkError) -> Refused {
     let code = match error {
         // partitions or their replicas are too many
         ZkError::TooLong(_) => ErrorCode::INVALID_PARTITIONS,
@@ -267,16 +270,16 @@ impl TimeLeft {
             ..=0 => Self::DEFAULT_MS,
             given => given.max(Self::LEAST_MS),
         };
-        Self::of(u64::from((ms - (ms / 10).min(1000)).unsigned_abs()))
+        Self::from_ms(u64::from((ms - (ms / 10).min(1000)).unsigned_abs()))
     }
 
-    fn of(ms: u64) -> Self {
+    fn from_ms(ms: u64) -> Self {
         let over = Box::pin(tokio::time::sleep(Duration::from_millis(ms)));
         Self { ms, over }
     }
 
     /// The result of `work`; once the time is over, what is begun at once is all that is done.
-    pub(super) async fn limit<T>(
+    pub(super) async fn run_within<T>(
         &mut self,
         work: impl Future<Output = Result<T, Refused>>,
     ) -> Result<T, Refused> {
@@ -321,7 +324,7 @@ const AUTO_CREATE_MS: i32 = 5000;
 /// Replication factor of an internal topic at its creation: as many as brokers live, if that is more than half of what
 /// is wanted. So groups and transactions work with one of three machines away, and the controller adds the rest when it
 /// is back. (Java waits until all are there.)
-fn factor_for_now(wanted: i32, live: usize) -> i32 {
+fn initial_replication_factor(wanted: i32, live: usize) -> i32 {
     match i32::try_from(live) {
         Ok(live) if live < wanted && live > wanted / 2 => live,
         _ => wanted,
@@ -340,7 +343,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
     let (partitions, factor, overrides) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
-            factor_for_now(
+            initial_replication_factor(
                 config.offsets_topic_replication_factor.into(),
                 image.nodes.len(),
             ),
@@ -355,7 +358,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
         ),
         TRANSACTIONS_TOPIC => (
             config.transaction_state_log_num_partitions,
-            factor_for_now(
+            initial_replication_factor(
                 config.transaction_state_log_replication_factor.into(),
                 image.nodes.len(),
             ),
@@ -381,13 +384,13 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
     };
     let size = |value: i32| usize::try_from(value).unwrap_or(0);
     let made = match check_new(&image, name) {
-        Ok(()) => assign(&image, size(partitions), size(factor), 0, None),
+        Ok(()) => assign_replicas(&image, size(partitions), size(factor), 0, None),
         Err(refused) => Err(refused),
     };
     let created = match made {
         Ok(partitions) => {
             let create = create(broker, name, partitions, &overrides);
-            time_left.limit(create).await.map(drop)
+            time_left.run_within(create).await.map(drop)
         }
         Err(refused) => Err(refused),
     };
@@ -409,30 +412,30 @@ mod tests {
         assert_eq!(TimeLeft::new(30_000).ms, 29_000);
         assert_eq!(TimeLeft::new(0).ms, 14_000);
         assert_eq!(TimeLeft::new(300).ms, 1800);
-        let mut time_left = TimeLeft::of(100);
+        let mut time_left = TimeLeft::from_ms(100);
         for _ in 0..2 {
             let never = std::future::pending::<Result<(), Refused>>();
-            let (code, why) = time_left.limit(never).await.unwrap_err();
+            let (code, why) = time_left.run_within(never).await.unwrap_err();
             assert_eq!(code, ErrorCode::REQUEST_TIMED_OUT);
             assert!(why.contains("ZooKeeper"), "{why}");
         }
         // what needs no waiting is done all the same
-        assert_eq!(time_left.limit(async { Ok(1) }).await, Ok(1));
+        assert_eq!(time_left.run_within(async { Ok(1) }).await, Ok(1));
     }
 
     #[test]
     fn the_offsets_topic_waits_for_more_than_half_of_its_replicas() {
-        let factors = [1, 2, 3, 4].map(|live| factor_for_now(3, live));
+        let factors = [1, 2, 3, 4].map(|live| initial_replication_factor(3, live));
         assert_eq!(factors, [3, 2, 3, 3]);
-        assert_eq!(factor_for_now(1, 0), 1);
-        assert_eq!(factor_for_now(2, 1), 2);
+        assert_eq!(initial_replication_factor(1, 0), 1);
+        assert_eq!(initial_replication_factor(2, 1), 2);
     }
 
     #[test]
     fn a_topic_has_so_many_partitions_at_most() {
         let brokers = ClusterImage::default();
         for (partitions, first) in [(MOST_PARTITIONS + 1, 0), (1, MOST_PARTITIONS)] {
-            let (code, _) = assign(&brokers, partitions, 1, first, None).unwrap_err();
+            let (code, _) = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();
             assert_eq!(code, ErrorCode::INVALID_PARTITIONS);
         }
     }

@@ -13,7 +13,7 @@ use proto::kafka::messages::list_transactions::{
 use proto::kafka::{ErrorCode, Str};
 use proto::records::BatchHeader;
 
-use super::{Call, Handled, once};
+use super::{Call, Handled, unique_by};
 use crate::log::ProducerTxnStatus;
 use crate::names::TopicPartition;
 use crate::security::{Operation, ResourceType};
@@ -24,12 +24,12 @@ use crate::txn::coordinator::TransactionCoordinator;
 use crate::txn::effect::{Description, Filter, Producer};
 
 /// The coordinator; `None` while the broker starts or stops.
-pub(super) fn transactions(call: &Call) -> Option<Arc<Transactions>> {
+pub(super) fn txn_coordinator(call: &Call) -> Option<Arc<Transactions>> {
     call.broker.transactions.get().cloned()
 }
 
 /// Clients that are older than PRODUCER_FENCED get the code that it was before.
-pub(super) fn for_clients_before(since: i16, version: i16, code: ErrorCode) -> ErrorCode {
+pub(super) fn downgrade_fenced_error(since: i16, version: i16, code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::PRODUCER_FENCED if version < since => ErrorCode::INVALID_PRODUCER_EPOCH,
         code => code,
@@ -37,7 +37,7 @@ pub(super) fn for_clients_before(since: i16, version: i16, code: ErrorCode) -> E
 }
 
 /// Partitions by their topics, as messages have them.
-pub(super) fn by_topic(partitions: Vec<TopicPartition>) -> BTreeMap<Arc<str>, Vec<i32>> {
+pub(super) fn group_by_topic(partitions: Vec<TopicPartition>) -> BTreeMap<Arc<str>, Vec<i32>> {
     let mut topics: BTreeMap<Arc<str>, Vec<i32>> = BTreeMap::new();
     for at in partitions {
         topics.entry(at.topic).or_default().push(at.partition);
@@ -88,7 +88,7 @@ pub(super) async fn verify(
             Ok(
                 match header.filter(|header| header.producer_id == producer.id) {
                     Some(header) => hosted.log.begin_verification(&header),
-                    None => hosted.log.standing(producer.id),
+                    None => hosted.log.txn_status(producer.id),
                 },
             )
         });
@@ -156,16 +156,16 @@ fn check_verified(code: ErrorCode) -> Result<(), (ErrorCode, Option<String>)> {
 }
 
 pub(super) fn describe(call: Call, request: DescribeTransactionsRequest) -> Handled {
-    let coordinator = transactions(&call);
+    let coordinator = txn_coordinator(&call);
     let one = |id: &Str| {
-        let is_allowed = call.may(Operation::Describe, ResourceType::TransactionalId, id);
+        let is_allowed = call.authorize(Operation::Describe, ResourceType::TransactionalId, id);
         let found = match &coordinator {
             _ if !is_allowed => Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
-            Some(coordinator) => coordinator.ask(|machine, _| machine.describe(id)),
+            Some(coordinator) => coordinator.with_machine(|machine, _| machine.describe(id)),
             None => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         };
         match found {
-            Ok(found) => described(&call, id, found),
+            Ok(found) => transaction_state(&call, id, found),
             Err(error_code) => TransactionState {
                 error_code,
                 transactional_id: id.clone(),
@@ -173,16 +173,16 @@ pub(super) fn describe(call: Call, request: DescribeTransactionsRequest) -> Hand
             },
         }
     };
-    let ids = once(&request.transactional_ids, |id| id.as_str());
-    call.now(&DescribeTransactionsResponse {
+    let ids = unique_by(&request.transactional_ids, |id| id.as_str());
+    call.answer_now(&DescribeTransactionsResponse {
         transaction_states: ids.map(one).collect(),
         ..DescribeTransactionsResponse::default()
     })
 }
 
-fn described(call: &Call, id: &Str, found: Description) -> TransactionState {
+fn transaction_state(call: &Call, id: &Str, found: Description) -> TransactionState {
     let is_seen = |topic: &str| call.may_list(Operation::Describe, ResourceType::Topic, topic);
-    let topics = by_topic(found.partitions).into_iter();
+    let topics = group_by_topic(found.partitions).into_iter();
     let topics = topics.filter(|(topic, _)| is_seen(topic));
     let topics = topics.map(|(topic, partitions)| TopicData {
         topic: Str::from(&*topic),
@@ -207,15 +207,15 @@ pub(super) fn list(call: Call, request: ListTransactionsRequest) -> Handled {
         producer_ids: request.producer_id_filters,
         duration_ms: request.duration_filter,
     };
-    let found = match transactions(&call) {
-        Some(coordinator) => coordinator.ask(|machine, now| machine.list(now, &filter)),
+    let found = match txn_coordinator(&call) {
+        Some(coordinator) => coordinator.with_machine(|machine, now| machine.list(now, &filter)),
         None => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
     };
     let mut response = ListTransactionsResponse::default();
     match found {
         Err(code) => response.error_code = code,
         Ok(found) => {
-            let unknown = once(&request.state_filters, |name| name.as_str());
+            let unknown = unique_by(&request.state_filters, |name| name.as_str());
             let unknown = unknown.filter(|name| !TransactionCoordinator::is_state(name));
             response.unknown_state_filters = unknown.cloned().collect();
             let is_seen =
@@ -231,5 +231,5 @@ pub(super) fn list(call: Call, request: ListTransactionsRequest) -> Handled {
             response.transaction_states = listed.collect();
         }
     }
-    call.now(&response)
+    call.answer_now(&response)
 }

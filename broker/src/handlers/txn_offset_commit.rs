@@ -9,7 +9,7 @@ use proto::kafka::messages::txn_offset_commit::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::groups::{groups, identity};
+use super::groups::{group_coordinator, identity};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::Groups;
@@ -27,11 +27,11 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
     if let Err(code) = check_group(&call, &request) {
         let count = request.topics.iter().map(|topic| topic.partitions.len());
         let refused = vec![Err(code); count.sum()];
-        return call.now(&response(&call, &request, &refused, Vec::new()));
+        return call.answer_now(&response(&call, &request, &refused, Vec::new()));
     }
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.name);
-    let denied = call.denied(Operation::Read, ResourceType::Topic, names);
+    let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
     let all = request.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter();
         partitions.map(move |one| (&topic.name, one))
@@ -40,9 +40,9 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         check_allowed(&denied, &image, topic, one.partition_index)
     };
     let checked: Vec<Result<(), ErrorCode>> = all.clone().map(|one| check(&one)).collect();
-    let coordinator = groups(&call).filter(|_| checked.iter().any(Result::is_ok));
+    let coordinator = group_coordinator(&call).filter(|_| checked.iter().any(Result::is_ok));
     let Some(coordinator) = coordinator else {
-        return call.now(&response(&call, &request, &checked, Vec::new()));
+        return call.answer_now(&response(&call, &request, &checked, Vec::new()));
     };
     let now_ms = coordinator.now().wall_ms;
     let offsets = all.filter(|one| check(one).is_ok()).map(|(topic, one)| {
@@ -77,10 +77,10 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
 
 fn check_group(call: &Call, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
     let id = &request.transactional_id;
-    if !call.may(Operation::Write, ResourceType::TransactionalId, id) {
+    if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
-    match call.may(Operation::Read, ResourceType::Group, &request.group_id) {
+    match call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
         true => Ok(()),
         false => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
     }
@@ -100,8 +100,8 @@ async fn commit_verified(
     if let Some(committer) = commit.producer.as_mut().filter(|_| verifies) {
         let producer = committer.producer;
         let group = &commit.group_id;
-        let (standing, partition) = coordinator.ask(|machine, _| {
-            let standing = machine.standing(group, producer.id);
+        let (standing, partition) = coordinator.with_machine(|machine, _| {
+            let standing = machine.txn_status(group, producer.id);
             (standing, machine.partition_for(group))
         });
         // without one, the commit itself gets the reason
@@ -127,7 +127,8 @@ async fn commit_verified(
             committer.open_at = Some(moment);
         }
     }
-    let reply = coordinator.call(|machine, now, token| machine.commit(now, token, commit));
+    let reply =
+        coordinator.submit_request(|machine, now, token| machine.commit(now, token, commit));
     match reply.await {
         Ok(Reply::Commit(codes)) => codes,
         _ => Vec::new(),

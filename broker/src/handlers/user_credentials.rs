@@ -25,7 +25,7 @@ pub(super) fn describe(call: Call, request: DescribeUserScramCredentialsRequest)
     Handled::pending(async move {
         let users = request.users.unwrap_or_default();
         let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
-        let response = match time_left.limit(find(&call, &users)).await {
+        let response = match time_left.run_within(find(&call, &users)).await {
             Ok(results) => DescribeUserScramCredentialsResponse {
                 // as Java's, empty and not null
                 error_message: Some(Str::EMPTY),
@@ -47,12 +47,16 @@ async fn find(
     call: &Call,
     users: &[UserName],
 ) -> Result<Vec<DescribeUserScramCredentialsResult>, Refused> {
-    let zk = call.broker.zk.client().map_err(|e| topics::zk_failed(&e))?;
+    let zk = call
+        .broker
+        .zk
+        .client()
+        .map_err(|e| topics::zk_refusal(&e))?;
     let named = users.iter().filter(|user| !user.name.is_empty());
     let mut entities: Vec<String> = named
         .map(|user| format!("users/{}", text::encode(&user.name)))
         .collect();
-    let failed = |e: service_common::zk_client::Error| topics::zk_failed(&e.into());
+    let failed = |e: service_common::zk_client::Error| topics::zk_refusal(&e.into());
     if users.is_empty() {
         let all = quotas::list_entity_paths(&zk, "users", &Names::All).await;
         entities = all.map_err(failed)?;
@@ -61,7 +65,7 @@ async fn find(
     let mut known = BTreeMap::new();
     for (entity, config) in &found {
         let name = text::decode(entity.trim_start_matches("users/"));
-        if let Some(result) = credentials(&name, config) {
+        if let Some(result) = describe_credentials(&name, config) {
             known.insert(name, result);
         }
     }
@@ -73,7 +77,7 @@ async fn find(
         *times.entry(&user.name).or_default() += 1;
     }
     let results = times.into_iter().map(|(name, times)| {
-        let refused = |code, why| refused(name, code, why);
+        let refused = |code, why| error_result(name, code, why);
         match known.remove(name) {
             _ if name.is_empty() => refused(
                 ErrorCode::RESOURCE_NOT_FOUND,
@@ -114,8 +118,8 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
         let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
         let mut results = Vec::with_capacity(users.len());
         for (user, changes) in users {
-            let altered = match checked(&user, &changes) {
-                Ok(changes) => time_left.limit(store(&call, &user, changes)).await,
+            let altered = match validate_changes(&user, &changes) {
+                Ok(changes) => time_left.run_within(store(&call, &user, changes)).await,
                 Err(refused) => Err(refused),
             };
             let (error_code, why) = altered.err().unwrap_or_default();
@@ -135,7 +139,7 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
 }
 
 /// The changes as ZooKeeper has them, by the names of mechanisms.
-fn checked(
+fn validate_changes(
     user: &str,
     changes: &Changes,
 ) -> Result<BTreeMap<&'static str, Option<String>>, Refused> {
@@ -182,7 +186,7 @@ async fn store(
 ) -> Result<(), Refused> {
     let (zk, path) = (&call.broker.zk, format!("users/{}", text::encode(user)));
     let read = zk.read_config(&path).await;
-    let mut config = read.map_err(|e| topics::zk_failed(&e))?;
+    let mut config = read.map_err(|e| topics::zk_refusal(&e))?;
     for (mechanism, credential) in changes {
         if let Some(text) = credential {
             config.insert(mechanism.to_owned(), text);
@@ -192,10 +196,14 @@ async fn store(
         }
     }
     let set = zk.set_quotas(&path, &config).await;
-    set.map_err(|e| topics::zk_failed(&e))
+    set.map_err(|e| topics::zk_refusal(&e))
 }
 
-fn refused(name: &str, error_code: ErrorCode, why: String) -> DescribeUserScramCredentialsResult {
+fn error_result(
+    name: &str,
+    error_code: ErrorCode,
+    why: String,
+) -> DescribeUserScramCredentialsResult {
     DescribeUserScramCredentialsResult {
         user: name.into(),
         error_code,
@@ -205,7 +213,7 @@ fn refused(name: &str, error_code: ErrorCode, why: String) -> DescribeUserScramC
 }
 
 /// `None`: this user has none.
-fn credentials(
+fn describe_credentials(
     user: &str,
     config: &BTreeMap<String, String>,
 ) -> Option<DescribeUserScramCredentialsResult> {
@@ -245,14 +253,14 @@ mod tests {
             pairs.iter().map(owned).collect::<BTreeMap<_, _>>()
         };
         assert_eq!(
-            credentials("u", &config(&[("producer_byte_rate", "1")])),
+            describe_credentials("u", &config(&[("producer_byte_rate", "1")])),
             None
         );
         let stored = "salt=a,stored_key=b,server_key=c,iterations=8192";
-        let found = credentials("u", &config(&[("SCRAM-SHA-512", stored)])).unwrap();
+        let found = describe_credentials("u", &config(&[("SCRAM-SHA-512", stored)])).unwrap();
         let info = &found.credential_infos[0];
         assert_eq!((info.mechanism, info.iterations), (2, 8192));
-        let found = credentials("u", &config(&[("SCRAM-SHA-256", "x")])).unwrap();
+        let found = describe_credentials("u", &config(&[("SCRAM-SHA-256", "x")])).unwrap();
         assert_eq!(found.error_code, ErrorCode::UNKNOWN_SERVER_ERROR);
     }
 }

@@ -40,7 +40,7 @@ fn first_offset(header: &BatchHeader) -> i64 {
 }
 
 /// The whole batches at the beginning of what a leader sent, with their checksums compared.
-pub fn sound_batches(records: &Bytes) -> Result<Bytes, RecordsError> {
+pub fn valid_batch_prefix(records: &Bytes) -> Result<Bytes, RecordsError> {
     let mut batches = Batches::new(records);
     for batch in &mut batches {
         batch?.check_crc()?;
@@ -72,11 +72,11 @@ impl Log {
         scratch: &mut Vec<u8>,
     ) -> Result<AppendInfo, LogError> {
         let info = self.stage_as_leader(records, origin, leader_epoch, now_ms, scratch)?;
-        self.write_out(now_ms)?;
+        self.write_staged(now_ms)?;
         Ok(info)
     }
 
-    /// Stages a batch as the leader, without writing it: what was taken is in the log when [`Self::write_out`] has
+    /// Stages a batch as the leader, without writing it: what was taken is in the log when [`Self::write_staged`] has
     /// succeeded. Until then no client may get an answer or read the batch.
     pub fn stage_as_leader(
         &mut self,
@@ -144,7 +144,7 @@ impl Log {
         }
         let content = Content::Parts(batch.head, batch.records);
         let taken = self.append_batch(&header, content, marker, now_ms);
-        self.guard_append(taken, now_ms)?;
+        self.check_append_result(taken, now_ms)?;
         let (first_offset, last_offset) = (header.offset, header.last_offset());
         Ok(AppendInfo {
             first_offset,
@@ -158,17 +158,17 @@ impl Log {
 
     /// Writes what was taken, all batches with one call, and flushes if that is due. After an error
     /// nothing of it is in the log.
-    pub fn write_out(&mut self, now_ms: i64) -> Result<(), LogError> {
+    pub fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         self.check_room()?;
-        let written = self.active().write_out();
-        self.guard_append(written, now_ms)?;
+        let written = self.active_segment().write_buffered();
+        self.check_append_result(written, now_ms)?;
         self.room.written_end = self.log_end;
         self.flush_if_due(now_ms)
     }
 
     /// Appends what was fetched from the leader, bytes as they are: whole batches, whose checksums
-    /// [`sound_batches`] has compared. All that goes into one segment is written with one call. Returns
+    /// [`valid_batch_prefix`] has compared. All that goes into one segment is written with one call. Returns
     /// the new log end.
     pub fn append_as_follower(&mut self, records: &Bytes, now_ms: i64) -> Result<i64, LogError> {
         self.check_usable()?;
@@ -196,9 +196,9 @@ impl Log {
             at = batches.position();
             let marker = marker_of(&batch)?;
             let taken = self.append_batch(&batch.header, content, marker, now_ms);
-            self.guard_append(taken, now_ms)?;
+            self.check_append_result(taken, now_ms)?;
         }
-        self.write_out(now_ms)?;
+        self.write_staged(now_ms)?;
         Ok(self.log_end)
     }
 
@@ -266,11 +266,11 @@ impl Log {
             now_ms,
         )?;
         let interval = self.config.index_interval_bytes;
-        self.active().append(header, content, interval)?;
+        self.active_segment().append(header, content, interval)?;
         self.log_end = header.next_offset();
         if let Some(done) = self.producers.apply(header, marker, now_ms) {
             if done.aborted {
-                self.active().append_aborted(AbortedTxn {
+                self.active_segment().append_aborted(AbortedTxn {
                     producer_id: done.producer_id,
                     first_offset: done.first_offset,
                     last_offset: done.last_offset,

@@ -51,7 +51,7 @@ pub struct LogConfig {
 const DECOMPRESSED_MAX: usize = 128 << 20;
 pub(super) const DECOMPRESSED_LIMIT: usize = 512 << 20;
 
-fn decompressed_max(max_message_bytes: usize) -> usize {
+fn max_decompressed_bytes(max_message_bytes: usize) -> usize {
     let most = max_message_bytes.saturating_mul(32);
     most.clamp(DECOMPRESSED_MAX, DECOMPRESSED_LIMIT)
 }
@@ -93,7 +93,7 @@ impl Default for LogConfig {
 
 impl LogConfig {
     /// The log's part of a topic's configuration.
-    pub fn of(topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
+    pub fn from_topic(topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
         let compression = match topic.compression_type.as_str() {
             "uncompressed" => Some(Compression::None),
             name => Compression::from_name(name), // "producer" is none of them
@@ -135,7 +135,7 @@ impl LogConfig {
             timestamp_before_max_ms: topic.message_timestamp_before_max_ms,
             timestamp_after_max_ms: topic.message_timestamp_after_max_ms,
             producer_id_expiration_ms,
-            decompressed_max: decompressed_max(topic.max_message_bytes as usize),
+            decompressed_max: max_decompressed_bytes(topic.max_message_bytes as usize),
         }
     }
 
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn large_messages_may_decompress_to_more_but_not_to_anything() {
-        let megabytes = |of: usize| decompressed_max(of << 20) >> 20;
+        let megabytes = |of: usize| max_decompressed_bytes(of << 20) >> 20;
         assert_eq!([1, 8, 2047].map(megabytes), [128, 256, 512]);
     }
 }

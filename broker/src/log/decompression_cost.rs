@@ -15,7 +15,7 @@ use super::read::TimestampAndOffset;
 const MAX_INLINE_BYTES: usize = 32 * 1024;
 const MAX_INLINE_RECORDS: i32 = 4096;
 
-pub fn takes_long(header: &BatchHeader) -> bool {
+pub fn is_slow_to_decompress(header: &BatchHeader) -> bool {
     match header.compression() {
         Ok(Compression::None) | Err(_) => false,
         // the header of a wrapper of the old formats does not have the number of its records

@@ -34,7 +34,7 @@ impl LeaderEpochs {
         Ok(epochs)
     }
 
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         EpochEntry::format_all(&self.entries)
     }
 
@@ -200,7 +200,7 @@ impl EpochFile {
         self.to_write(epochs).map_or(Ok(()), |write| write.run())
     }
 
-    pub(super) fn moved_to(&self, dir: &Path) {
+    pub(super) fn set_dir(&self, dir: &Path) {
         lock(&self.0).path = Some(dir.join(FILE));
     }
 }
@@ -211,7 +211,7 @@ impl EpochWrite {
         let mut written = lock(&self.file);
         if written.version < self.epochs.version {
             if let Some(path) = &written.path {
-                file::write_atomically(path, self.epochs.text().as_bytes())?;
+                file::write_atomically(path, self.epochs.to_text().as_bytes())?;
             }
             written.version = self.epochs.version;
         }
@@ -234,7 +234,7 @@ mod tests {
         for (epoch, offset) in [(2, 0), (2, 5), (4, 10), (7, 20)] {
             epochs.assign(epoch, offset);
         }
-        assert_eq!(epochs.text(), "0\n3\n2 0\n4 10\n7 20\n");
+        assert_eq!(epochs.to_text(), "0\n3\n2 0\n4 10\n7 20\n");
         let ends: Vec<_> = [0, 2, 3, 4, 6, 7, 8]
             .map(|e| epochs.end_offset_for(e, 30))
             .into();

@@ -171,7 +171,7 @@ impl LogError {
     }
 
     /// The reader sees nothing from `bound` on.
-    pub(crate) fn below(mut self, bound: i64) -> Self {
+    pub(crate) fn with_search_bound(mut self, bound: i64) -> Self {
         if let Self::DeferredSearch(search) = &mut self {
             search.bound = bound;
         }
@@ -179,9 +179,9 @@ impl LogError {
     }
 
     /// The bytes to read from the disk first, for a read that must not wait for it.
-    pub fn cold(&self) -> Option<&NotCached> {
+    pub fn not_cached(&self) -> Option<&NotCached> {
         match self {
-            Self::Io(error) => NotCached::of(error),
+            Self::Io(error) => NotCached::from_error(error),
             _ => None,
         }
     }

@@ -42,13 +42,13 @@ pub struct NotCached {
 
 impl NotCached {
     /// Returns the range that a read with [`Disk::Never`] did not find in memory.
-    pub fn of(error: &io::Error) -> Option<&Self> {
+    pub fn from_error(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
 
     /// Brings the bytes into memory, with those around them.
     pub fn load(&self) -> io::Result<()> {
-        let file = File::open(&self.path).map_err(|e| named(&self.path, "open", e))?;
+        let file = File::open(&self.path).map_err(|e| with_path_context(&self.path, "open", e))?;
         let mut at = self.position - self.position % READ_BLOCK_BYTES;
         let end = self.position + self.len as u64;
         let mut block = vec![0; READ_BLOCK_BYTES as usize];
@@ -57,7 +57,7 @@ impl NotCached {
                 Ok(0) => break,
                 Ok(read) => at += read as u64,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(named(&self.path, "read", e)),
+                Err(e) => return Err(with_path_context(&self.path, "read", e)),
             }
         }
         Ok(())
@@ -110,11 +110,11 @@ pub(super) struct DataFile {
 
 impl DataFile {
     /// The file at `path`, which need not exist; then it is created when first written.
-    pub(super) fn at(path: PathBuf) -> io::Result<Self> {
+    pub(super) fn at_path(path: PathBuf) -> io::Result<Self> {
         let len = match fs::metadata(&path) {
             Ok(meta) => meta.len(),
             Err(e) if e.kind() == io::ErrorKind::NotFound => 0,
-            Err(e) => return Err(named(&path, "stat", e)),
+            Err(e) => return Err(with_path_context(&path, "stat", e)),
         };
         Ok(Self {
             path,
@@ -128,7 +128,7 @@ impl DataFile {
     }
 
     /// Marks the file as read-only, as another owner writes it.
-    pub(super) fn only_read(&mut self) {
+    pub(super) fn set_read_only(&mut self) {
         self.is_foreign = true;
     }
 
@@ -142,7 +142,7 @@ impl DataFile {
 
     /// The open file, shared with the connections that send its bytes.
     pub(super) fn handle(&mut self) -> io::Result<Arc<File>> {
-        self.write_out()?;
+        self.write_buffered()?;
         self.open()
     }
 
@@ -156,14 +156,14 @@ impl DataFile {
             .create(!self.is_foreign)
             .truncate(false)
             .open(&self.path)
-            .map_err(|e| named(&self.path, "open", e))?;
+            .map_err(|e| with_path_context(&self.path, "open", e))?;
         let file = Arc::new(file);
         self.file = Some(file.clone());
         Ok(file)
     }
 
     /// Closes the file until it is used again.
-    pub(super) fn release(&mut self) {
+    pub(super) fn close_handle(&mut self) {
         self.file = None;
     }
 
@@ -174,19 +174,19 @@ impl DataFile {
         if written.is_err() {
             self.cut_to_len();
         }
-        written.map_err(|e| named(&self.path, "write", e))?;
+        written.map_err(|e| with_path_context(&self.path, "write", e))?;
         self.len += (parts[0].len() + parts[1].len()) as u64;
         Ok(())
     }
 
-    /// Buffers a batch. [`Self::write_out`] writes it, or an earlier call that needs the file.
+    /// Buffers a batch. [`Self::write_buffered`] writes it, or an earlier call that needs the file.
     pub(super) fn append_soon(
         &mut self,
         head: [u8; V2_OVERHEAD],
         records: Bytes,
     ) -> io::Result<()> {
         if self.unwritten.len() == MAX_BATCHES_PER_WRITE || self.piece.is_some() {
-            self.write_out()?;
+            self.write_buffered()?;
         }
         self.len += (head.len() + records.len()) as u64;
         self.unwritten.push((head, records));
@@ -201,7 +201,7 @@ impl DataFile {
                 piece.end = part.end;
             }
             _ => {
-                self.write_out()?;
+                self.write_buffered()?;
                 self.piece = Some((bytes.clone(), part));
             }
         }
@@ -210,7 +210,7 @@ impl DataFile {
     }
 
     /// Writes all that was appended, with one call. What fails is not tried again.
-    pub(super) fn write_out(&mut self) -> io::Result<()> {
+    pub(super) fn write_buffered(&mut self) -> io::Result<()> {
         if let Some((bytes, piece)) = self.piece.take() {
             let position = self.len - piece.len() as u64;
             return self.write_at(position, &mut [IoSlice::new(&bytes[piece])]);
@@ -235,7 +235,8 @@ impl DataFile {
     /// Writes what lies between `position` and the end; after an error the file ends there.
     fn write_at(&mut self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
         let written = self.open().and_then(|file| {
-            write_all(&file, slices, position).map_err(|e| named(&self.path, "write", e))
+            write_all(&file, slices, position)
+                .map_err(|e| with_path_context(&self.path, "write", e))
         });
         if written.is_err() {
             self.len = position;
@@ -294,7 +295,7 @@ impl DataFile {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(named(&self.path, "read", e)),
+                Err(e) => return Err(with_path_context(&self.path, "read", e)),
             }
         }
         Ok(done)
@@ -315,11 +316,11 @@ impl DataFile {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) => return Err(self.cold(at, out.len() - done)),
+                Err(Errno::AGAIN) => return Err(self.not_cached_error(at, out.len() - done)),
                 Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM) => {
                     return Err(io::ErrorKind::Unsupported.into());
                 }
-                Err(e) => return Err(named(&self.path, "read", e.into())),
+                Err(e) => return Err(with_path_context(&self.path, "read", e.into())),
             }
         }
         Ok(done)
@@ -330,7 +331,7 @@ impl DataFile {
         let flags = OFlags::RDWR | OFlags::CLOEXEC;
         match openat2(CWD, &self.path, flags, Mode::empty(), ResolveFlags::CACHED) {
             Ok(file) => self.file = Some(Arc::new(File::from(file))),
-            Err(Errno::AGAIN) => return Err(self.cold(position, len)),
+            Err(Errno::AGAIN) => return Err(self.not_cached_error(position, len)),
             // older systems do not know what is in memory; any other error comes again when the file is opened as
             // usual
             Err(_) => {}
@@ -338,7 +339,7 @@ impl DataFile {
         Ok(())
     }
 
-    fn cold(&self, position: u64, len: usize) -> io::Error {
+    fn not_cached_error(&self, position: u64, len: usize) -> io::Error {
         let path = self.path.clone();
         io::Error::new(
             io::ErrorKind::WouldBlock,
@@ -354,11 +355,11 @@ impl DataFile {
     pub(super) fn copy_end(&mut self, position: u64, to: &Path) -> io::Result<()> {
         let file = self.handle()?;
         let mut from = &*file;
-        let mut copy = File::create(to).map_err(|e| named(to, "create", e))?;
+        let mut copy = File::create(to).map_err(|e| with_path_context(to, "create", e))?;
         from.seek(SeekFrom::Start(position))
             .and_then(|_| io::copy(&mut from, &mut copy))
             .and_then(|_| copy.sync_all())
-            .map_err(|e| named(to, "write", e))?;
+            .map_err(|e| with_path_context(to, "write", e))?;
         to.parent().map_or(Ok(()), sync_dir)
     }
 
@@ -366,7 +367,7 @@ impl DataFile {
         if len < self.len {
             self.handle()?
                 .set_len(len)
-                .map_err(|e| named(&self.path, "truncate", e))?;
+                .map_err(|e| with_path_context(&self.path, "truncate", e))?;
             self.len = len;
         }
         Ok(())
@@ -389,7 +390,7 @@ impl DataFile {
     pub(super) fn set_modified(&mut self, ms: i64) -> io::Result<()> {
         let time = UNIX_EPOCH + Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         let set = self.handle()?.set_modified(time);
-        set.map_err(|e| named(&self.path, "set the time of", e))
+        set.map_err(|e| with_path_context(&self.path, "set the time of", e))
     }
 
     /// Renames the file if it is there.
@@ -400,7 +401,7 @@ impl DataFile {
     }
 
     /// The directory above was renamed.
-    pub(super) fn moved_to(&mut self, dir: &Path) {
+    pub(super) fn set_dir(&mut self, dir: &Path) {
         if let Some(name) = self.path.file_name() {
             self.path = dir.join(name);
         }
@@ -432,7 +433,7 @@ fn write_all(file: &File, mut slices: &mut [IoSlice<'_>], mut position: u64) -> 
     Ok(())
 }
 
-fn named(path: &Path, what: &str, e: io::Error) -> io::Error {
+fn with_path_context(path: &Path, what: &str, e: io::Error) -> io::Error {
     io::Error::new(e.kind(), format!("{what} {}: {e}", path.display()))
 }
 
@@ -448,22 +449,24 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 pub(super) fn sync(file: &File) -> io::Result<()> {
     file.sync_data().map_err(|e| {
         let link = format!("/proc/self/fd/{}", file.as_raw_fd());
-        named(&fs::read_link(link).unwrap_or_default(), "fsync", e)
+        with_path_context(&fs::read_link(link).unwrap_or_default(), "fsync", e)
     })
 }
 
 /// Waits until a file's bytes are on stable storage, if it is there.
 pub(super) fn sync_path(path: &Path) -> io::Result<()> {
     match File::open(path) {
-        Ok(file) => file.sync_all().map_err(|e| named(path, "fsync", e)),
+        Ok(file) => file
+            .sync_all()
+            .map_err(|e| with_path_context(path, "fsync", e)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(named(path, "open", e)),
+        Err(e) => Err(with_path_context(path, "open", e)),
     }
 }
 
 /// Makes creations, renames and removals in a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
-    service_common::folders::sync(dir).map_err(|e| named(dir, "fsync", e))
+    service_common::folders::sync(dir).map_err(|e| with_path_context(dir, "fsync", e))
 }
 
 /// Replaces a small file as a whole: temporary file, fsync, rename, fsync of the directory.
@@ -471,17 +474,17 @@ pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     let mut tmp = path.as_os_str().to_owned();
     tmp.push(".tmp");
     let tmp = PathBuf::from(tmp);
-    let mut file = File::create(&tmp).map_err(|e| named(&tmp, "create", e))?;
+    let mut file = File::create(&tmp).map_err(|e| with_path_context(&tmp, "create", e))?;
     file.write_all(contents)
         .and_then(|()| file.sync_all())
-        .map_err(|e| named(&tmp, "write", e))?;
-    fs::rename(&tmp, path).map_err(|e| named(path, "rename", e))?;
+        .map_err(|e| with_path_context(&tmp, "write", e))?;
+    fs::rename(&tmp, path).map_err(|e| with_path_context(path, "rename", e))?;
     path.parent().map_or(Ok(()), sync_dir)
 }
 
 /// Writes a small file in one go, without waiting for the disk.
 pub(super) fn write_plain(path: &Path, contents: &[u8]) -> io::Result<()> {
-    fs::write(path, contents).map_err(|e| named(path, "write", e))
+    fs::write(path, contents).map_err(|e| with_path_context(path, "write", e))
 }
 
 /// A small file's bytes; `None` if there is no such file.
@@ -489,7 +492,7 @@ pub(crate) fn read_if_exists(path: &Path) -> io::Result<Option<Vec<u8>>> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(named(path, "read", e)),
+        Err(e) => Err(with_path_context(path, "read", e)),
     }
 }
 
@@ -498,7 +501,7 @@ pub(crate) fn remove_if_exists(path: &Path) -> io::Result<bool> {
     match fs::remove_file(path) {
         Ok(()) => Ok(true),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(e) => Err(named(path, "remove", e)),
+        Err(e) => Err(with_path_context(path, "remove", e)),
     }
 }
 
@@ -508,26 +511,27 @@ pub(crate) fn rename_if_exists(from: &Path, to: &Path) -> io::Result<bool> {
     match fs::rename(from, to) {
         Ok(()) => Ok(true),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(e) => Err(named(from, "rename", e)),
+        Err(e) => Err(with_path_context(from, "rename", e)),
     }
 }
 
 pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
-    fs::create_dir_all(dir).map_err(|e| named(dir, "create", e))
+    fs::create_dir_all(dir).map_err(|e| with_path_context(dir, "create", e))
 }
 
 pub(crate) fn rename_dir(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to).map_err(|e| named(from, "rename", e))?;
+    fs::rename(from, to).map_err(|e| with_path_context(from, "rename", e))?;
     to.parent().map_or(Ok(()), sync_dir)
 }
 
 pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
-    fs::remove_dir_all(dir).map_err(|e| named(dir, "remove", e))
+    fs::remove_dir_all(dir).map_err(|e| with_path_context(dir, "remove", e))
 }
 
 /// Bytes of the volume that a folder is on: all of them, and those that are free to this process.
-pub(crate) fn space(dir: &Path) -> io::Result<(u64, u64)> {
-    let volume = rustix::fs::statvfs(dir).map_err(|e| named(dir, "statvfs", e.into()))?;
+pub(crate) fn volume_space(dir: &Path) -> io::Result<(u64, u64)> {
+    let volume =
+        rustix::fs::statvfs(dir).map_err(|e| with_path_context(dir, "statvfs", e.into()))?;
     let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
     Ok((bytes(volume.f_blocks), bytes(volume.f_bavail)))
 }
@@ -540,7 +544,7 @@ pub(crate) fn size_of_logs(dir: &Path, from: i64) -> io::Result<u64> {
     let logs: Vec<(i64, &String)> = logs.collect();
     let first = logs.partition_point(|(base, _)| *base <= from);
     let logs = logs[first.saturating_sub(1)..].iter();
-    logs.map(|(_, name)| Ok(DataFile::at(dir.join(name))?.len()))
+    logs.map(|(_, name)| Ok(DataFile::at_path(dir.join(name))?.len()))
         .sum()
 }
 
@@ -548,16 +552,18 @@ pub(crate) fn size_of_logs(dir: &Path, from: i64) -> io::Result<u64> {
 /// move parts of a log to another disk and leave one.
 pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir).map_err(|e| named(dir, "list", e))? {
-        let entry = entry.map_err(|e| named(dir, "list", e))?;
-        let mut kind = entry.file_type().map_err(|e| named(dir, "list", e))?;
+    for entry in fs::read_dir(dir).map_err(|e| with_path_context(dir, "list", e))? {
+        let entry = entry.map_err(|e| with_path_context(dir, "list", e))?;
+        let mut kind = entry
+            .file_type()
+            .map_err(|e| with_path_context(dir, "list", e))?;
         if kind.is_symlink() {
             let path = entry.path();
             kind = match fs::metadata(&path) {
                 Ok(meta) => meta.file_type(),
                 // leads nowhere
                 Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
-                Err(e) => return Err(named(&path, "stat", e)),
+                Err(e) => return Err(with_path_context(&path, "stat", e)),
             };
         }
         if if dirs { kind.is_dir() } else { kind.is_file() } {

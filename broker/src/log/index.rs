@@ -27,9 +27,9 @@ struct Entries<const N: usize> {
 }
 
 impl<const N: usize> Entries<N> {
-    fn at(path: PathBuf) -> io::Result<Self> {
+    fn at_path(path: PathBuf) -> io::Result<Self> {
         Ok(Self {
-            file: DataFile::at(path)?,
+            file: DataFile::at_path(path)?,
             pending: Vec::new(),
         })
     }
@@ -56,7 +56,7 @@ impl<const N: usize> Entries<N> {
     fn write(&mut self) -> io::Result<()> {
         if !self.pending.is_empty() {
             self.file.append([&self.pending, &[]])?;
-            self.file.release();
+            self.file.close_handle();
             self.pending.clear();
         }
         Ok(())
@@ -67,7 +67,7 @@ impl<const N: usize> Entries<N> {
         let pending = len.saturating_sub(self.file.len());
         self.pending.truncate(pending as usize);
         self.file.truncate(len)?;
-        self.file.release();
+        self.file.close_handle();
         Ok(())
     }
 
@@ -76,7 +76,7 @@ impl<const N: usize> Entries<N> {
             return Ok(None);
         };
         let entry = self.get(n, disk)?;
-        self.file.release();
+        self.file.close_handle();
         Ok(Some(entry))
     }
 
@@ -123,7 +123,7 @@ impl<const N: usize> Entries<N> {
         let in_file = stored.saturating_sub(at).min(out.len());
         let (from_file, from_memory) = out.split_at_mut(in_file);
         if in_file > 0 && self.file.read_at(from_file, at as u64, disk)? < in_file {
-            return Err(shorter());
+            return Err(truncated_error());
         }
         let pending = &self.pending[(at + in_file).saturating_sub(stored)..];
         from_memory.copy_from_slice(&pending[..from_memory.len()]);
@@ -146,7 +146,7 @@ fn entry_at<const N: usize>(bytes: &[u8], n: usize) -> [u8; N] {
     entry
 }
 
-fn shorter() -> io::Error {
+fn truncated_error() -> io::Error {
     io::Error::new(
         io::ErrorKind::UnexpectedEof,
         "index file is shorter than it was",
@@ -165,9 +165,9 @@ pub(super) struct OffsetIndex {
 }
 
 impl OffsetIndex {
-    pub(super) fn at(path: PathBuf, base: i64) -> io::Result<Self> {
+    pub(super) fn at_path(path: PathBuf, base: i64) -> io::Result<Self> {
         Ok(Self {
-            entries: Entries::at(path)?,
+            entries: Entries::at_path(path)?,
             base,
         })
     }
@@ -222,7 +222,7 @@ impl OffsetIndex {
         let found = self
             .entries
             .partition_point(disk, |e| i64::from(i32_of(e)) <= relative)?;
-        self.entries.file.release();
+        self.entries.file.close_handle();
         Ok(found.last.map_or(0, |entry| self.decode(entry).1))
     }
 
@@ -235,7 +235,7 @@ impl OffsetIndex {
         let found = self
             .entries
             .partition_point(disk, |e| u64::from(i32_of(&e[4..]) as u32) < position)?;
-        self.entries.file.release();
+        self.entries.file.close_handle();
         Ok(found.next.map(|entry| self.decode(entry).0))
     }
 
@@ -266,9 +266,9 @@ pub(super) struct TimeIndex {
 }
 
 impl TimeIndex {
-    pub(super) fn at(path: PathBuf, base: i64) -> io::Result<Self> {
+    pub(super) fn at_path(path: PathBuf, base: i64) -> io::Result<Self> {
         Ok(Self {
-            entries: Entries::at(path)?,
+            entries: Entries::at_path(path)?,
             base,
         })
     }
@@ -324,7 +324,7 @@ impl TimeIndex {
         let found = self.entries.partition_point(disk, |e| {
             i64::from_be_bytes([e[0], e[1], e[2], e[3], e[4], e[5], e[6], e[7]]) <= timestamp
         })?;
-        self.entries.file.release();
+        self.entries.file.close_handle();
         Ok(found.last.map_or(self.base, |entry| self.decode(entry).1))
     }
 
@@ -355,9 +355,9 @@ pub(super) struct TxnIndex {
 }
 
 impl TxnIndex {
-    pub(super) fn at(path: PathBuf) -> io::Result<Self> {
+    pub(super) fn at_path(path: PathBuf) -> io::Result<Self> {
         Ok(Self {
-            file: DataFile::at(path)?,
+            file: DataFile::at_path(path)?,
         })
     }
 
@@ -369,7 +369,7 @@ impl TxnIndex {
         self.file.append([&txn.to_bytes(), &[]])
     }
 
-    fn all(&mut self, disk: Disk) -> io::Result<Vec<AbortedTxn>> {
+    fn read_all(&mut self, disk: Disk) -> io::Result<Vec<AbortedTxn>> {
         if self.file.len() == 0 {
             return Ok(Vec::new());
         }
@@ -380,19 +380,22 @@ impl TxnIndex {
 
     pub(super) fn is_sane(&mut self, base: i64) -> io::Result<bool> {
         Ok(self.file.len() % AbortedTxn::BYTES as u64 == 0
-            && self.all(Disk::Wait)?.iter().all(|t| t.last_offset >= base))
+            && self
+                .read_all(Disk::Wait)?
+                .iter()
+                .all(|t| t.last_offset >= base))
     }
 
     /// Adds the transactions that a reader of `from..to` must know; true once no later segment can
     /// hold another.
-    pub(super) fn collect(
+    pub(super) fn collect_aborted(
         &mut self,
         from: i64,
         to: i64,
         disk: Disk,
         out: &mut Vec<AbortedTxn>,
     ) -> io::Result<bool> {
-        for txn in self.all(disk)? {
+        for txn in self.read_all(disk)? {
             if txn.last_offset >= from && txn.first_offset < to {
                 out.push(txn);
             }
@@ -405,7 +408,7 @@ impl TxnIndex {
 
     pub(super) fn truncate_to(&mut self, offset: i64) -> io::Result<()> {
         let keep = self
-            .all(Disk::Wait)?
+            .read_all(Disk::Wait)?
             .iter()
             .take_while(|t| t.last_offset < offset)
             .count();
@@ -421,7 +424,7 @@ mod tests {
     fn lookups_across_file_and_memory() {
         let dir = tempfile::tempdir().unwrap();
         let mut index =
-            OffsetIndex::at(dir.path().join("00000000000000000100.index"), 100).unwrap();
+            OffsetIndex::at_path(dir.path().join("00000000000000000100.index"), 100).unwrap();
         for i in 0..300 {
             index.append(100 + i * 10, i as u64 * 4096).unwrap();
         }
@@ -442,7 +445,7 @@ mod tests {
         index.truncate_to(150).unwrap();
         assert_eq!(index.last(Disk::Wait).unwrap(), Some((140, 4 * 4096)));
         let mut again =
-            OffsetIndex::at(dir.path().join("00000000000000000100.index"), 100).unwrap();
+            OffsetIndex::at_path(dir.path().join("00000000000000000100.index"), 100).unwrap();
         assert!(again.is_sane(1 << 20).unwrap());
         assert!(!again.is_sane(4096).unwrap(), "points past the data");
         assert_eq!(again.last(Disk::Wait).unwrap(), Some((140, 4 * 4096)));
@@ -451,7 +454,7 @@ mod tests {
     #[test]
     fn every_entry_is_found_in_a_long_index() {
         let dir = tempfile::tempdir().unwrap();
-        let mut index = OffsetIndex::at(dir.path().join("0.index"), 0).unwrap();
+        let mut index = OffsetIndex::at_path(dir.path().join("0.index"), 0).unwrap();
         let count = 3 * LINEAR_SEARCH_BYTES as u64 / 8 + 17;
         for n in 0..count {
             index.append(10 + n as i64 * 10, n * 100).unwrap();
@@ -471,7 +474,7 @@ mod tests {
     #[test]
     fn time_entries_only_grow() {
         let dir = tempfile::tempdir().unwrap();
-        let mut index = TimeIndex::at(dir.path().join("x.timeindex"), 5).unwrap();
+        let mut index = TimeIndex::at_path(dir.path().join("x.timeindex"), 5).unwrap();
         for (t, o) in [(10, 6), (9, 7), (10, 8), (20, 9)] {
             index.maybe_append(t, o).unwrap();
         }

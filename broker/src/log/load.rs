@@ -19,7 +19,7 @@ use super::partition_log::{Lineage, Log};
 use super::producer::ProducerState;
 use super::room::Room;
 use super::scan::{ScanError, Scanner};
-use super::segment::{Segment, io_of};
+use super::segment::{Segment, to_io_error};
 use super::sole_isr::Alone;
 
 /// Options for opening a log.
@@ -74,7 +74,7 @@ struct Stop(Option<RecordsError>);
 
 /// The next valid batches from `position` on, and the reason if they are the last ones. Where all that was written is
 /// `whole`, only the last one may be torn: the others' checksums need not be compared.
-fn sound_batches(
+fn read_valid_batches(
     segment: &mut Segment,
     position: u64,
     whole: bool,
@@ -83,7 +83,7 @@ fn sound_batches(
     let mut scanner = segment.scan(position);
     let mut found = Vec::new();
     while found.len() < MAX_BATCHES_PER_CHECK && scanner.position() < position + TOGETHER_BYTES {
-        match sound_batch(&mut scanner, base, whole.then_some(end)) {
+        match next_valid_batch(&mut scanner, base, whole.then_some(end)) {
             Ok(Some(checked)) => found.push(checked),
             Ok(None) => return Ok((found, Some(Stop(None)))),
             Err(ScanError::Records(why)) => return Ok((found, Some(Stop(Some(why))))),
@@ -95,7 +95,7 @@ fn sound_batches(
 
 /// The next batch, if it is sound; `None` at the end or where the rest is no whole batch. What lies before
 /// `whole_before` and does not end there was written as a whole.
-fn sound_batch(
+fn next_valid_batch(
     scanner: &mut Scanner<'_>,
     base: i64,
     whole_before: Option<u64>,
@@ -128,7 +128,7 @@ fn sound_batch(
 }
 
 /// Base offset in a segment file's name.
-fn offset_of(name: &str) -> Option<i64> {
+fn base_offset_of(name: &str) -> Option<i64> {
     name.split_once('.')?.0.parse().ok()
 }
 
@@ -194,7 +194,7 @@ impl Log {
         if !clean {
             log.recover_unflushed(whole, now_ms, observer)?;
         }
-        let log_end = log.settle_end(clean, now_ms)?;
+        let log_end = log.recover_log_end(clean, now_ms)?;
         let log_start = log.log_start;
         log.log_end = log_end;
         log.room.written_end = log_end;
@@ -238,12 +238,12 @@ impl Log {
             log.producers.forget_unreplicated();
             log.producers.truncate_and_reload(log.log_start, log_end)?;
             let expiration_ms = log.config.producer_id_expiration_ms;
-            log.producers.have_been_read(now_ms, expiration_ms);
+            log.producers.init_last_seen(now_ms, expiration_ms);
         } else {
             log.producers.forget_all();
             log.rebuild_producers(log.log_start, log_end, clean, now_ms)?;
         }
-        log.active().activate()?;
+        log.active_segment().create_files()?;
         Ok(log)
     }
 
@@ -257,13 +257,13 @@ impl Log {
         let bases: BTreeSet<i64> = names
             .iter()
             .filter(|n| n.ends_with(".log"))
-            .filter_map(|n| offset_of(n))
+            .filter_map(|n| base_offset_of(n))
             .collect();
         for name in names {
             let is_index = [".index", ".timeindex", ".txnindex"]
                 .iter()
                 .any(|s| name.ends_with(s));
-            if is_index && offset_of(name).is_some_and(|base| !bases.contains(&base)) {
+            if is_index && base_offset_of(name).is_some_and(|base| !bases.contains(&base)) {
                 tracing::warn!(
                     "[{}] Removing index file {name}, which has no data file",
                     self.name
@@ -276,7 +276,7 @@ impl Log {
             // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
             let next = bases.range(base + 1..).next();
             let to_recover = !clean && next.is_none_or(|next| *next > self.recovery_point);
-            if !to_recover && !segment.indexes_sane()? {
+            if !to_recover && !segment.are_indexes_sane()? {
                 tracing::warn!(
                     "[{}] Rebuilding the indexes of segment {base}, which are missing or damaged",
                     self.name
@@ -311,7 +311,7 @@ impl Log {
         };
         let mut position = 0;
         loop {
-            let (found, stop) = sound_batches(segment, position, whole)?;
+            let (found, stop) = read_valid_batches(segment, position, whole)?;
             let begin = position;
             for (header, marker) in found {
                 self.recover_batch(segment, &header, marker, position)?;
@@ -334,7 +334,7 @@ impl Log {
                 );
             }
             let mut scanner = segment.scan(position);
-            if damage == Damage::Unflushed || !scanner.seek_sound_after(position, end.offset)? {
+            if damage == Damage::Unflushed || !scanner.seek_valid_after(position, end.offset)? {
                 break;
             }
             position = scanner.position();
@@ -376,15 +376,15 @@ impl Log {
 
     /// Cuts off what follows a segment's sound batches, and returns how much that was. Anything more than an interrupted
     /// write is saved in a separate file.
-    fn cut_off(&self, segment: &mut Segment, end: SoundEnd) -> Result<u64, LogError> {
+    fn cut_damaged_tail(&self, segment: &mut Segment, end: SoundEnd) -> Result<u64, LogError> {
         let cut = segment.size() - end.position;
         let is_loss = cut > 0
             && (end.offset < self.recovery_point
                 || segment
                     .scan(end.position)
-                    .seek_sound_after(end.position, end.offset)?);
+                    .seek_valid_after(end.position, end.offset)?);
         if is_loss {
-            let kept = segment.keep_end(end.position)?;
+            let kept = segment.save_tail_copy(end.position)?;
             tracing::error!(
                 "[{}] Segment {} is damaged at byte {}: the log ends there, and the {cut} bytes that followed are kept in {}",
                 self.name,
@@ -393,7 +393,7 @@ impl Log {
                 kept.display()
             );
         }
-        segment.cut_off(end.position)?;
+        segment.truncate_data(end.position)?;
         Ok(cut)
     }
 
@@ -405,7 +405,7 @@ impl Log {
     ) -> Result<(), LogError> {
         let mut rest = self
             .segments
-            .split_off(self.segment_of(self.recovery_point).unwrap_or(0));
+            .split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
         if let Some(first) = rest.front() {
             // What the file has of these is older than their records, or of a leader's that were cut off.
             self.epochs.truncate_from_end(first.base_offset);
@@ -428,11 +428,11 @@ impl Log {
             let damage = Damage::Unflushed;
             let end = self.recover_segment(&mut segment, damage, whole, now_ms, observer)?;
             if rest.is_empty() {
-                segment.settle_reindex()?;
+                segment.finish_active_reindex()?;
             } else {
                 segment.finish_reindex()?;
             }
-            let cut = self.cut_off(&mut segment, end)?;
+            let cut = self.cut_damaged_tail(&mut segment, end)?;
             done += 1;
             if cut > 0 {
                 tracing::warn!(
@@ -461,7 +461,7 @@ impl Log {
     }
 
     /// The log's end; makes the one segment that a log must have.
-    fn settle_end(&mut self, clean: bool, now_ms: i64) -> Result<i64, LogError> {
+    fn recover_log_end(&mut self, clean: bool, now_ms: i64) -> Result<i64, LogError> {
         if let Some(mut last) = self.segments.pop_back() {
             let mut end = last.next_offset()?;
             if end.is_none() {
@@ -474,7 +474,7 @@ impl Log {
                 let damage = Damage::Flushed;
                 let sound = self.recover_segment(&mut last, damage, false, now_ms, &|_| true)?;
                 last.finish_reindex()?;
-                self.cut_off(&mut last, sound)?;
+                self.cut_damaged_tail(&mut last, sound)?;
                 end = last.next_offset()?;
             }
             self.segments.push_back(last);
@@ -522,7 +522,7 @@ impl Log {
                     self.epochs.recover(header.leader_epoch, header.offset);
                 }
             }
-            segment.release();
+            segment.close_handles();
         }
         Ok(())
     }
@@ -557,7 +557,7 @@ impl Log {
         let knows_nobody = was_empty && self.producers.is_empty();
         if end > self.producers.map_end_offset() && !knows_nobody {
             let from = self
-                .segment_of(self.producers.map_end_offset())
+                .segment_index_of(self.producers.map_end_offset())
                 .unwrap_or(0);
             for i in from..self.segments.len() {
                 let base = self.segments[i].base_offset;
@@ -579,7 +579,7 @@ impl Log {
                     }
                     let marker = if header.is_control() {
                         scanner.seek(position);
-                        match scanner.next_batch().map_err(io_of)? {
+                        match scanner.next_batch().map_err(to_io_error)? {
                             Some((_, batch)) => marker_of(&batch)?,
                             None => break,
                         }
@@ -591,7 +591,7 @@ impl Log {
             }
         }
         let expiration_ms = self.config.producer_id_expiration_ms;
-        self.producers.have_been_read(now_ms, expiration_ms);
+        self.producers.init_last_seen(now_ms, expiration_ms);
         self.producers.set_map_end_offset(end);
         self.producers.take_snapshot()?;
         Ok(())
@@ -610,12 +610,12 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     let first_cleaned = names
         .iter()
         .filter(|n| n.ends_with(".cleaned"))
-        .filter_map(|n| offset_of(n))
+        .filter_map(|n| base_offset_of(n))
         .min();
     for name in &names {
         // A swap that follows an unfinished cleaning was never complete (KAFKA-6264).
         let unfinished = name.ends_with(".swap")
-            && first_cleaned.is_some_and(|c| offset_of(name).is_some_and(|o| o >= c));
+            && first_cleaned.is_some_and(|c| base_offset_of(name).is_some_and(|o| o >= c));
         if name.ends_with(".deleted")
             || name.ends_with(".cleaned")
             || unfinished
@@ -629,12 +629,12 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     let logs: Vec<i64> = swaps
         .iter()
         .filter(|n| n.ends_with(".log.swap"))
-        .filter_map(|n| offset_of(n))
+        .filter_map(|n| base_offset_of(n))
         .collect();
     if let (Some(first), Some(last)) = (logs.iter().min(), logs.iter().max()) {
-        let end = swap_end(dir, *last)?;
+        let end = swap_file_end_offset(dir, *last)?;
         for name in &names {
-            let replaced = offset_of(name).is_some_and(|o| o >= *first && o < end);
+            let replaced = base_offset_of(name).is_some_and(|o| o >= *first && o < end);
             if replaced && !name.ends_with(".swap") {
                 tracing::info!(
                     "Removing {}, which compaction has replaced",
@@ -652,11 +652,11 @@ fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// The offset after the last batch in a `.log.swap` file.
-fn swap_end(dir: &Path, base: i64) -> io::Result<i64> {
-    let mut data = file::DataFile::at(dir.join(format!("{base:020}.log.swap")))?;
+fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<i64> {
+    let mut data = file::DataFile::at_path(dir.join(format!("{base:020}.log.swap")))?;
     let mut scanner = super::scan::Scanner::new(&mut data, 0, Disk::Wait);
     let mut end = base;
-    while let Some((_, header)) = scanner.next_header().map_err(io_of)? {
+    while let Some((_, header)) = scanner.next_header().map_err(to_io_error)? {
         end = header.next_offset();
     }
     Ok(end)

@@ -30,13 +30,13 @@ mod truncate;
 
 pub use broker_common::log_files::{AbortedTxn, EpochEntry};
 
-pub use append::{AppendInfo, sound_batches};
+pub use append::{AppendInfo, valid_batch_prefix};
 pub use cleaner::{
     CleanError, Cleaned, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LogSummary,
     Stats, remove_unfinished,
 };
 pub use config::LogConfig;
-pub use decompression_cost::{Search, takes_long};
+pub use decompression_cost::{Search, is_slow_to_decompress};
 #[cfg(test)]
 pub(crate) use epoch::LeaderEpochs;
 pub use error::LogError;

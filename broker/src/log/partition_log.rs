@@ -126,7 +126,7 @@ impl FileToDelete {
     }
 }
 
-/// An fsync to be done away from the log's owner; its end is reported with [`Log::flushed`].
+/// An fsync to be done away from the log's owner; its end is reported with [`Log::on_flush_done`].
 #[derive(Debug)]
 pub struct FlushJob {
     files: Vec<Arc<File>>,
@@ -207,7 +207,7 @@ impl Log {
     /// End of the records that read_committed consumers may read.
     pub fn last_stable(&self) -> i64 {
         match self.producers.first_unstable_offset() {
-            Some(_) if mutants::is(Mutant::ReadUndecided) => self.high_watermark,
+            Some(_) if mutants::is_active(Mutant::ReadUndecided) => self.high_watermark,
             Some(first) => first.max(self.log_start).min(self.high_watermark),
             None => self.high_watermark,
         }
@@ -263,7 +263,7 @@ impl Log {
     }
 
     /// Transaction status of a producer in this log.
-    pub fn standing(&self, producer_id: i64) -> ProducerTxnStatus {
+    pub fn txn_status(&self, producer_id: i64) -> ProducerTxnStatus {
         let producer = self.producers.producers().get(&producer_id);
         match producer.and_then(|producer| producer.txn_first_offset) {
             Some(_) => ProducerTxnStatus::InTransaction,
@@ -275,10 +275,10 @@ impl Log {
     /// transaction is open.
     pub fn begin_verification(&mut self, header: &BatchHeader) -> ProducerTxnStatus {
         let id = header.producer_id;
-        let standing = self.standing(id);
+        let standing = self.txn_status(id);
         if standing != ProducerTxnStatus::InTransaction {
             let (epoch, first) = (header.producer_epoch, header.base_sequence);
-            self.producers.verifies(id, epoch, first);
+            self.producers.begin_verification(id, epoch, first);
         }
         standing
     }
@@ -298,8 +298,8 @@ impl Log {
     }
 
     /// Adjusts to a wall clock that was set forward by `by_ms`.
-    pub fn clock_was_set(&mut self, by_ms: i64, now_ms: i64) {
-        self.producers.clock_was_set(by_ms, now_ms);
+    pub fn on_clock_jump(&mut self, by_ms: i64, now_ms: i64) {
+        self.producers.on_clock_jump(by_ms, now_ms);
     }
 
     pub fn expire_producers(&mut self, now_ms: i64) {
@@ -307,20 +307,20 @@ impl Log {
             .expire(now_ms, self.config.producer_id_expiration_ms);
     }
 
-    pub(super) fn active(&mut self) -> &mut Segment {
+    pub(super) fn active_segment(&mut self) -> &mut Segment {
         let last = self.segments.len() - 1;
         &mut self.segments[last]
     }
 
     /// Index of the segment that an offset falls into.
-    pub(super) fn segment_of(&self, offset: i64) -> Option<usize> {
+    pub(super) fn segment_index_of(&self, offset: i64) -> Option<usize> {
         self.segments
             .partition_point(|s| s.base_offset <= offset)
             .checked_sub(1)
     }
 
     /// Passes a result on; an I/O error stops all further appends.
-    pub(super) fn guard<T>(&mut self, result: io::Result<T>) -> Result<T, LogError> {
+    pub(super) fn poison_on_error<T>(&mut self, result: io::Result<T>) -> Result<T, LogError> {
         result.map_err(|e| {
             self.poisoned = true;
             tracing::error!(
@@ -333,7 +333,7 @@ impl Log {
     }
 
     /// Refuses further appends, because the log's directory has failed.
-    pub fn fail(&mut self) {
+    pub fn poison(&mut self) {
         self.poisoned = true;
     }
 
@@ -350,7 +350,7 @@ impl Log {
     }
 
     /// Spreads time-based rolls: a fixed share of `segment.jitter.ms` for each segment.
-    fn jitter(&self, base_offset: i64) -> i64 {
+    fn roll_jitter_ms(&self, base_offset: i64) -> i64 {
         let max = self.config.segment_jitter_ms.min(self.config.segment_ms);
         if max <= 0 {
             return 0;
@@ -373,14 +373,14 @@ impl Log {
     ) -> io::Result<()> {
         let (max_bytes, max_index) = (self.config.segment_bytes, self.config.segment_index_bytes);
         let max_ms = self.config.max_segment_ms();
-        let jitter = self.jitter(self.segments[self.segments.len() - 1].base_offset);
-        let active = self.active();
+        let jitter = self.roll_jitter_ms(self.segments[self.segments.len() - 1].base_offset);
+        let active = self.active_segment();
         let full = active.size() + size as u64 > max_bytes;
         let due = active.size() > 0
-            && active.time_waited(now_ms, max_timestamp)? > max_ms.saturating_sub(jitter);
+            && active.age_for_roll(now_ms, max_timestamp)? > max_ms.saturating_sub(jitter);
         if full && active.size() > 0
             || due
-            || active.index_full(max_index)
+            || active.is_index_full(max_index)
             || !active.can_hold(last_offset)
         {
             self.roll(first_offset, now_ms)?;
@@ -408,20 +408,20 @@ impl Log {
             }
         }
         let mut next = Segment::open(&self.dir, base, now_ms)?;
-        next.activate()?;
-        self.active().deactivate()?;
+        next.create_files()?;
+        self.active_segment().seal()?;
         // After a crash there are older ones that were not flushed either.
-        let first = self.segment_of(self.flush_asked).unwrap_or(0);
+        let first = self.segment_index_of(self.flush_asked).unwrap_or(0);
         let mut files = Vec::new();
         for segment in self.segments.range_mut(first..) {
             files.extend(segment.files_to_sync()?);
-            segment.release();
+            segment.close_handles();
         }
         self.flush_asked = base;
         self.segments.push_back(next);
         self.producers.set_map_end_offset(base);
         let snapshot = self.producers.take_snapshot()?;
-        let ticket = self.ticket(base);
+        let ticket = self.flush_ticket(base);
         self.flush_jobs.push(FlushJob {
             files,
             epochs: self.epoch_file.to_write(&self.epochs),
@@ -443,7 +443,7 @@ impl Log {
 
     /// Returns the part of the active segment that is due to be written back.
     pub fn take_write_back(&mut self) -> Option<WriteBack> {
-        self.active().take_write_back()
+        self.active_segment().take_write_back()
     }
 
     /// A job for everything that is not yet on stable storage; `None` if all is.
@@ -453,17 +453,17 @@ impl Log {
             return Ok(None);
         }
         self.flush_jobs.clear(); // this one covers them
-        let from = self.segment_of(self.recovery_point).unwrap_or(0);
+        let from = self.segment_index_of(self.recovery_point).unwrap_or(0);
         let active = self.segments.len() - 1;
         let mut files = Vec::new();
         for i in from..active {
             let more = self.segments[i].files_to_sync();
-            files.extend(self.guard(more)?);
+            files.extend(self.poison_on_error(more)?);
         }
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
         let data = self.segments[active].handle();
-        files.push(self.guard(data)?);
-        let ticket = self.ticket(self.log_end);
+        files.push(self.poison_on_error(data)?);
+        let ticket = self.flush_ticket(self.log_end);
         let dir = std::mem::take(&mut self.dir_changed).then(|| self.dir.clone());
         Ok(Some(FlushJob {
             files,
@@ -475,7 +475,7 @@ impl Log {
         }))
     }
 
-    fn ticket(&self, up_to: i64) -> FlushTicket {
+    fn flush_ticket(&self, up_to: i64) -> FlushTicket {
         FlushTicket {
             lineage: self.lineage.clone(),
             up_to,
@@ -483,7 +483,7 @@ impl Log {
     }
 
     /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
-    pub fn flushed(
+    pub fn on_flush_done(
         &mut self,
         ticket: FlushTicket,
         result: io::Result<()>,
@@ -493,10 +493,10 @@ impl Log {
             // of a log that was deleted, and whose files may be gone
             return Ok(());
         }
-        if let Some(refused) = self.flush_lacked_room(&result) {
+        if let Some(refused) = self.disk_full_flush_error(&result) {
             return Err(refused);
         }
-        self.guard(result)?;
+        self.poison_on_error(result)?;
         self.check_usable()?;
         if ticket.lineage == self.lineage {
             self.recovery_point = self.recovery_point.max(ticket.up_to);
@@ -508,21 +508,21 @@ impl Log {
     /// Flushes here and now.
     pub fn flush(&mut self, now_ms: i64) -> Result<(), LogError> {
         match self.flush_job()? {
-            Some(job) => self.flushed(job.ticket(), job.run(), now_ms),
+            Some(job) => self.on_flush_done(job.ticket(), job.run(), now_ms),
             None => Ok(()),
         }
     }
 
     /// Whether unflushed records have waited longer than `flush.ms`. Also true if the clock was set back: they would
     /// otherwise wait until it has caught up.
-    pub fn flush_due(&self, now_ms: i64) -> bool {
+    pub fn is_flush_due(&self, now_ms: i64) -> bool {
         let waited = now_ms - self.last_flush_ms;
         self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)
     }
 
     /// Leaves a flush to be taken away where `flush.ms` is over.
     pub fn queue_due_flush(&mut self, now_ms: i64) -> Result<(), LogError> {
-        if self.flush_due(now_ms) {
+        if self.is_flush_due(now_ms) {
             let job = self.flush_job()?;
             self.flush_jobs.extend(job);
             // the next one is due a while after this one began, however long it takes
@@ -532,12 +532,12 @@ impl Log {
     }
 
     /// Counts this log's producers together with those of other logs.
-    pub fn count_producers_with(&mut self, all: Arc<KnownProducers>) {
+    pub fn set_producer_counter(&mut self, all: Arc<KnownProducers>) {
         self.producers.count_with(all);
     }
 
     /// Flushes are measured from now on.
-    pub fn measure_flushes(&mut self, times: Arc<Latency>) {
+    pub fn set_flush_metric(&mut self, times: Arc<Latency>) {
         self.flush_times = Some(times);
     }
 
@@ -545,7 +545,7 @@ impl Log {
     pub fn close(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         let closed = self.close_files();
-        self.guard(closed)?;
+        self.poison_on_error(closed)?;
         self.recovery_point = self.log_end;
         self.last_flush_ms = now_ms;
         Ok(())
@@ -555,14 +555,14 @@ impl Log {
         if let Some(path) = self.producers.take_snapshot()? {
             file::sync_path(&path)?;
         }
-        self.active().deactivate()?;
-        for i in self.segment_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
+        self.active_segment().seal()?;
+        for i in self.segment_index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
             self.segments[i]
                 .files_to_sync()?
                 .iter()
                 .try_for_each(|f| file::sync(f))?;
         }
-        self.segments.iter_mut().for_each(Segment::release);
+        self.segments.iter_mut().for_each(Segment::close_handles);
         self.epoch_file.write(&self.epochs)?;
         file::sync_dir(&self.dir)
     }
@@ -586,11 +586,11 @@ impl Log {
     }
 
     /// The directory was renamed; open files go with it, and what is to be synced or removed has another name.
-    pub fn moved_to(&mut self, dir: &Path) {
+    pub fn set_dir(&mut self, dir: &Path) {
         self.dir = dir.to_owned();
-        self.segments.iter_mut().for_each(|s| s.moved_to(dir));
-        self.producers.moved_to(dir);
-        self.epoch_file.moved_to(dir);
+        self.segments.iter_mut().for_each(|s| s.set_dir(dir));
+        self.producers.set_dir(dir);
+        self.epoch_file.set_dir(dir);
         for doomed in &mut self.doomed {
             doomed.path = dir.join(doomed.path.file_name().unwrap_or_default());
         }

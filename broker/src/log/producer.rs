@@ -50,7 +50,7 @@ impl Default for Producer {
 }
 
 impl Producer {
-    fn restored(entry: ProducerEntry) -> (i64, Self) {
+    fn from_entry(entry: ProducerEntry) -> (i64, Self) {
         let producer = Self {
             epoch: entry.epoch,
             coordinator_epoch: entry.coordinator_epoch,
@@ -63,7 +63,7 @@ impl Producer {
         (entry.id, producer)
     }
 
-    fn entry(&self, id: i64) -> ProducerEntry {
+    fn to_entry(&self, id: i64) -> ProducerEntry {
         ProducerEntry {
             id,
             epoch: self.epoch,
@@ -285,7 +285,7 @@ impl ProducerState {
     }
 
     /// A batch with this first sequence number waits until its transaction is verified (Java: `VerificationStateEntry`).
-    pub(super) fn verifies(&mut self, id: i64, epoch: i16, first: i32) {
+    pub(super) fn begin_verification(&mut self, id: i64, epoch: i16, first: i32) {
         if self.producers.contains_key(&id) || self.verifying.len() >= MOST_VERIFYING {
             return;
         }
@@ -322,7 +322,7 @@ impl ProducerState {
             producer.coordinator_epoch = marker.coordinator_epoch;
             producer.last_marker = Some(batch.offset);
             producer.last_timestamp = timestamp;
-            return Some(self.complete(id, first_offset?, batch.offset, !marker.commit));
+            return Some(self.complete_txn(id, first_offset?, batch.offset, !marker.commit));
         }
         producer.set_epoch(batch.producer_epoch);
         if producer.batches.len() == MAX_BATCHES_PER_PRODUCER {
@@ -342,7 +342,7 @@ impl ProducerState {
         None
     }
 
-    fn complete(
+    fn complete_txn(
         &mut self,
         producer_id: i64,
         first_offset: i64,
@@ -399,7 +399,7 @@ impl ProducerState {
     }
 
     /// Shifts the producers' times after the wall clock was set, so that their ages stay the same.
-    pub(super) fn clock_was_set(&mut self, by_ms: i64, now_ms: i64) {
+    pub(super) fn on_clock_jump(&mut self, by_ms: i64, now_ms: i64) {
         for producer in self.producers.values_mut() {
             // some have written since
             producer.seen_ms = producer.seen_ms.saturating_add(by_ms.max(0)).min(now_ms);
@@ -408,7 +408,7 @@ impl ProducerState {
 
     /// Sets the time of producers that were read from the disk, which does not store it. A producer that may be active does
     /// not expire at once.
-    pub(super) fn have_been_read(&mut self, now_ms: i64, expiration_ms: i64) {
+    pub(super) fn init_last_seen(&mut self, now_ms: i64, expiration_ms: i64) {
         let least = now_ms.saturating_sub(expiration_ms.saturating_sub(ACTIVE_MS).max(0));
         for producer in self.producers.values_mut() {
             producer.seen_ms = producer.last_timestamp.max(least).min(now_ms);
@@ -501,9 +501,9 @@ impl ProducerState {
     }
 
     /// Content of a snapshot: the producers in the order of their ids.
-    fn snapshot(&self) -> Vec<u8> {
+    fn encode_snapshot(&self) -> Vec<u8> {
         let producers = self.producers.iter();
-        let mut entries: Vec<_> = producers.map(|(id, one)| one.entry(*id)).collect();
+        let mut entries: Vec<_> = producers.map(|(id, one)| one.to_entry(*id)).collect();
         entries.sort_unstable_by_key(|entry| entry.id);
         ProducerEntry::format_all(&entries)
     }
@@ -514,7 +514,7 @@ impl ProducerState {
             return Ok(None);
         }
         let path = snapshot_path(&self.dir, self.map_end_offset);
-        match file::write_plain(&path, &self.snapshot()) {
+        match file::write_plain(&path, &self.encode_snapshot()) {
             // without it a start reads more of the log
             Err(e) if file::is_full(&e) => return file::remove_if_exists(&path).map(|_| None),
             written => written?,
@@ -530,12 +530,12 @@ impl ProducerState {
             || Err("it is gone".to_owned()),
             |bytes| {
                 let entries = ProducerEntry::parse_all(&bytes)?;
-                Ok(entries.into_iter().map(Producer::restored).collect())
+                Ok(entries.into_iter().map(Producer::from_entry).collect())
             },
         ))
     }
 
-    pub(super) fn moved_to(&mut self, dir: &Path) {
+    pub(super) fn set_dir(&mut self, dir: &Path) {
         self.dir = dir.to_owned();
     }
 }

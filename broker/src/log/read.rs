@@ -10,7 +10,7 @@ use std::sync::Arc;
 use proto::records::{Compression, NO_TIMESTAMP};
 
 use super::AbortedTxn;
-use super::decompression_cost::{Search, first_at, takes_long};
+use super::decompression_cost::{Search, first_at, is_slow_to_decompress};
 use super::error::LogError;
 use super::file::Disk;
 use super::partition_log::{Log, Offsets};
@@ -71,7 +71,7 @@ pub struct TimestampAndOffset {
 }
 
 impl Log {
-    fn bound(&self, isolation: Isolation) -> i64 {
+    fn visible_end(&self, isolation: Isolation) -> i64 {
         match isolation {
             Isolation::LogEnd => self.log_end,
             Isolation::HighWatermark => self.high_watermark,
@@ -79,7 +79,7 @@ impl Log {
         }
     }
 
-    fn out_of_range(&self, offset: i64) -> LogError {
+    fn out_of_range_error(&self, offset: i64) -> LogError {
         LogError::OffsetOutOfRange {
             partition: self.name.clone(),
             offset,
@@ -108,10 +108,10 @@ impl Log {
     }
 
     /// Where another log parts from this one, if it does: it ends at `offset`, with a record of this epoch.
-    pub fn diverges(&self, epoch: i32, offset: i64) -> Result<Option<EpochEnd>, LogError> {
+    pub fn find_divergence(&self, epoch: i32, offset: i64) -> Result<Option<EpochEnd>, LogError> {
         let end = self.end_offset_for_epoch(epoch);
         let Some((found, end_offset)) = end.filter(|_| offset >= self.log_start) else {
-            return Err(self.out_of_range(offset));
+            return Err(self.out_of_range_error(offset));
         };
         let end = EpochEnd {
             epoch: found,
@@ -132,13 +132,13 @@ impl Log {
     ) -> Result<ReadPlan, LogError> {
         let mut plan = self.empty_plan(isolation);
         if offset < self.log_start || offset > self.log_end {
-            return Err(self.out_of_range(offset));
+            return Err(self.out_of_range_error(offset));
         }
-        let bound = self.bound(isolation);
+        let bound = self.visible_end(isolation);
         if offset >= bound {
             return Ok(plan);
         }
-        let Some(mut at) = self.segment_of(offset) else {
+        let Some(mut at) = self.segment_index_of(offset) else {
             return Ok(plan);
         };
         while at < self.segments.len() && self.segments[at].base_offset < bound {
@@ -160,7 +160,7 @@ impl Log {
             let next = self.segments.get(at + 1);
             plan.more_segments = next.is_some_and(|next| next.base_offset < bound);
             let segment = &mut self.segments[at];
-            plan.in_memory = segment.wrote_lately(first.position);
+            plan.in_memory = segment.is_in_recent_appends(first.position);
             if plan.len > 0 {
                 plan.file = Some(segment.handle()?);
             }
@@ -209,7 +209,7 @@ impl Log {
         Ok(out)
     }
 
-    pub fn earliest(&self) -> TimestampAndOffset {
+    pub fn earliest_offset(&self) -> TimestampAndOffset {
         let first = self
             .epochs
             .earliest()
@@ -223,8 +223,8 @@ impl Log {
     }
 
     /// The end of what a reader with this isolation sees.
-    pub fn latest(&self, isolation: Isolation) -> TimestampAndOffset {
-        let offset = self.bound(isolation);
+    pub fn latest_offset(&self, isolation: Isolation) -> TimestampAndOffset {
+        let offset = self.visible_end(isolation);
         TimestampAndOffset {
             timestamp: NO_TIMESTAMP,
             offset,
@@ -253,7 +253,7 @@ impl Log {
         let Some((i, timestamp, offset)) = newest else {
             return Ok(None);
         };
-        self.search(i, timestamp, offset, self.log_start, scratch, disk)
+        self.search_segment(i, timestamp, offset, self.log_start, scratch, disk)
     }
 
     /// The first record at or above a timestamp (and at or above the log's start).
@@ -266,7 +266,8 @@ impl Log {
         for i in 0..self.segments.len() {
             if self.segments[i].largest_timestamp(disk)? >= timestamp {
                 let from = self.segments[i].base_offset;
-                let found = self.search(i, timestamp, from, self.log_start, scratch, disk)?;
+                let found =
+                    self.search_segment(i, timestamp, from, self.log_start, scratch, disk)?;
                 // its newest record may have gone by compaction
                 if found.is_some() {
                     return Ok(found);
@@ -277,7 +278,7 @@ impl Log {
     }
 
     /// Searches one segment for the first record with at least this timestamp.
-    fn search(
+    fn search_segment(
         &mut self,
         segment: usize,
         timestamp: i64,
@@ -299,7 +300,8 @@ impl Log {
             if header.max_timestamp < timestamp || header.last_offset() < from_offset {
                 continue;
             }
-            if disk == Disk::Never && header.offset >= from_offset && takes_long(&header) {
+            if disk == Disk::Never && header.offset >= from_offset && is_slow_to_decompress(&header)
+            {
                 return Err(LogError::DeferredSearch(Box::new(Search {
                     file: self.segments[segment].handle()?,
                     position,
@@ -334,7 +336,7 @@ impl Log {
             .iter()
             .map(|s| (s.base_offset.max(self.log_start), s.modified_ms()))
             .collect();
-        if self.active().size() > 0 {
+        if self.active_segment().size() > 0 {
             times.push((self.log_end, now_ms));
         }
         let count = match timestamp {

@@ -61,12 +61,12 @@ impl Log {
 
     /// Applies retention; returns how many segments went.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        let limits = self.limits().into_iter();
+        let limits = self.retention_limits().into_iter();
         limits.map(|limit| self.delete_beyond(limit, now_ms)).sum()
     }
 
     /// Limits in force, in the order in which they are applied.
-    pub(super) fn limits(&self) -> Vec<Limit> {
+    pub(super) fn retention_limits(&self) -> Vec<Limit> {
         let config = &self.config;
         let mut limits = vec![Limit::LogStart];
         if config.delete {
@@ -81,7 +81,7 @@ impl Log {
         let (mut count, mut size) = (0, self.size());
         while count < self.segments.len()
             && self.is_replicated(count)
-            && self.is_beyond(limit, (count, size), now_ms)?
+            && self.is_beyond_limit(limit, (count, size), now_ms)?
         {
             size -= self.segments[count].size();
             count += 1;
@@ -95,7 +95,7 @@ impl Log {
     }
 
     /// Whether segment `i` is beyond a limit. `size`: of the log from that segment on.
-    fn is_beyond(
+    fn is_beyond_limit(
         &mut self,
         limit: Limit,
         (i, size): (usize, u64),
@@ -114,14 +114,14 @@ impl Log {
 
     fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
         let newest = self.segments[i].largest_timestamp(Disk::Wait);
-        self.guard(newest)
+        self.poison_on_error(newest)
     }
 
     /// Judges the oldest segment by the rules of [`Self::delete_old_segments`].
-    pub(super) fn why_kept(&mut self, now_ms: i64) -> Result<Kept, LogError> {
+    pub(super) fn retention_reason(&mut self, now_ms: i64) -> Result<Kept, LogError> {
         self.check_usable()?;
-        for limit in self.limits() {
-            if self.is_beyond(limit, (0, self.size()), now_ms)? {
+        for limit in self.retention_limits() {
+            if self.is_beyond_limit(limit, (0, self.size()), now_ms)? {
                 let is_replicated = self.is_replicated(0);
                 return Ok(if is_replicated {
                     Kept::Due
@@ -161,7 +161,7 @@ impl Log {
         }
         if count == self.segments.len() {
             let rolled = self.roll(self.log_end, now_ms);
-            self.guard_append(rolled, now_ms)?;
+            self.check_append_result(rolled, now_ms)?;
         }
         let count = count.min(self.segments.len() - 1);
         let Some(next) = self.segments.get(count) else {
@@ -180,15 +180,15 @@ impl Log {
                 segment.size()
             );
             let done = self
-                .doom(segment)
+                .schedule_deletion(segment)
                 .and_then(|()| self.producers.remove_snapshots(|o| o == base));
-            self.guard(done)?;
+            self.poison_on_error(done)?;
         }
         Ok(count)
     }
 
     /// Marks a segment's files, to be removed later.
-    pub(super) fn doom(&mut self, segment: Segment) -> io::Result<()> {
+    pub(super) fn schedule_deletion(&mut self, segment: Segment) -> io::Result<()> {
         let delay = self.config.file_delete_delay_ms;
         for path in segment.mark_deleted()? {
             self.doomed.push(FileToDelete::new(path, delay));
@@ -197,7 +197,7 @@ impl Log {
     }
 
     /// Files to be removed when their delay is over.
-    pub fn take_doomed(&mut self) -> Vec<FileToDelete> {
+    pub fn take_files_to_delete(&mut self) -> Vec<FileToDelete> {
         std::mem::take(&mut self.doomed)
     }
 }

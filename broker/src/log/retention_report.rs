@@ -29,7 +29,7 @@ struct Deleted {
 impl RetentionReport {
     /// Applies retention to a log.
     pub fn apply(&self, log: &mut Log, now_ms: i64) -> Result<(), LogError> {
-        for limit in log.limits() {
+        for limit in log.retention_limits() {
             let size = log.size();
             let segments = log.delete_beyond(limit, now_ms)?;
             let name = log.name().rsplit_once('-').filter(|_| segments > 0);
@@ -78,7 +78,7 @@ fn retention_ms(ms: i64) -> String {
 impl Log {
     /// Explains why the oldest segment is not deleted.
     pub fn explain_kept(&mut self, now_ms: i64) -> Result<String, LogError> {
-        let kept = self.why_kept(now_ms)?;
+        let kept = self.retention_reason(now_ms)?;
         let (name, config) = (&self.name, &self.config);
         let by_size = match config.retention_bytes {
             ..0 => "retention.bytes sets no limit".to_owned(),

@@ -23,7 +23,7 @@ impl Log {
         self.room.broker = Some(broker);
     }
 
-    pub fn lacks_room(&self) -> bool {
+    pub fn is_disk_full(&self) -> bool {
         self.room.is_lacking
     }
 
@@ -39,18 +39,18 @@ impl Log {
         }
     }
 
-    /// Passes the result of an append on, as [`Self::guard`] does. Without room, what was not written is cut off.
-    pub(super) fn guard_append<T>(
+    /// Passes the result of an append on, as [`Self::poison_on_error`] does. Without room, what was not written is cut off.
+    pub(super) fn check_append_result<T>(
         &mut self,
         result: io::Result<T>,
         now_ms: i64,
     ) -> Result<T, LogError> {
         let broker = match (&result, self.room.broker) {
             (Err(error), Some(broker)) if file::is_full(error) => broker,
-            _ => return self.guard(result),
+            _ => return self.poison_on_error(result),
         };
         self.room.is_lacking = true;
-        self.active().drop_unwritten();
+        self.active_segment().drop_unwritten();
         // a segment may have been rolled without its flush
         self.flush_asked = self.flush_asked.min(self.recovery_point);
         self.truncate_to(self.room.written_end, now_ms)?;
@@ -58,7 +58,7 @@ impl Log {
     }
 
     /// The error of a flush that could not write the file of leader epochs. Its data is still to be flushed.
-    pub(super) fn flush_lacked_room(&mut self, result: &io::Result<()>) -> Option<LogError> {
+    pub(super) fn disk_full_flush_error(&mut self, result: &io::Result<()>) -> Option<LogError> {
         let broker = self.room.broker?;
         if !result.as_ref().is_err_and(file::is_full) {
             return None;

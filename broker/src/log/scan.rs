@@ -45,7 +45,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads `bytes` at a time, for a caller that needs all bytes.
-    pub(super) fn in_pieces_of(mut self, bytes: usize) -> Self {
+    pub(super) fn with_read_size(mut self, bytes: usize) -> Self {
         self.piece = Some(bytes);
         self
     }
@@ -59,7 +59,7 @@ impl<'a> Scanner<'a> {
         self.position
     }
 
-    fn fill(&mut self, need: usize, read: usize) -> io::Result<&[u8]> {
+    fn fill_buffer(&mut self, need: usize, read: usize) -> io::Result<&[u8]> {
         let from = self.position.wrapping_sub(self.chunk_at);
         if self.position < self.chunk_at || from + need as u64 > self.chunk.len() as u64 {
             let want = (self.end - self.position).min(need.max(read) as u64) as usize;
@@ -79,7 +79,7 @@ impl<'a> Scanner<'a> {
             return Ok(None);
         }
         let need = (self.end - self.position).min(V2_OVERHEAD as u64) as usize;
-        let bytes = self.fill(need, self.piece.unwrap_or(CHUNK))?;
+        let bytes = self.fill_buffer(need, self.piece.unwrap_or(CHUNK))?;
         let Some(header) = BatchHeader::parse(bytes)? else {
             return Ok(None);
         };
@@ -104,7 +104,7 @@ impl<'a> Scanner<'a> {
                 Ok(None) | Err(ScanError::Records(_)) => {}
                 Err(ScanError::Io(e)) => return Err(e),
             }
-            if !self.seek_sound_after(at, base)? {
+            if !self.seek_valid_after(at, base)? {
                 return Ok(None);
             }
         }
@@ -112,7 +112,7 @@ impl<'a> Scanner<'a> {
 
     /// Seeks to the first valid batch after the damage at `position` whose offsets are at least `least`. Returns whether it
     /// found one.
-    pub(super) fn seek_sound_after(&mut self, position: u64, least: i64) -> io::Result<bool> {
+    pub(super) fn seek_valid_after(&mut self, position: u64, least: i64) -> io::Result<bool> {
         self.position = position;
         // Mostly the size is right, and other batches may lie in the records.
         let by_size = match self.next_header() {
@@ -122,7 +122,7 @@ impl<'a> Scanner<'a> {
             Err(ScanError::Io(e)) => return Err(e),
         };
         for at in by_size.into_iter().chain(position + 1..self.end) {
-            if self.is_sound(at, least)? {
+            if self.is_valid_batch(at, least)? {
                 self.position = at;
                 return Ok(true);
             }
@@ -130,12 +130,12 @@ impl<'a> Scanner<'a> {
         Ok(false)
     }
 
-    fn is_sound(&mut self, at: u64, least: i64) -> io::Result<bool> {
+    fn is_valid_batch(&mut self, at: u64, least: i64) -> io::Result<bool> {
         self.position = at;
         let offsets = least..=least.saturating_add(i64::from(i32::MAX));
         let need = (self.end - at).min(V2_OVERHEAD as u64) as usize;
         // This is asked of every byte of what may be a gigabyte of zeros, so the first bytes rule out most.
-        let may_begin = match *self.fill(need, CHUNK)? {
+        let may_begin = match *self.fill_buffer(need, CHUNK)? {
             [a, b, c, d, e, f, g, h, s, t, u, v, ..] => {
                 offsets.contains(&i64::from_be_bytes([a, b, c, d, e, f, g, h]))
                     && i32::from_be_bytes([s, t, u, v]) > 0
@@ -171,7 +171,7 @@ impl<'a> Scanner<'a> {
         };
         self.position = at;
         let size = header.size;
-        self.fill(size, self.piece.unwrap_or(16 * CHUNK))?;
+        self.fill_buffer(size, self.piece.unwrap_or(16 * CHUNK))?;
         self.position = at + size as u64;
         let start = (at - self.chunk_at) as usize;
         let bytes = self.chunk.get(start..start + size);

@@ -29,9 +29,9 @@ pub(super) const SWAP: &str = ".swap";
 /// The bytes of a batch.
 #[derive(Debug)]
 pub(super) enum Content<'a> {
-    /// A part of what a leader sent, written by [`Segment::write_out`] together with what follows it there.
+    /// A part of what a leader sent, written by [`Segment::write_buffered`] together with what follows it there.
     Piece(&'a Bytes, Range<usize>),
-    /// A new header for what a producer sent, written by [`Segment::write_out`].
+    /// A new header for what a producer sent, written by [`Segment::write_buffered`].
     Parts([u8; V2_OVERHEAD], Bytes),
 }
 
@@ -76,10 +76,10 @@ impl Segment {
         };
         Ok(Self {
             base_offset,
-            log: DataFile::at(path(".log"))?,
-            offsets: OffsetIndex::at(path(".index"), base_offset)?,
-            times: TimeIndex::at(path(".timeindex"), base_offset)?,
-            txns: TxnIndex::at(path(".txnindex"))?,
+            log: DataFile::at_path(path(".log"))?,
+            offsets: OffsetIndex::at_path(path(".index"), base_offset)?,
+            times: TimeIndex::at_path(path(".timeindex"), base_offset)?,
+            txns: TxnIndex::at_path(path(".txnindex"))?,
             rolling_timestamp: None,
             created_ms: now_ms,
             max_timestamp: None,
@@ -89,7 +89,7 @@ impl Segment {
     }
 
     /// Creates an empty segment next to the segments that it will replace.
-    pub(super) fn cleaned(dir: &Path, base_offset: i64, now_ms: i64) -> io::Result<Self> {
+    pub(super) fn create_cleaned(dir: &Path, base_offset: i64, now_ms: i64) -> io::Result<Self> {
         let open = || Self::open_as(dir, base_offset, CLEANED, now_ms);
         // what was interrupted
         open()?.remove()?;
@@ -99,7 +99,10 @@ impl Segment {
     /// Opens a segment read-only. Its owner may remove it at any time.
     pub(super) fn to_read(dir: &Path, base_offset: i64) -> io::Result<Self> {
         let mut segment = Self::open(dir, base_offset, 0)?;
-        segment.files().into_iter().for_each(DataFile::only_read);
+        segment
+            .files()
+            .into_iter()
+            .for_each(DataFile::set_read_only);
         Ok(segment)
     }
 
@@ -111,14 +114,14 @@ impl Segment {
 
     /// Makes the files exist, as Java's do from the start. A new segment's data stays open for appends; what a start finds
     /// is opened by the first one.
-    pub(super) fn activate(&mut self) -> io::Result<()> {
+    pub(super) fn create_files(&mut self) -> io::Result<()> {
         if !self.log.exists() {
             self.log.handle()?;
         }
         for index in [self.offsets.file(), self.times.file()] {
             if !index.exists() {
                 index.handle()?;
-                index.release();
+                index.close_handle();
             }
         }
         Ok(())
@@ -129,7 +132,7 @@ impl Segment {
     }
 
     /// Whether everything from here on is of the last appends.
-    pub(super) fn wrote_lately(&self, position: u64) -> bool {
+    pub(super) fn is_in_recent_appends(&self, position: u64) -> bool {
         self.recent
             .front()
             .is_some_and(|first| first.position <= position)
@@ -144,23 +147,23 @@ impl Segment {
     }
 
     /// Whether the indexes are there and can be right; if not, the segment is to be recovered.
-    pub(super) fn indexes_sane(&mut self) -> io::Result<bool> {
+    pub(super) fn are_indexes_sane(&mut self) -> io::Result<bool> {
         let size = self.log.len();
         let sane = self.offsets.is_sane(size)?
             && self.times.is_sane()?
             && self.txns.is_sane(self.base_offset)?;
-        let sane = sane && self.times_match_data()?;
+        let sane = sane && self.is_time_index_valid()?;
         if sane {
             // retention asks for it, and is not to read then
             self.newest_timestamp(Disk::Wait)?;
         }
-        self.release();
+        self.close_handles();
         Ok(sane)
     }
 
     /// A wrong time index would let retention delete data early (KAFKA-10207), so its last entry is compared with the
     /// batch that it names.
-    fn times_match_data(&mut self) -> io::Result<bool> {
+    fn is_time_index_valid(&mut self) -> io::Result<bool> {
         let Some((timestamp, offset)) = self.times.last(Disk::Wait)? else {
             return Ok(true);
         };
@@ -214,7 +217,7 @@ impl Segment {
     }
 
     /// Age of this segment when a batch with this timestamp arrives.
-    pub(super) fn time_waited(&mut self, now_ms: i64, timestamp: i64) -> io::Result<i64> {
+    pub(super) fn age_for_roll(&mut self, now_ms: i64, timestamp: i64) -> io::Result<i64> {
         if self.rolling_timestamp.is_none() && self.log.len() > 0 {
             let first = Scanner::new(&mut self.log, 0, Disk::Wait)
                 .next_header_past_damage(self.base_offset)?;
@@ -226,7 +229,7 @@ impl Segment {
         })
     }
 
-    pub(super) fn index_full(&self, max_index_bytes: u64) -> bool {
+    pub(super) fn is_index_full(&self, max_index_bytes: u64) -> bool {
         self.offsets.is_full(max_index_bytes) || self.times.is_full(max_index_bytes)
     }
 
@@ -245,7 +248,7 @@ impl Segment {
         if position == 0 {
             self.rolling_timestamp = Some(header.max_timestamp);
         }
-        self.index(header, position, interval)?;
+        self.index_batch(header, position, interval)?;
         if self.recent.len() == MAX_RECENT_POSITIONS {
             self.recent.pop_front();
         }
@@ -264,15 +267,20 @@ impl Segment {
     }
 
     /// Writes the batches that were appended.
-    pub(super) fn write_out(&mut self) -> io::Result<()> {
-        self.log.write_out()
+    pub(super) fn write_buffered(&mut self) -> io::Result<()> {
+        self.log.write_buffered()
     }
 
     pub(super) fn take_write_back(&mut self) -> Option<WriteBack> {
         self.log.take_write_back()
     }
 
-    fn index(&mut self, header: &BatchHeader, position: u64, interval: u64) -> io::Result<()> {
+    fn index_batch(
+        &mut self,
+        header: &BatchHeader,
+        position: u64,
+        interval: u64,
+    ) -> io::Result<()> {
         let newest = self.newest_timestamp(Disk::Wait)?;
         // what compaction has emptied has no record of that time
         if header.max_timestamp > newest.0 && header.count > 0 {
@@ -299,7 +307,7 @@ impl Segment {
         disk: Disk,
         out: &mut Vec<AbortedTxn>,
     ) -> io::Result<bool> {
-        self.txns.collect(from, to, disk, out)
+        self.txns.collect_aborted(from, to, disk, out)
     }
 
     /// The first batch whose last offset is at or above `offset`.
@@ -409,17 +417,17 @@ impl Segment {
         position: u64,
         interval: u64,
     ) -> io::Result<()> {
-        self.index(header, position, interval)
+        self.index_batch(header, position, interval)
     }
 
     /// Every batch is in the indexes.
     pub(super) fn finish_reindex(&mut self) -> io::Result<()> {
-        self.settle_reindex()?;
+        self.finish_active_reindex()?;
         self.close_indexes()
     }
 
     /// Finishes the new index of the active segment, whose last entries are in memory.
-    pub(super) fn settle_reindex(&mut self) -> io::Result<()> {
+    pub(super) fn finish_active_reindex(&mut self) -> io::Result<()> {
         self.bytes_since_index = 0;
         match self.max_timestamp {
             Some((timestamp, offset)) => self.times.maybe_append(timestamp, offset),
@@ -428,12 +436,12 @@ impl Segment {
     }
 
     /// Cuts off what lies at `position` and after it, of which no index has an entry.
-    pub(super) fn cut_off(&mut self, position: u64) -> io::Result<()> {
+    pub(super) fn truncate_data(&mut self, position: u64) -> io::Result<()> {
         self.log.truncate(position)
     }
 
     /// Copies the bytes from `position` on into a file in the same folder, under a name that no log loads.
-    pub(super) fn keep_end(&mut self, position: u64) -> io::Result<PathBuf> {
+    pub(super) fn save_tail_copy(&mut self, position: u64) -> io::Result<PathBuf> {
         let to = self.kept_path(position);
         self.log.copy_end(position, &to)?;
         Ok(to)
@@ -444,7 +452,7 @@ impl Segment {
         self.log.path().with_file_name(name)
     }
 
-    /// Removes the indexes, and gives the data the name that `keep_end` gives to a copy.
+    /// Removes the indexes, and gives the data the name that `save_tail_copy` gives to a copy.
     pub(super) fn set_aside(self) -> io::Result<PathBuf> {
         let to = self.kept_path(0);
         file::rename_if_exists(self.log.path(), &to)?;
@@ -500,15 +508,15 @@ impl Segment {
     }
 
     /// Ends the appends, and writes the last time index entry, as Java does on roll and close.
-    pub(super) fn deactivate(&mut self) -> io::Result<()> {
+    pub(super) fn seal(&mut self) -> io::Result<()> {
         self.newest_timestamp(Disk::Wait)?;
         self.recent = VecDeque::new();
         self.close_indexes()
     }
 
     /// Closes the files until they are used again.
-    pub(super) fn release(&mut self) {
-        self.files().into_iter().for_each(DataFile::release);
+    pub(super) fn close_handles(&mut self) {
+        self.files().into_iter().for_each(DataFile::close_handle);
     }
 
     /// The files to fsync so that everything appended so far is durable.
@@ -522,7 +530,7 @@ impl Segment {
             .chain(aborted)
         {
             files.push(index.handle()?);
-            index.release();
+            index.close_handle();
         }
         Ok(files)
     }
@@ -560,15 +568,15 @@ impl Segment {
         Ok(())
     }
 
-    pub(super) fn moved_to(&mut self, dir: &Path) {
+    pub(super) fn set_dir(&mut self, dir: &Path) {
         for data in self.files() {
-            data.moved_to(dir);
+            data.set_dir(dir);
         }
     }
 }
 
 /// Reports unreadable batches as damage of the medium, for callers that only read.
-pub(super) fn io_of(e: ScanError) -> io::Error {
+pub(super) fn to_io_error(e: ScanError) -> io::Error {
     match e {
         ScanError::Io(e) => e,
         ScanError::Records(e) => io::Error::new(io::ErrorKind::InvalidData, e.to_string()),

@@ -15,7 +15,7 @@ pub(super) struct Alone {
 
 impl Log {
     /// Notes that no other replica is in sync from this leader epoch on.
-    pub fn stand_alone(&mut self, epoch: i32) -> Result<(), LogError> {
+    pub fn mark_sole_isr(&mut self, epoch: i32) -> Result<(), LogError> {
         self.alone = Alone {
             epoch: self.sole_isr_epoch(),
             next: Some((epoch, self.log_end)),

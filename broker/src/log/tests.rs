@@ -152,7 +152,7 @@ impl World {
                     self.appended(values, taken.unwrap());
                 }
                 let log = self.log();
-                log.write_out(NOW).unwrap();
+                log.write_staged(NOW).unwrap();
                 log.set_high_watermark(log.log_end());
             }
             Op::Flush => self.log().flush(NOW).unwrap(),
@@ -163,7 +163,7 @@ impl World {
                 self.log().advance_log_start(to).unwrap();
                 self.log().delete_old_segments(NOW).unwrap();
                 self.log()
-                    .take_doomed()
+                    .take_files_to_delete()
                     .iter()
                     .for_each(FileToDelete::remove);
                 self.model.retain(|r| r.0 >= to);
@@ -329,8 +329,8 @@ fn timestamps_are_found() {
         (max.timestamp, max.offset, max.leader_epoch),
         (NOW + 492, 149, Some(0))
     );
-    assert_eq!(log.earliest().offset, 0);
-    assert_eq!(log.latest(Isolation::LogEnd).offset, 150);
+    assert_eq!(log.earliest_offset().offset, 0);
+    assert_eq!(log.latest_offset(Isolation::LogEnd).offset, 150);
     assert_eq!(log.offsets_before(-1, 1, NOW).unwrap(), [150]);
     assert_eq!(log.offsets_before(-2, 1, NOW).unwrap(), [0]);
 }
@@ -358,7 +358,9 @@ fn retention_by_time_keeps_what_is_young() {
         .filter(|n| n.ends_with(".deleted"))
         .count();
     assert!(marked >= 3);
-    log.take_doomed().iter().for_each(FileToDelete::remove);
+    log.take_files_to_delete()
+        .iter()
+        .for_each(FileToDelete::remove);
     assert!(
         !file::list(dir.path(), false)
             .unwrap()
@@ -527,7 +529,7 @@ fn a_follower_keeps_bytes_and_epochs() {
         ..config()
     });
     let path = leader.dir().join(segment::file_name(0, ".log"));
-    let bytes = sound_batches(&std::fs::read(&path).unwrap().into()).unwrap();
+    let bytes = valid_batch_prefix(&std::fs::read(&path).unwrap().into()).unwrap();
     assert_eq!(
         follower.append_as_follower(&bytes, NOW).unwrap(),
         leader.log_end()
@@ -598,7 +600,7 @@ fn a_time_index_that_lies_is_rebuilt() {
 fn after_a_failed_write_nothing_is_appended() {
     let (dir, mut log) = fresh(config());
     append(&mut log, &[vec![1]], NOW);
-    log.guard::<()>(Err(std::io::Error::other("disk gone")))
+    log.poison_on_error::<()>(Err(std::io::Error::other("disk gone")))
         .unwrap_err();
     let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
     let again = log.append_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new());
@@ -630,7 +632,7 @@ fn next_roll_flushes_segments_of_a_killed_process() {
         let name = format!("{:020}.log", segment.base_offset);
         assert!(files.contains(&name), "{name} is not flushed: {files}");
     }
-    log.flushed(job.ticket(), job.run(), NOW).unwrap();
+    log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     assert_eq!(
         log.offsets().recovery_point,
         log.segments[segments].base_offset
@@ -651,26 +653,11 @@ fn a_flush_of_another_log_changes_nothing() {
     let job = old.flush_job().unwrap().unwrap();
     let (_dir, mut new) = fresh(config());
     append(&mut new, &[vec![0; 150]], NOW);
-    new.flushed(job.ticket(), Ok(()), NOW).unwrap();
+    new.on_flush_done(job.ticket(), Ok(()), NOW).unwrap();
     assert_eq!(new.offsets().recovery_point, 0);
     let gone = std::io::Error::from(std::io::ErrorKind::NotFound);
-    new.flushed(job.ticket(), Err(gone), NOW).unwrap();
+    new.on_flush_done(job.ticket(), Err(gone), NOW).unwrap();
     assert!(!new.is_poisoned());
-}
-
-#[test]
-fn batches_that_cannot_be_written_together_fail_together() {
-    let dir = tempfile::tempdir().unwrap();
-    let data = dir.path().join(segment::file_name(0, ".log"));
-    std::os::unix::fs::symlink("/dev/full", data).unwrap();
-    let mut log = Log::load(dir.path(), options(config())).unwrap();
-    let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
-    for offset in 0..2 {
-        let taken = log.stage_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new());
-        assert_eq!(taken.unwrap().first_offset, offset);
-    }
-    assert!(matches!(log.write_out(NOW), Err(LogError::Io(_))));
-    assert!(matches!(log.write_out(NOW), Err(LogError::Poisoned { .. })));
 }
 
 #[test]

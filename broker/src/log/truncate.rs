@@ -4,7 +4,7 @@
 use super::error::LogError;
 use super::file;
 use super::partition_log::Log;
-use super::segment::{Segment, io_of};
+use super::segment::{Segment, to_io_error};
 
 impl Log {
     /// Removes everything from `offset` on; true if that changed the log.
@@ -30,16 +30,19 @@ impl Log {
         for segment in doomed {
             let base = segment.base_offset;
             let done = self
-                .doom(segment)
+                .schedule_deletion(segment)
                 .and_then(|()| self.producers.remove_snapshots(|o| o == base));
-            self.guard(done)?;
+            self.poison_on_error(done)?;
         }
-        let cut = self.active().truncate_to(offset, now_ms).map_err(io_of);
+        let cut = self
+            .active_segment()
+            .truncate_to(offset, now_ms)
+            .map_err(to_io_error);
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
-        let offset = self.guard(cut)?;
-        let active = self.active().activate();
-        self.guard(active)?;
+        let offset = self.poison_on_error(cut)?;
+        let active = self.active_segment().create_files();
+        self.poison_on_error(active)?;
         self.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
@@ -50,7 +53,7 @@ impl Log {
         let done = self.epoch_file.write(&self.epochs);
         // what lacked room has come to no file
         let is_needless = self.room.is_lacking && done.as_ref().is_err_and(file::is_full);
-        self.guard(if is_needless { Ok(()) } else { done })?;
+        self.poison_on_error(if is_needless { Ok(()) } else { done })?;
         self.room.written_end = offset;
         self.rebuild_producers(self.log_start, offset, false, now_ms)?;
         // transactions that ended below it are over, and are known again by their records only
@@ -71,11 +74,11 @@ impl Log {
         // An old segment may have the new one's name, so that one goes first.
         let mut result = Ok(());
         for segment in old {
-            result = result.and_then(|()| self.doom(segment));
+            result = result.and_then(|()| self.schedule_deletion(segment));
         }
         let opened = result
             .and_then(|()| Segment::open(&self.dir, offset, now_ms))
-            .and_then(|mut segment| segment.activate().map(|()| segment));
+            .and_then(|mut segment| segment.create_files().map(|()| segment));
         let segment = match opened {
             Ok(segment) => segment,
             Err(e) => {
@@ -99,6 +102,6 @@ impl Log {
             .epoch_file
             .write(&self.epochs)
             .and_then(|()| self.producers.truncate_fully(offset));
-        self.guard(done)
+        self.poison_on_error(done)
     }
 }

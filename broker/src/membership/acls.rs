@@ -10,7 +10,7 @@ use crate::security::{
     EXTENDED_CHANGES, LITERAL_CHANGES, Operation, Principal, Resource, ResourceType, decode_change,
 };
 use crate::service::{AccessControl, Broker};
-use crate::start_error::{StartError, failed};
+use crate::start_error::{StartError, to_start_error};
 use crate::zk::access;
 use crate::zk::acls::AclError;
 
@@ -19,7 +19,7 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
     let Some(control) = &broker.access else {
         return Ok(());
     };
-    let unreadable = control.load(client).await.map_err(failed)?;
+    let unreadable = control.load(client).await.map_err(to_start_error)?;
     if let Some(path) = unreadable.first() {
         let why = AclError::Unreadable(path.clone());
         return Err(StartError(format!("ZooKeeper: {why}")));
@@ -56,12 +56,15 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
 pub(crate) struct AclChanges([(&'static str, Option<String>); 2]);
 
 impl AclChanges {
-    pub(crate) fn is_about(path: &str) -> bool {
+    pub(crate) fn is_change_path(path: &str) -> bool {
         [LITERAL_CHANGES, EXTENDED_CHANGES].contains(&path)
     }
 
     /// Begins to follow them in a new session, and reads all ACLs: notifications may have come and gone before it.
-    pub(crate) async fn follow(client: &ZkClient, control: &AccessControl) -> Result<Self, Error> {
+    pub(crate) async fn load_and_watch(
+        client: &ZkClient,
+        control: &AccessControl,
+    ) -> Result<Self, Error> {
         let mut this = Self([(LITERAL_CHANGES, None), (EXTENDED_CHANGES, None)]);
         for (folder, last) in &mut this.0 {
             *last = access::children(client, folder, true)
@@ -69,7 +72,7 @@ impl AclChanges {
                 .into_iter()
                 .max();
         }
-        complain(control.load(client).await?);
+        log_unreadable(control.load(client).await?);
         Ok(this)
     }
 
@@ -104,14 +107,14 @@ impl AclChanges {
             }
         }
         if !changed.is_empty() {
-            complain(control.reload(client, changed).await?);
+            log_unreadable(control.reload(client, changed).await?);
         }
         *last = names.last().cloned();
         purge(client, folder, &names).await
     }
 }
 
-fn complain(unreadable: Vec<String>) {
+fn log_unreadable(unreadable: Vec<String>) {
     for path in unreadable {
         error!(
             "{path} has no ACLs that can be read, and those from before stay in force: correct its content, or delete it"

@@ -222,7 +222,10 @@ fn resize_shards(broker: &Arc<Broker>) {
         let wanted = usize::try_from(broker.config().num_io_threads).unwrap_or(1);
         match shards.resize(wanted).await {
             Ok(count) if count != before => {
-                broker.metrics.handlers.watch(shards.threads().runtimes());
+                broker
+                    .metrics
+                    .handlers
+                    .set_runtimes(shards.threads().runtime_metrics());
                 info!("Log threads are {count} now");
             }
             Ok(_) => {}
@@ -236,11 +239,16 @@ fn resize_shards(broker: &Arc<Broker>) {
 fn update_logs(broker: &Arc<Broker>, topic: Option<&str>) {
     let of_topic =
         |partition: &TopicPartition| topic.is_none_or(|topic| *topic == *partition.topic);
-    for partition in broker.replicas.hosted().into_iter().filter(of_topic) {
+    for partition in broker
+        .replicas
+        .hosted_partitions()
+        .into_iter()
+        .filter(of_topic)
+    {
         let broker = broker.clone();
         tokio::spawn(async move {
             let (latest, topic) = (broker.clone(), partition.topic.clone());
-            let set = broker.replicas.shards().with(partition, move |hosted| {
+            let set = broker.replicas.shards().run_on(partition, move |hosted| {
                 hosted.log.set_config(latest.log_config(&topic));
                 Ok(())
             });

@@ -25,8 +25,11 @@ pub struct DeadController {
 }
 
 /// Resolves when the process of the controller of this moment has died, which may be never.
-pub(crate) async fn death(client: ZkClient, broker: Arc<Broker>) -> DeadController {
-    let (controller, info) = match look_up(&client).await {
+pub(crate) async fn wait_for_controller_death(
+    client: ZkClient,
+    broker: Arc<Broker>,
+) -> DeadController {
+    let (controller, info) = match look_up_controller(&client).await {
         Ok(Some(found)) => found,
         Ok(None) => return std::future::pending().await,
         Err(e) => {
@@ -36,7 +39,7 @@ pub(crate) async fn death(client: ZkClient, broker: Arc<Broker>) -> DeadControll
     };
     let config = Arc::clone(&broker.config());
     let listener = &config.inter_broker_listener;
-    let Some(dialer) = Dialer::new(&info, listener, Timeouts::of(&config)) else {
+    let Some(dialer) = Dialer::new(&info, listener, Timeouts::from_config(&config)) else {
         return std::future::pending().await;
     };
     let mut dialer = dialer.with_security(config.peer_security.clone());
@@ -45,15 +48,21 @@ pub(crate) async fn death(client: ZkClient, broker: Arc<Broker>) -> DeadControll
         match dialer.connect(&client_id).await {
             Ok(connection) => {
                 connection.wait_until_closed().await;
-                dialer.lost(&connection);
+                dialer.on_connection_lost(&connection);
             }
             Err((_, Sign::Silent)) => {
-                if others(&broker).miss(controller.id).await {
+                if other_brokers(&broker)
+                    .is_unreachable_for_most(controller.id)
+                    .await
+                {
                     return controller;
                 }
             }
             Err((_, Sign::Dead)) => {
-                if others(&broker).answer_beside(controller.id).await {
+                if other_brokers(&broker)
+                    .is_any_other_reachable(controller.id)
+                    .await
+                {
                     return controller;
                 }
                 warn!(
@@ -68,11 +77,11 @@ pub(crate) async fn death(client: ZkClient, broker: Arc<Broker>) -> DeadControll
 }
 
 /// All brokers but this one.
-fn others(broker: &Broker) -> Neighbours {
+fn other_brokers(broker: &Broker) -> Neighbours {
     let (image, config) = (broker.metadata.load_full(), broker.config());
     let neighbours = Neighbours::new(config.peer_security.clone());
     for node in image.nodes.values().filter(|node| node.id != broker.id) {
-        let point = node.on(&config.inter_broker_listener);
+        let point = node.end_point(&config.inter_broker_listener);
         if let Some((point, port)) = point.and_then(|p| Some((p, u16::try_from(p.port).ok()?))) {
             neighbours.add(node.id, &point.host, port);
         }
@@ -81,7 +90,9 @@ fn others(broker: &Broker) -> Neighbours {
 }
 
 /// The controller, and where it listens. Returns `None` if no broker is controller, or if the controller is leaving.
-pub async fn look_up(client: &ZkClient) -> Result<Option<(DeadController, BrokerInfo)>, Error> {
+pub async fn look_up_controller(
+    client: &ZkClient,
+) -> Result<Option<(DeadController, BrokerInfo)>, Error> {
     let Some((data, controller)) = access::get(client, paths::CONTROLLER, false).await? else {
         return Ok(None);
     };

@@ -28,27 +28,30 @@ const USUAL_SESSION_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Gives the places of broker `former` to broker `new`, whose log directories have its data; refuses while either is
 /// registered by another broker.
-pub(crate) async fn take_over(
+pub(crate) async fn take_over_replicas(
     client: &ZkClient,
     former: i32,
     new: i32,
     log_dirs: &mut LogDirs,
     own: &BrokerInfo,
 ) -> Result<(), String> {
-    if !log_dirs.are_complete() {
+    if !log_dirs.are_all_online() {
         return Err(
             "a log directory cannot be used, and may have partitions of that broker: repair the disk first".into(),
         );
     }
     if log_dirs.is_outdated_copy_of(former) {
-        return Err(outdated(former));
+        return Err(outdated_copy_message(former));
     }
     for id in [former, new] {
         match wait_for_its_end(client, id, own).await? {
             None => {}
             Some(at) if id == former => {
                 log_dirs.mark_outdated(former).map_err(|e| e.to_string())?;
-                return Err(format!("broker {former} lives{at}: {}", outdated(former)));
+                return Err(format!(
+                    "broker {former} lives{at}: {}",
+                    outdated_copy_message(former)
+                ));
             }
             Some(at) => {
                 return Err(format!(
@@ -78,7 +81,7 @@ pub(crate) async fn take_over(
     Ok(())
 }
 
-fn outdated(former: i32) -> String {
+fn outdated_copy_message(former: i32) -> String {
     format!(
         "log.dirs are a copy of what broker {former} had, and lack what it has written since. To go on with its data, stop \
          broker {former} for good and copy its log.dirs again; for a new broker, name folders of its own in log.dirs and \
@@ -87,13 +90,13 @@ fn outdated(former: i32) -> String {
 }
 
 /// Why a start is refused whose log directories have another broker's id.
-pub(crate) async fn explain(
+pub(crate) async fn explain_id_mismatch(
     client: &ZkClient,
     error: shard::StartError,
     own: &BrokerInfo,
 ) -> String {
     if let shard::StartError::OtherBroker { configured, stored } = error {
-        let found = registered(client, stored, own).await.ok().flatten();
+        let found = read_registration(client, stored, own).await.ok().flatten();
         if let Some(at) = found.filter(|at| at.lives) {
             return format!(
                 "Configured broker.id {configured} doesn't match stored broker.id {stored} in meta.properties, and \
@@ -116,7 +119,7 @@ struct Registered {
 }
 
 /// `None` where broker `id` is not registered.
-async fn registered(
+async fn read_registration(
     client: &ZkClient,
     id: i32,
     own: &BrokerInfo,
@@ -129,12 +132,12 @@ async fn registered(
     let text = points
         .first()
         .map_or_else(String::new, |p| format!(" at {}:{}", p.host, p.port));
-    let lives = answers_elsewhere(&points, own).await;
+    let lives = is_running_elsewhere(&points, own).await;
     Ok(Some(Registered { text, lives }))
 }
 
 /// Whether another process than this one answers at one of these addresses.
-pub(super) async fn answers_elsewhere(points: &[EndPoint], own: &BrokerInfo) -> bool {
+pub(super) async fn is_running_elsewhere(points: &[EndPoint], own: &BrokerInfo) -> bool {
     let is_own = |point: &EndPoint| {
         let mut own = own.end_points.iter();
         own.any(|own| (&own.host, own.port) == (&point.host, point.port))
@@ -160,7 +163,7 @@ async fn wait_for_its_end(
     const POLL_INTERVAL: Duration = Duration::from_millis(250);
     let mut waited = Duration::ZERO;
     loop {
-        let found = registered(client, id, own).await;
+        let found = read_registration(client, id, own).await;
         let Some(found) = found.map_err(|e| e.to_string())? else {
             return Ok(None);
         };
@@ -279,7 +282,7 @@ impl Heir {
 }
 
 /// Whether there was anything to replace.
-fn replace(ids: &mut Vec<i32>, former: i32, new: i32) -> bool {
+fn replace_id(ids: &mut Vec<i32>, former: i32, new: i32) -> bool {
     let Some(at) = ids.iter().position(|id| *id == former) else {
         return false;
     };
@@ -292,9 +295,9 @@ fn replace(ids: &mut Vec<i32>, former: i32, new: i32) -> bool {
 }
 
 fn replace_assigned(assignment: &mut Assignment, former: i32, new: i32) -> bool {
-    let had = replace(&mut assignment.replicas, former, new);
-    replace(&mut assignment.adding, former, new);
-    replace(&mut assignment.removing, former, new);
+    let had = replace_id(&mut assignment.replicas, former, new);
+    replace_id(&mut assignment.adding, former, new);
+    replace_id(&mut assignment.removing, former, new);
     had
 }
 
@@ -308,10 +311,10 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
         state.leader = -1;
     }
     if let Some(before) = &mut state.before {
-        replace(&mut before.isr, former, new);
+        replace_id(&mut before.isr, former, new);
     }
     if has_log {
-        return replace(&mut state.isr, former, new) || led;
+        return replace_id(&mut state.isr, former, new) || led;
     }
     let in_sync = state.isr.len();
     state.isr.retain(|id| *id != former);
@@ -338,7 +341,7 @@ mod tests {
         assert_eq!(assignment, wanted);
         assert!(!replace_assigned(&mut assignment, 0, 1), "once is enough");
         let mut both = vec![1, 0];
-        assert!(replace(&mut both, 0, 1));
+        assert!(replace_id(&mut both, 0, 1));
         assert_eq!(both, [1], "no broker has a replica twice");
         let mut state = LeaderAndIsr {
             leader: 0,

@@ -83,7 +83,7 @@ impl Lifecycle {
         )
     }
 
-    pub fn on(&mut self, seen: Seen, now_ms: u64) -> Next {
+    pub fn on_event(&mut self, seen: Seen, now_ms: u64) -> Next {
         match (self.phase, seen) {
             (_, Seen::Ended) | (Phase::ClosingOld, Seen::OldClosed) => {
                 self.phase = Phase::Connecting;
@@ -134,56 +134,59 @@ mod tests {
     fn a_restart_closes_its_own_session_first() {
         let (mut life, next) = Lifecycle::new(true, 1000);
         assert_eq!(next, Next::CloseOld);
-        assert_eq!(life.on(Seen::OldClosed, 0), Next::Connect);
-        assert_eq!(life.on(Seen::Connected, 5), Next::Register);
-        assert_eq!(life.on(Seen::Registered, 6), Next::Serve);
+        assert_eq!(life.on_event(Seen::OldClosed, 0), Next::Connect);
+        assert_eq!(life.on_event(Seen::Connected, 5), Next::Register);
+        assert_eq!(life.on_event(Seen::Registered, 6), Next::Serve);
         // expiry: everything again, but for the old session
-        assert_eq!(life.on(Seen::Ended, 7), Next::Connect);
-        assert_eq!(life.on(Seen::Connected, 8), Next::Register);
+        assert_eq!(life.on_event(Seen::Ended, 7), Next::Connect);
+        assert_eq!(life.on_event(Seen::Connected, 8), Next::Register);
     }
 
     #[test]
     fn a_taken_id_is_waited_for_and_then_refused() {
         let (mut life, next) = Lifecycle::new(false, 1000);
         assert_eq!(next, Next::Connect);
-        life.on(Seen::Connected, 100);
+        life.on_event(Seen::Connected, 100);
         let taken = |lives| Seen::Taken {
             by: "by h:9092".into(),
             lives,
         };
         assert!(matches!(
-            life.on(taken(false), 200),
+            life.on_event(taken(false), 200),
             Next::RegisterAfter { .. }
         ));
         let refused = |next| matches!(next, Next::Refuse(why) if why.contains("by h:9092"));
-        assert!(refused(life.on(taken(false), 1100)));
+        assert!(refused(life.on_event(taken(false), 1100)));
         let (mut life, _) = Lifecycle::new(false, 1000);
-        life.on(Seen::Connected, 100);
-        assert!(refused(life.on(taken(true), 100)));
+        life.on_event(Seen::Connected, 100);
+        assert!(refused(life.on_event(taken(true), 100)));
     }
 
     #[test]
     fn refused_zookeeper_write_is_retried_later() {
         let (mut life, _) = Lifecycle::new(false, 1000);
-        life.on(Seen::Connected, 0);
+        life.on_event(Seen::Connected, 0);
         for now in [0, 99_999] {
-            let next = life.on(Seen::Refused("no node".into()), now);
+            let next = life.on_event(Seen::Refused("no node".into()), now);
             assert!(matches!(next, Next::RegisterAfter { ms: 1000, .. }));
         }
-        assert_eq!(life.on(Seen::Registered, 100_000), Next::Serve);
+        assert_eq!(life.on_event(Seen::Registered, 100_000), Next::Serve);
     }
 
     #[test]
     fn broker_that_has_served_keeps_retrying_its_registration() {
         let (mut life, _) = Lifecycle::new(false, 1000);
-        life.on(Seen::Connected, 0);
-        life.on(Seen::Registered, 0);
-        life.on(Seen::Ended, 0);
-        life.on(Seen::Connected, 0);
+        life.on_event(Seen::Connected, 0);
+        life.on_event(Seen::Registered, 0);
+        life.on_event(Seen::Ended, 0);
+        life.on_event(Seen::Connected, 0);
         let taken = Seen::Taken {
             by: "by h:9092".into(),
             lives: true,
         };
-        assert!(matches!(life.on(taken, 99_999), Next::RegisterAfter { .. }));
+        assert!(matches!(
+            life.on_event(taken, 99_999),
+            Next::RegisterAfter { .. }
+        ));
     }
 }

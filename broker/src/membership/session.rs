@@ -48,7 +48,7 @@ pub(crate) enum SessionEvent {
 
 impl Inbox {
     /// Takes events from now on, so that they never hold replies back.
-    pub(crate) fn follow(
+    pub(crate) fn spawn(
         mut events: ZkEvents,
         metrics: Arc<Metrics>,
         reach: Arc<Reach>,
@@ -61,7 +61,7 @@ impl Inbox {
                     count(*state, &metrics);
                     sink.log_state(*state, &reach);
                 }
-                sink.take(event);
+                sink.push_event(event);
             }
             sink.lock().ended = true;
             sink.changed.notify_one();
@@ -103,7 +103,7 @@ impl Inbox {
         }
     }
 
-    fn take(&self, event: ZkEvent) {
+    fn push_event(&self, event: ZkEvent) {
         let mut state = self.lock();
         match event {
             ZkEvent::Watch(event) => {
@@ -122,7 +122,7 @@ impl Inbox {
     }
 
     /// The next event; the end comes before everything else.
-    pub(crate) async fn next(&self) -> SessionEvent {
+    pub(crate) async fn next_event(&self) -> SessionEvent {
         loop {
             {
                 let mut state = self.lock();
@@ -150,14 +150,14 @@ fn count(state: SessionState, metrics: &Metrics) {
     }
 }
 
-fn file_in(log_dir: &Path) -> PathBuf {
+fn session_file(log_dir: &Path) -> PathBuf {
     log_dir.join(FILE)
 }
 
 /// The session that a former run has left, if it left one. A copy of the file is ignored: its session may belong to a live
 /// broker.
 pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
-    let path = file_in(log_dir);
+    let path = session_file(log_dir);
     let text = fs::read_to_string(&path).ok()?;
     let mut parts = text.split_whitespace();
     let (id, password, inode) = (parts.next()?, parts.next()?, parts.next()?);
@@ -183,7 +183,10 @@ pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()>
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect();
-    let (file, new) = (file_in(log_dir), log_dir.join(".zookeeper-session.tmp"));
+    let (file, new) = (
+        session_file(log_dir),
+        log_dir.join(".zookeeper-session.tmp"),
+    );
     let mut out = fs::OpenOptions::new()
         .write(true)
         .create(true)
@@ -195,8 +198,8 @@ pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()>
 }
 
 /// The session was closed: there is nothing to find.
-pub(crate) fn forget(log_dir: &Path) {
-    let _ = fs::remove_file(file_in(log_dir));
+pub(crate) fn remove_session_file(log_dir: &Path) {
+    let _ = fs::remove_file(session_file(log_dir));
 }
 
 #[cfg(test)]
@@ -214,15 +217,15 @@ mod tests {
         };
         store(dir.path(), &session).unwrap();
         assert_eq!(load(dir.path()), Some(session));
-        let mode = fs::metadata(file_in(dir.path()))
+        let mode = fs::metadata(session_file(dir.path()))
             .unwrap()
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         let copy = tempfile::tempdir().unwrap();
-        fs::copy(file_in(dir.path()), file_in(copy.path())).unwrap();
+        fs::copy(session_file(dir.path()), session_file(copy.path())).unwrap();
         assert_eq!(load(copy.path()), None, "of a broker that may live");
-        forget(dir.path());
+        remove_session_file(dir.path());
         assert!(load(dir.path()).is_none());
     }
 }

@@ -21,7 +21,7 @@ use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
 use super::controller_watch::{self, DeadController};
 use super::election::{self, Elected};
-use super::former_id::answers_elsewhere;
+use super::former_id::is_running_elsewhere;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
 use super::session::{self, Inbox, SessionEvent};
@@ -34,7 +34,7 @@ use crate::controller::isr_withdrawal::{Reason, leave_all_isrs};
 use crate::controller::request::ControllerRequest;
 use crate::security::TOKEN_CHANGES;
 use crate::service::Broker;
-use crate::service::controller_channels::{Channels, rules};
+use crate::service::controller_channels::{Channels, controller_rules};
 use crate::shard::{BootNotes, IdNotes};
 use crate::zk::json::BrokerInfo;
 use crate::zk::{access, paths};
@@ -102,7 +102,7 @@ pub(crate) async fn close_old(
         // it has expired
         _ => {}
     }
-    session::forget(log_dir);
+    session::remove_session_file(log_dir);
     Ok(())
 }
 
@@ -125,7 +125,7 @@ impl Controllership {
     }
 
     /// Waits for the next work that comes with time, which may be for ever.
-    async fn due(&mut self) -> Due {
+    async fn wait_until_due(&mut self) -> Due {
         match self {
             Self::Here(_, Some(balances)) => {
                 balances.tick().await;
@@ -169,14 +169,14 @@ impl ClusterMembership {
     pub(crate) async fn run(mut self, events: ZkEvents) {
         let mut stop = self.stop.clone();
         tokio::select! {
-            () = self.work(events) => {}
+            () = self.run_sessions(events) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
         self.leave().await;
     }
 
     /// Session after session; ends when the broker's id is somebody else's.
-    async fn work(&mut self, events: ZkEvents) {
+    async fn run_sessions(&mut self, events: ZkEvents) {
         let start = Instant::now();
         // A server that has just started gives a session its whole time anew, and rounds it up.
         let timeouts = self.client_config.session_timeout * 3 / 2;
@@ -184,8 +184,8 @@ impl ClusterMembership {
         let (mut life, _) = Lifecycle::new(false, timeouts);
         let elapsed = || u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
         let metrics = self.broker.metrics.clone();
-        let mut inbox = Inbox::follow(events, metrics, self.client.reach());
-        let mut next = life.on(Seen::Connected, elapsed());
+        let mut inbox = Inbox::spawn(events, metrics, self.client.reach());
+        let mut next = life.on_event(Seen::Connected, elapsed());
         let mut logged = None;
         let mut away = None;
         loop {
@@ -235,7 +235,7 @@ impl ClusterMembership {
                     return;
                 }
             };
-            next = life.on(seen, elapsed());
+            next = life.on_event(seen, elapsed());
         }
     }
 
@@ -263,7 +263,7 @@ impl ClusterMembership {
                 Ok((client, events)) => {
                     let reach = client.reach();
                     self.client = client;
-                    return Inbox::follow(events, self.broker.metrics.clone(), reach);
+                    return Inbox::spawn(events, self.broker.metrics.clone(), reach);
                 }
                 Err(e) => warn!("{e}; retrying"),
             }
@@ -272,7 +272,7 @@ impl ClusterMembership {
 
     /// Takes this broker out of the ISRs if its logs may have lost records, before it can be elected. Gives what keeps
     /// it from that.
-    async fn account_for_logs(&mut self) -> Option<Seen> {
+    async fn leave_isrs_if_unclean(&mut self) -> Option<Seen> {
         let shards = self.broker.shards().clone();
         let unready = shards.recovery().partitions();
         let boot = self.boot.as_ref();
@@ -288,13 +288,15 @@ impl ClusterMembership {
                 Box::pin(async move {
                     // its end is not known before
                     shards.recovery().wait_for(&tp).await;
-                    let last = shards.with(tp, |hosted| Ok(hosted.last_active_epoch()));
+                    let last = shards.run_on(tp, |hosted| Ok(hosted.last_active_epoch()));
                     last.await.ok().and_then(Result::ok).unwrap_or(-1)
                 })
             };
             match leave_all_isrs(&self.client, self.broker.id, &reason, &last_epoch).await {
                 Ok(None) => {}
-                Ok(Some((data, session))) => return Some(self.taken(&data, session).await),
+                Ok(Some((data, session))) => {
+                    return Some(self.identify_id_owner(&data, session).await);
+                }
                 Err(e) if self.client.state().is_alive() => {
                     return Some(Seen::Refused(e.to_string()));
                 }
@@ -321,7 +323,7 @@ impl ClusterMembership {
     }
 
     async fn register(&mut self) -> Seen {
-        if let Some(obstacle) = self.account_for_logs().await {
+        if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }
         match self.try_register(&self.client).await {
@@ -349,7 +351,9 @@ impl ClusterMembership {
         };
         let epoch = match register(client, self.broker.id, &info).await? {
             Registration::Done(epoch) => epoch,
-            Registration::Taken(data, session) => return Ok(self.taken(&data, session).await),
+            Registration::Taken(data, session) => {
+                return Ok(self.identify_id_owner(&data, session).await);
+            }
             Registration::JustEnded => {
                 return Ok(Seen::Taken {
                     by: "by a session that has just ended".into(),
@@ -379,9 +383,9 @@ impl ClusterMembership {
 
     /// Finds the owner of this broker's id: a former run that was killed, or another broker, which
     /// answers.
-    async fn taken(&self, data: &[u8], session: i64) -> Seen {
+    async fn identify_id_owner(&self, data: &[u8], session: i64) -> Seen {
         let points = BrokerInfo::decode(data).map_or_else(|_| Vec::new(), |info| info.end_points);
-        let lives = answers_elsewhere(&points, &self.info).await;
+        let lives = is_running_elsewhere(&points, &self.info).await;
         let by = match points.first() {
             Some(point) => format!("by {}:{} (session 0x{session:x})", point.host, point.port),
             None => format!("by session 0x{session:x}"),
@@ -400,15 +404,15 @@ impl ClusterMembership {
         if let Err(e) = changes.handle(client, &self.broker).await {
             error!("changes of configuration cannot be followed: {e}");
         }
-        let mut acls = self.follow_acls(client).await;
+        let mut acls = self.load_and_watch_acls(client).await;
         let mut tokens = TokenChanges::default();
         tokens.handle(client, &self.broker).await;
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
             tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
-        let mut controllership = match self.elect(client, &events, None).await {
+        let mut controllership = match self.run_election(client, &events, None).await {
             Ok(controllership) => controllership,
-            Err(lost) => self.resigned(client, &lost),
+            Err(lost) => self.resign(client, &lost),
         };
         if !client.state().is_alive() {
             return;
@@ -416,16 +420,16 @@ impl ClusterMembership {
         // its own controller's first requests are on their way to this broker
         let mut reached = controllership
             .active()
-            .map(|rule| rule.transport().own_broker_reached());
+            .map(|rule| rule.transport().own_queue_drained());
         if reached.is_none() {
-            self.joined();
+            self.mark_joined();
         }
         loop {
             let done = tokio::select! {
-                event = inbox.next() => match event {
+                event = inbox.next_event() => match event {
                     SessionEvent::Ended => return,
-                    SessionEvent::Changed(path, _) if AclChanges::is_about(&path) => {
-                        self.acls_changed(client, &path, &mut acls).await;
+                    SessionEvent::Changed(path, _) if AclChanges::is_change_path(&path) => {
+                        self.on_acls_changed(client, &path, &mut acls).await;
                         Ok(())
                     }
                     SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
@@ -436,26 +440,26 @@ impl ClusterMembership {
                         if controllership.active().is_some() {
                             self.broker.metrics.controller.queued.record(waited);
                         }
-                        self.changed(client, &path, &mut changes, &mut controllership, &events).await
+                        self.on_watch_fired(client, &path, &mut changes, &mut controllership, &events).await
                     }
                 },
-                () = resolved(&mut reached), if reached.is_some() => {
+                () = wait_for_signal(&mut reached), if reached.is_some() => {
                     reached = None;
-                    self.joined();
+                    self.mark_joined();
                     Ok(())
                 }
                 Some(event) = queue.recv() => match controllership.active() {
-                    Some(rule) => rule.on(event).await,
+                    Some(rule) => rule.handle_event(event).await,
                     None => Ok(()),
                 },
                 Some(command) = self.commands.recv() => {
-                    self.command(command, controllership.active(), queue.len()).await
+                    self.handle_request(command, controllership.active(), queue.len()).await
                 }
                 _ = retry.tick(), if matches!(controllership, Controllership::Resigned) => {
-                    self.elect(client, &events, None).await.map(|elected| controllership = elected)
+                    self.run_election(client, &events, None).await.map(|elected| controllership = elected)
                 }
-                due = controllership.due() => match (due, controllership.active()) {
-                    (Due::Balance, Some(rule)) => rule.on(Event::BalanceLeaders).await,
+                due = controllership.wait_until_due() => match (due, controllership.active()) {
+                    (Due::Balance, Some(rule)) => rule.handle_event(Event::BalanceLeaders).await,
                     (Due::Balance, None) => Ok(()),
                     (Due::Election(dead), _) => {
                         warn!(
@@ -464,12 +468,12 @@ impl ClusterMembership {
                              from its machine",
                             dead.id
                         );
-                        self.elect(client, &events, Some(dead)).await.map(|elected| controllership = elected)
+                        self.run_election(client, &events, Some(dead)).await.map(|elected| controllership = elected)
                     }
                 },
             };
             if let Err(lost) = done {
-                controllership = self.resigned(client, &lost);
+                controllership = self.resign(client, &lost);
                 retry.reset();
                 if !client.state().is_alive() {
                     return;
@@ -479,19 +483,19 @@ impl ClusterMembership {
     }
 
     /// Reads all ACLs, and sets the watches for changes. `None`: there is no authorizer, or ZooKeeper has refused it.
-    async fn follow_acls(&self, client: &ZkClient) -> Option<AclChanges> {
+    async fn load_and_watch_acls(&self, client: &ZkClient) -> Option<AclChanges> {
         let control = self.broker.access.as_ref()?;
-        let followed = AclChanges::follow(client, control).await;
+        let followed = AclChanges::load_and_watch(client, control).await;
         let complain = |e| error!("ACLs cannot be read, and those from before stay in force: {e}");
         followed.map_err(complain).ok()
     }
 
-    async fn acls_changed(&self, client: &ZkClient, path: &str, acls: &mut Option<AclChanges>) {
+    async fn on_acls_changed(&self, client: &ZkClient, path: &str, acls: &mut Option<AclChanges>) {
         let Some(control) = &self.broker.access else {
             return;
         };
         let Some(changes) = acls else {
-            *acls = self.follow_acls(client).await;
+            *acls = self.load_and_watch_acls(client).await;
             return;
         };
         if let Err(e) = changes.handle(client, control, path).await {
@@ -500,14 +504,14 @@ impl ClusterMembership {
     }
 
     /// Marks this broker as a member of the cluster.
-    fn joined(&mut self) {
-        self.broker.joined();
+    fn mark_joined(&mut self) {
+        self.broker.mark_joined();
         if let Some(started) = self.started.take() {
             let _ = started.send(Ok(()));
         }
     }
 
-    fn resigned(&self, client: &ZkClient, lost: &Lost) -> Controllership {
+    fn resign(&self, client: &ZkClient, lost: &Lost) -> Controllership {
         let id = self.broker.id;
         match lost {
             Lost::Fenced => info!(target: CONTROLLER, "[Controller id={id}] resigned: {lost}"),
@@ -521,7 +525,7 @@ impl ClusterMembership {
         Controllership::Resigned
     }
 
-    async fn changed(
+    async fn on_watch_fired(
         &self,
         client: &ZkClient,
         path: &str,
@@ -533,7 +537,7 @@ impl ClusterMembership {
             paths::CONFIG_CHANGES => {
                 changes.handle(client, &self.broker).await?;
                 match controllership.active() {
-                    Some(rule) => rule.on(Event::TopicConfigs).await,
+                    Some(rule) => rule.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),
                 }
             }
@@ -545,17 +549,17 @@ impl ClusterMembership {
                     return Ok(());
                 }
                 *controllership = Controllership::Elsewhere(Box::pin(std::future::pending()));
-                *controllership = self.elect(client, events, None).await?;
+                *controllership = self.run_election(client, events, None).await?;
                 Ok(())
             }
             _ => match controllership.active() {
-                Some(rule) => rule.changed(path).await,
+                Some(rule) => rule.on_watch_fired(path).await,
                 None => Ok(()),
             },
         }
     }
 
-    async fn command(
+    async fn handle_request(
         &self,
         command: ControllerRequest,
         active: Option<&mut ActiveController<Channels>>,
@@ -564,7 +568,7 @@ impl ClusterMembership {
         if let ControllerRequest::Figures { answer } = command {
             let figures = active
                 .as_ref()
-                .map(|rule| rule.figures(events, rule.transport().waiting()));
+                .map(|rule| rule.metrics(events, rule.transport().queued_counts()));
             let _ = answer.send(figures.unwrap_or_default());
             return Ok(());
         }
@@ -596,19 +600,19 @@ impl ClusterMembership {
                 partitions,
                 kind,
                 answer,
-            } => drop(answer.send(Ok(rule.elect(&partitions, kind).await?))),
+            } => drop(answer.send(Ok(rule.elect_leaders(&partitions, kind).await?))),
             ControllerRequest::ProducerIds {
                 broker,
                 broker_epoch,
                 answer,
-            } => drop(answer.send(rule.producer_ids(broker, broker_epoch).await)),
+            } => drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await)),
             ControllerRequest::Figures { .. } => {}
         }
         Ok(())
     }
 
     /// Competes for /controller, and begins as controller where that succeeds. `dead`: takes it from this one.
-    async fn elect(
+    async fn run_election(
         &self,
         client: &ZkClient,
         events: &mpsc::Sender<Event>,
@@ -621,22 +625,23 @@ impl ClusterMembership {
             epoch_version,
         } = elected
         else {
-            let death = controller_watch::death(client.clone(), self.broker.clone());
+            let death =
+                controller_watch::wait_for_controller_death(client.clone(), self.broker.clone());
             return Ok(Controllership::Elsewhere(Box::pin(death)));
         };
         let former = self.broker.metadata.load().controller_id;
         election::record_election(client, (self.broker.id, epoch), former, dead).await;
         reload_topics(client, &self.broker).await?;
-        let active = ActiveController::begin(
+        let active = ActiveController::take_control(
             client.clone(),
-            (rules(&self.broker, epoch), epoch_version),
+            (controller_rules(&self.broker, epoch), epoch_version),
             self.broker.metrics.clone(),
             Channels::new(self.broker.clone(), events.clone()),
             dead.map(|dead| (dead.id, dead.broker_epoch)),
         );
         let active = Box::new(active.await?);
         let first = tokio::time::Instant::now() + FIRST_BALANCE;
-        let balances = balances_every(&self.broker.config());
+        let balances = balance_interval(&self.broker.config());
         let balances = balances.map(|period| tokio::time::interval_at(first, period));
         Ok(Controllership::Here(active, balances))
     }
@@ -650,14 +655,14 @@ impl ClusterMembership {
 }
 
 /// Waits for the channel's result, or until its sender is gone.
-async fn resolved(channel: &mut Option<oneshot::Receiver<()>>) {
+async fn wait_for_signal(channel: &mut Option<oneshot::Receiver<()>>) {
     if let Some(channel) = channel {
         let _ = channel.await;
     }
 }
 
 /// Interval at which leadership returns to preferred replicas; `None`: never.
-fn balances_every(config: &KafkaConfig) -> Option<Duration> {
+fn balance_interval(config: &KafkaConfig) -> Option<Duration> {
     let seconds = config.leader_imbalance_check_interval_seconds;
     let period = Duration::from_secs(u64::try_from(seconds).unwrap_or(300).max(1));
     config.auto_leader_rebalance_enable.then_some(period)
@@ -675,7 +680,7 @@ mod tests {
         let every = |line: &str| {
             let text = format!("zookeeper.connect=a:1\n{line}");
             let file = Properties::parse("f", text.as_bytes()).unwrap();
-            balances_every(&KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap())
+            balance_interval(&KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap())
         };
         assert_eq!(every(""), Some(Duration::from_secs(300)));
         assert_eq!(every("auto.leader.rebalance.enable=false"), None);

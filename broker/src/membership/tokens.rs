@@ -23,11 +23,11 @@ pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), 
         access::create_all(client, folder, None).await?;
     }
     store.load(client).await?;
-    tokio::spawn(clean(broker.clone()));
+    tokio::spawn(remove_expired_loop(broker.clone()));
     Ok(())
 }
 
-async fn clean(broker: Arc<Broker>) {
+async fn remove_expired_loop(broker: Arc<Broker>) {
     let Some(store) = &broker.tokens else {
         return;
     };

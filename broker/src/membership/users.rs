@@ -35,7 +35,7 @@ pub(super) fn set_user(users: &mut ScramUsers, entity: &str, config: &TopicOverr
 }
 
 /// A line where this broker's own user cannot log in at other brokers, with the command that changes that.
-pub(crate) fn unknown_own_user(broker: &Broker) -> Option<String> {
+pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
     let config = broker.config();
     let login = config.peer_security.login.as_ref()?;
     let (user, password) = login.user_and_password()?;

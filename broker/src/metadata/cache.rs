@@ -43,7 +43,7 @@ impl MetadataCache {
     /// Takes over the controller's metadata; returns the partitions whose topics are gone.
     pub fn update(&self, request: &UpdateMetadataRequest) -> Vec<(Str, i32)> {
         let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
-        let (next, deleted) = self.image.load().updated(request);
+        let (next, deleted) = self.image.load().with_update(request);
         self.image.store(Arc::new(next));
         self.changed.send_modify(|version| *version += 1);
         deleted

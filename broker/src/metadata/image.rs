@@ -31,7 +31,7 @@ pub struct Node {
 
 impl Node {
     /// Address of the broker on a listener.
-    pub fn on(&self, listener: &str) -> Option<&NodeEndPoint> {
+    pub fn end_point(&self, listener: &str) -> Option<&NodeEndPoint> {
         self.end_points
             .iter()
             .find(|point| &*point.listener == listener)
@@ -97,11 +97,11 @@ impl ClusterImage {
         listener: &str,
     ) -> Option<(i32, &NodeEndPoint)> {
         let leader = self.partition(topic, partition)?.leader;
-        Some((leader, self.nodes.get(&leader)?.on(listener)?))
+        Some((leader, self.nodes.get(&leader)?.end_point(listener)?))
     }
 
     /// The next image, and the partitions that are gone with their topics.
-    pub fn updated(&self, request: &UpdateMetadataRequest) -> (Self, Vec<(Str, i32)>) {
+    pub fn with_update(&self, request: &UpdateMetadataRequest) -> (Self, Vec<(Str, i32)>) {
         let mut next = self.clone();
         let mut deleted = Vec::new();
         next.generation += 1;
@@ -110,7 +110,7 @@ impl ClusterImage {
         next.nodes = request
             .live_brokers
             .iter()
-            .map(node)
+            .map(to_node)
             .map(|n| (n.id, Arc::new(n)))
             .collect();
         for state in &request.ungrouped_partition_states {
@@ -158,7 +158,7 @@ impl ClusterImage {
             } else {
                 topic
                     .partitions
-                    .insert(state.partition_index, Arc::new(partition(state)));
+                    .insert(state.partition_index, Arc::new(to_partition_image(state)));
             }
         }
         if topic.partitions.is_empty() {
@@ -170,7 +170,7 @@ impl ClusterImage {
     }
 }
 
-fn node(broker: &UpdateMetadataBroker) -> Node {
+fn to_node(broker: &UpdateMetadataBroker) -> Node {
     let mut end_points: Vec<NodeEndPoint> = broker
         .endpoints
         .iter()
@@ -211,7 +211,7 @@ fn protocol_name(id: i16) -> &'static str {
     }
 }
 
-fn partition(state: &UpdateMetadataPartitionState) -> PartitionImage {
+fn to_partition_image(state: &UpdateMetadataPartitionState) -> PartitionImage {
     PartitionImage {
         index: state.partition_index,
         leader: state.leader,
@@ -262,8 +262,8 @@ mod tests {
 
     #[test]
     fn topics_come_change_and_go() {
-        let (image, _) = ClusterImage::default().updated(&request("t", 7, 0, 1));
-        let (image, _) = image.updated(&request("t", 7, 1, 2));
+        let (image, _) = ClusterImage::default().with_update(&request("t", 7, 0, 1));
+        let (image, _) = image.with_update(&request("t", 7, 1, 2));
         assert_eq!(image.topic("t").unwrap().partitions.len(), 2);
         assert_eq!(
             image.topic_name(&Uuid([7; 16])).map(|name| &**name),
@@ -276,17 +276,17 @@ mod tests {
             Some((1, 9))
         );
         assert!(image.leader_on("t", 1, "PLAINTEXT").is_none());
-        let (image, deleted) = image.updated(&request("t", 7, 0, LEADER_DURING_DELETE));
+        let (image, deleted) = image.with_update(&request("t", 7, 0, LEADER_DURING_DELETE));
         assert_eq!(deleted, [("t".into(), 0)]);
-        let (image, _) = image.updated(&request("t", 7, 1, LEADER_DURING_DELETE));
+        let (image, _) = image.with_update(&request("t", 7, 1, LEADER_DURING_DELETE));
         assert!(image.topic("t").is_none());
         assert!(image.topic_name(&Uuid([7; 16])).is_none());
     }
 
     #[test]
     fn recreated_topic_has_another_id() {
-        let (image, _) = ClusterImage::default().updated(&request("t", 1, 0, 1));
-        let (image, _) = image.updated(&request("t", 2, 0, 1));
+        let (image, _) = ClusterImage::default().with_update(&request("t", 1, 0, 1));
+        let (image, _) = image.with_update(&request("t", 2, 0, 1));
         assert!(image.topic_name(&Uuid([1; 16])).is_none());
         assert_eq!(image.topic_id("t"), Uuid([2; 16]));
     }

@@ -36,7 +36,7 @@ impl ListenerMeters {
     }
 
     /// A limit kept the listener from accepting for so long.
-    pub fn blocked(&self, time: Duration) {
+    pub fn record_blocked_time(&self, time: Duration) {
         let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.blocked_ns.fetch_add(ns, Ordering::Relaxed);
     }
@@ -55,7 +55,7 @@ impl ListenerMeters {
     }
 
     /// Accepted since the start, and closed again.
-    pub(crate) fn counts(&self) -> (u64, u64) {
+    pub(crate) fn accepted_and_closed(&self) -> (u64, u64) {
         let closed = self.closed.load(Ordering::Relaxed);
         (self.accepted.load(Ordering::Relaxed).max(closed), closed)
     }

@@ -39,29 +39,29 @@ pub struct Waits<'a> {
 }
 
 impl WaitMeter {
-    pub fn enter(&self, partitions: usize) -> Waits<'_> {
-        self.begins(partitions);
+    pub fn track_wait(&self, partitions: usize) -> Waits<'_> {
+        self.begin_wait(partitions);
         Waits {
             meter: self,
             partitions,
         }
     }
 
-    /// One more waits, until [`Self::ended`].
-    pub fn begins(&self, partitions: usize) {
+    /// One more waits, until [`Self::end_wait`].
+    pub fn begin_wait(&self, partitions: usize) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let partitions = i64::try_from(partitions).unwrap_or(0);
         self.partitions.fetch_add(partitions, Ordering::Relaxed);
     }
 
-    pub fn ended(&self, partitions: usize) {
+    pub fn end_wait(&self, partitions: usize) {
         self.requests.fetch_sub(1, Ordering::Relaxed);
         let partitions = i64::try_from(partitions).unwrap_or(0);
         self.partitions.fetch_sub(partitions, Ordering::Relaxed);
     }
 
     /// Requests and partitions.
-    pub(crate) fn now(&self) -> (i64, i64) {
+    pub(crate) fn waiting_counts(&self) -> (i64, i64) {
         let (requests, partitions) = (&self.requests, &self.partitions);
         (
             requests.load(Ordering::Relaxed),
@@ -72,7 +72,7 @@ impl WaitMeter {
 
 impl Drop for Waits<'_> {
     fn drop(&mut self) {
-        self.meter.ended(self.partitions);
+        self.meter.end_wait(self.partitions);
     }
 }
 
@@ -138,16 +138,16 @@ pub struct ControllerMeters {
 }
 
 impl ControllerMeters {
-    pub fn begins(&self, task: ControllerTask) {
+    pub fn begin_task(&self, task: ControllerTask) {
         self.state.store(task as u8, Ordering::Relaxed);
     }
 
-    pub fn ended(&self, task: ControllerTask, took: Duration) {
+    pub fn end_task(&self, task: ControllerTask, took: Duration) {
         let all = ControllerTask::TIMED.iter().zip(&self.times);
         if let Some((_, latency)) = all.into_iter().find(|((of, _), _)| *of == task) {
             latency.record(took);
         }
-        self.begins(ControllerTask::Idle);
+        self.begin_task(ControllerTask::Idle);
     }
 
     pub(crate) fn state(&self) -> u8 {
@@ -185,7 +185,7 @@ impl StateMeter {
         self.0.store(state as u8, Ordering::Relaxed);
     }
 
-    pub(crate) fn now(&self) -> u8 {
+    pub(crate) fn get(&self) -> u8 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -205,21 +205,21 @@ mod tests {
     #[test]
     fn parked_request_is_counted_until_dropped() {
         let meter = WaitMeter::default();
-        let one = meter.enter(3);
-        let two = meter.enter(1);
-        assert_eq!(meter.now(), (2, 4));
+        let one = meter.track_wait(3);
+        let two = meter.track_wait(1);
+        assert_eq!(meter.waiting_counts(), (2, 4));
         drop(one);
-        assert_eq!(meter.now(), (1, 1));
+        assert_eq!(meter.waiting_counts(), (1, 1));
         drop(two);
-        assert_eq!(meter.now(), (0, 0));
+        assert_eq!(meter.waiting_counts(), (0, 0));
     }
 
     #[test]
     fn the_controllers_tasks_are_timed_one_by_one() {
         let meters = ControllerMeters::default();
-        meters.begins(ControllerTask::TopicChange);
+        meters.begin_task(ControllerTask::TopicChange);
         assert_eq!(meters.state(), 3);
-        meters.ended(ControllerTask::TopicChange, Duration::from_millis(7));
+        meters.end_task(ControllerTask::TopicChange, Duration::from_millis(7));
         assert_eq!(meters.state(), 0);
         let counted: Vec<_> = meters.times().filter(|(_, l)| l.count() > 0).collect();
         assert_eq!(counted.len(), 1);

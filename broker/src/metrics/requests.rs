@@ -43,7 +43,7 @@ const TEMPORARY_MEMORY_PART: usize = 8;
 const THROTTLE_TIME_PART: usize = 9;
 
 /// Whether requests of this name have this part: only records are converted.
-pub(crate) fn has(request: &str, part: usize) -> bool {
+pub(crate) fn has_part(request: &str, part: usize) -> bool {
     part <= REQUEST_BYTES_PART
         || part == THROTTLE_TIME_PART
         || matches!(request, "Produce" | "Fetch")
@@ -88,7 +88,7 @@ pub struct Account {
 
 impl Account {
     /// Counts records that were rewritten in another format or codec.
-    pub fn converted(&mut self, time: Duration, bytes: usize) {
+    pub fn record_conversion(&mut self, time: Duration, bytes: usize) {
         self.conversions += time;
         self.temporary = self.temporary.saturating_add(bytes);
     }
@@ -132,7 +132,7 @@ impl Timed {
     }
 
     /// The answer is not there yet.
-    pub fn waits(&mut self, now: Instant) {
+    pub fn mark_waiting(&mut self, now: Instant) {
         self.waits.get_or_insert(now);
     }
 
@@ -141,12 +141,12 @@ impl Timed {
     }
 
     /// The handler has its answer.
-    pub fn ready(&mut self, now: Instant, account: Account) {
+    pub fn mark_ready(&mut self, now: Instant, account: Account) {
         (self.ready, self.sends, self.account) = (now, now, account);
     }
 
     /// The answer's turn has come.
-    pub fn sends(&mut self, now: Instant) {
+    pub fn mark_sending(&mut self, now: Instant) {
         self.sends = now;
     }
 
@@ -205,7 +205,7 @@ pub(crate) struct PartFigures {
 
 impl RequestMetrics {
     /// The answer has left, or there was none to be sent.
-    pub fn done(&self, timed: &Timed, now: Instant) {
+    pub fn record_request(&self, timed: &Timed, now: Instant) {
         let at = match (usize::from(timed.api), timed.account.follower) {
             (FETCH, true) => FETCH_FOLLOWER,
             (api, _) => api,
@@ -225,7 +225,7 @@ impl RequestMetrics {
     }
 
     /// The error codes of an answer.
-    pub fn errors(&self, api: ApiKey, tally: &ErrorTally) {
+    pub fn record_errors(&self, api: ApiKey, tally: &ErrorTally) {
         let Some(meters) = self.apis.get(api as usize) else {
             return;
         };
@@ -249,7 +249,7 @@ impl RequestMetrics {
     }
 
     /// The requests that came, by the names that Kafka gives them.
-    pub(crate) fn figures(&self) -> Vec<ApiFigures> {
+    pub(crate) fn api_metrics(&self) -> Vec<ApiFigures> {
         let now = self.at_ms(Instant::now());
         let mut all = Vec::new();
         for api in ApiKey::ALL {
@@ -285,8 +285,8 @@ impl RequestMetrics {
             }
             let sum: u64 = meters.iter().map(|m| m.parts[part].sum()).sum();
             PartFigures {
-                sum: shown(part, sum),
-                quantiles: RANKS.map(|(_, rank)| shown(part, values.percentile(rank))),
+                sum: to_display_unit(part, sum),
+                quantiles: RANKS.map(|(_, rank)| to_display_unit(part, values.percentile(rank))),
             }
         });
         let parts = parts.collect();
@@ -299,7 +299,7 @@ impl RequestMetrics {
     }
 
     /// API, error and how often, those that came.
-    pub(crate) fn error_figures(&self) -> Vec<(&'static str, ErrorCode, u64)> {
+    pub(crate) fn error_counts(&self) -> Vec<(&'static str, ErrorCode, u64)> {
         let mut all = Vec::new();
         for api in ApiKey::ALL {
             let meters = self.apis.get(*api as usize);
@@ -318,7 +318,7 @@ impl RequestMetrics {
 
 /// Milliseconds of microseconds; bytes stay what they are.
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn shown(part: usize, value: u64) -> f64 {
+fn to_display_unit(part: usize, value: u64) -> f64 {
     match part {
         REQUEST_BYTES_PART | TEMPORARY_MEMORY_PART => value as f64,
         _ => value as f64 / 1000.0,
@@ -338,7 +338,7 @@ mod tests {
         let metrics = RequestMetrics::default();
         for version in [9, 9, 11] {
             let timed = timed(&[0, 0, 0, version, 1]).unwrap();
-            metrics.done(&timed, Instant::now());
+            metrics.record_request(&timed, Instant::now());
         }
         for uncounted in [
             &[0, 0, 0][..],
@@ -348,7 +348,7 @@ mod tests {
         ] {
             assert!(timed(uncounted).is_none());
         }
-        let figures = metrics.figures();
+        let figures = metrics.api_metrics();
         assert_eq!(figures.len(), 1);
         assert_eq!(figures[0].request, "Produce");
         assert_eq!(figures[0].versions, [(9, 2), (11, 1)]);
@@ -363,20 +363,20 @@ mod tests {
         let mut fetch = timed(&[0, 1, 0, 4, 0]).unwrap();
         let start = fetch.begun;
         fetch.read = start - ms(2);
-        fetch.waits(start + ms(10));
-        fetch.ready(start + ms(500), Account::default());
-        fetch.sends(start + ms(503));
-        metrics.done(&fetch, start + ms(510));
+        fetch.mark_waiting(start + ms(10));
+        fetch.mark_ready(start + ms(500), Account::default());
+        fetch.mark_sending(start + ms(503));
+        metrics.record_request(&fetch, start + ms(510));
         let mut produce = timed(&[0, 0, 0, 9, 0]).unwrap();
         let start = produce.begun;
-        produce.waits(start + ms(1));
+        produce.mark_waiting(start + ms(1));
         let account = Account {
             waited: Some(ms(40)),
             ..Account::default()
         };
-        produce.ready(start + ms(100), account);
-        metrics.done(&produce, start + ms(100));
-        let figures = metrics.figures();
+        produce.mark_ready(start + ms(100), account);
+        metrics.record_request(&produce, start + ms(100));
+        let figures = metrics.api_metrics();
         let names: Vec<_> = figures.iter().map(|f| f.request).collect();
         assert_eq!(names, ["Produce", "FetchConsumer", "Fetch"]);
         let sums = |at: usize| -> Vec<f64> { figures[at].parts.iter().map(|p| p.sum).collect() };
@@ -396,10 +396,10 @@ mod tests {
                 waited: Some(Duration::from_micros(waited)),
                 ..Account::default()
             };
-            timed.ready(timed.begun + Duration::from_millis(2), account);
-            metrics.done(&timed, timed.ready);
+            timed.mark_ready(timed.begun + Duration::from_millis(2), account);
+            metrics.record_request(&timed, timed.ready);
         }
-        let remote = &metrics.figures()[0].parts[3].quantiles;
+        let remote = &metrics.api_metrics()[0].parts[3].quantiles;
         assert!(remote[0] < 0.001 && remote[4] >= 1.0, "{remote:?}");
     }
 
@@ -410,13 +410,13 @@ mod tests {
             none: 2,
             failed: vec![ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode(9999)],
         };
-        metrics.errors(ApiKey::Fetch, &tally);
-        metrics.errors(ApiKey::Fetch, &tally);
+        metrics.record_errors(ApiKey::Fetch, &tally);
+        metrics.record_errors(ApiKey::Fetch, &tally);
         let expected = [
             ("Fetch", ErrorCode::UNKNOWN_SERVER_ERROR, 2),
             ("Fetch", ErrorCode::NONE, 4),
         ];
-        assert_eq!(metrics.error_figures(), expected);
+        assert_eq!(metrics.error_counts(), expected);
     }
 
     #[test]

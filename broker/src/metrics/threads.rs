@@ -34,9 +34,9 @@ struct Look {
 
 impl ThreadMeters {
     /// Watches these from now on.
-    pub fn watch(&self, runtimes: Vec<RuntimeMetrics>) {
+    pub fn set_runtimes(&self, runtimes: Vec<RuntimeMetrics>) {
         let now = Instant::now();
-        let busy = busy(&runtimes);
+        let busy = busy_times(&runtimes);
         let mut watched = self.lock();
         *watched = Some(Watched {
             since: now,
@@ -56,8 +56,10 @@ impl ThreadMeters {
     }
 
     /// The idle share of each thread since it was last asked.
-    pub(crate) fn idle(&self) -> Vec<f64> {
-        self.lock().as_mut().map_or_else(Vec::new, Watched::idle)
+    pub(crate) fn idle_ratios(&self) -> Vec<f64> {
+        self.lock()
+            .as_mut()
+            .map_or_else(Vec::new, Watched::idle_ratios)
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Watched>> {
@@ -67,20 +69,20 @@ impl ThreadMeters {
 
 impl Watched {
     fn idle_time(&self) -> Duration {
-        let busy = busy(&self.runtimes);
+        let busy = busy_times(&self.runtimes);
         let threads = u32::try_from(busy.len()).unwrap_or(1).max(1);
         let busy: Duration = busy.iter().sum();
         self.before + self.since.elapsed().saturating_sub(busy / threads)
     }
 
-    fn idle(&mut self) -> Vec<f64> {
+    fn idle_ratios(&mut self) -> Vec<f64> {
         let now = Instant::now();
         let time = now - self.last.at;
         if time >= MIN_SAMPLE_TIME {
-            let busy = busy(&self.runtimes);
+            let busy = busy_times(&self.runtimes);
             self.last = Look {
                 at: now,
-                idle: shares(time, &self.last.busy, &busy),
+                idle: idle_ratios_between(time, &self.last.busy, &busy),
                 busy,
             };
         }
@@ -89,7 +91,7 @@ impl Watched {
 }
 
 /// Busy time of each thread.
-fn busy(runtimes: &[RuntimeMetrics]) -> Vec<Duration> {
+fn busy_times(runtimes: &[RuntimeMetrics]) -> Vec<Duration> {
     let of = |runtime: &RuntimeMetrics| {
         let runtime = runtime.clone();
         (0..runtime.num_workers()).map(move |at| runtime.worker_total_busy_duration(at))
@@ -97,7 +99,7 @@ fn busy(runtimes: &[RuntimeMetrics]) -> Vec<Duration> {
     runtimes.iter().flat_map(of).collect()
 }
 
-fn shares(time: Duration, before: &[Duration], now: &[Duration]) -> Vec<f64> {
+fn idle_ratios_between(time: Duration, before: &[Duration], now: &[Duration]) -> Vec<f64> {
     let share = |(before, now): (&Duration, &Duration)| {
         let busy = now.saturating_sub(*before).as_secs_f64() / time.as_secs_f64();
         (1.0 - busy).clamp(0.0, 1.0)
@@ -112,7 +114,7 @@ mod tests {
     #[test]
     fn idle_is_what_is_not_busy() {
         let s = Duration::from_secs;
-        let idle = shares(s(10), &[s(5), s(0), s(3)], &[s(10), s(0), s(30)]);
+        let idle = idle_ratios_between(s(10), &[s(5), s(0), s(3)], &[s(10), s(0), s(30)]);
         assert_eq!(idle, [0.5, 1.0, 0.0]);
     }
 }

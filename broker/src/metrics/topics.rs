@@ -65,7 +65,7 @@ impl BrokerTopicStats {
     }
 
     /// An append was asked for.
-    pub fn produced(&self, topic: &str, produced: Produced) {
+    pub fn record_produce(&self, topic: &str, produced: Produced) {
         self.count(topic, |meters| {
             meters.produce_requests.add(1);
             match produced {
@@ -99,12 +99,12 @@ impl BrokerTopicStats {
     }
 
     /// Records were rewritten for an old client.
-    pub fn converted_for_fetch(&self, topic: &str) {
+    pub fn record_fetch_conversion(&self, topic: &str) {
         self.count(topic, |meters| meters.fetch_conversions.add(1));
     }
 
     /// A read for a consumer, or for another replica.
-    pub fn fetched(&self, topic: &str, bytes: u64, of_follower: bool, our_fault: bool) {
+    pub fn record_fetch(&self, topic: &str, bytes: u64, of_follower: bool, our_fault: bool) {
         self.count(topic, |meters| {
             meters.fetch_requests.add(1);
             match of_follower {
@@ -168,11 +168,11 @@ mod tests {
             bytes: 100,
             converted: true,
         };
-        stats.produced("a", appended);
-        stats.produced("b", Produced::Refused { our_fault: true });
-        stats.produced("a", Produced::TooLarge(9));
-        stats.fetched("a", 70, false, false);
-        stats.fetched("a", 7, true, false);
+        stats.record_produce("a", appended);
+        stats.record_produce("b", Produced::Refused { our_fault: true });
+        stats.record_produce("a", Produced::TooLarge(9));
+        stats.record_fetch("a", 70, false, false);
+        stats.record_fetch("a", 7, true, false);
         let all = stats.all();
         assert_eq!((all.messages_in.get(), all.bytes_in.get()), (3, 100));
         assert_eq!(all.failed_produce_requests.get(), 1);

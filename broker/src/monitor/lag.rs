@@ -84,10 +84,11 @@ impl LagReader {
             return Arc::default();
         };
         // offsets before ends: no group is ahead of its topic
-        let progress = groups.ask(|coordinator, _| coordinator.progress(MAX_GROUP_PARTITIONS));
+        let progress =
+            groups.with_machine(|coordinator, _| coordinator.progress(MAX_GROUP_PARTITIONS));
         let image = broker.metadata.load_full();
-        let mut lags = partitions(progress, &image, MAX_GROUP_PARTITIONS);
-        let ends = self.ends(broker, &image, &lags).await;
+        let mut lags = lag_partitions(progress, &image, MAX_GROUP_PARTITIONS);
+        let ends = self.fetch_end_offsets(broker, &image, &lags).await;
         for group in &mut lags {
             for (topic, partitions) in &mut group.topics {
                 for one in partitions {
@@ -105,7 +106,12 @@ impl LagReader {
     }
 
     /// The ends of all partitions of these groups whose leaders answer.
-    async fn ends(&self, broker: &Arc<Broker>, image: &ClusterImage, lags: &[GroupLag]) -> Ends {
+    async fn fetch_end_offsets(
+        &self,
+        broker: &Arc<Broker>,
+        image: &ClusterImage,
+        lags: &[GroupLag],
+    ) -> Ends {
         let mut wanted = HashSet::new();
         for group in lags {
             for (topic, partitions) in &group.topics {
@@ -128,9 +134,9 @@ impl LagReader {
             answers.spawn(async move {
                 let answered = async {
                     if leader == broker.id {
-                        return own_ends(&broker, partitions).await;
+                        return local_end_offsets(&broker, partitions).await;
                     }
-                    match connections.to(&broker, leader).await {
+                    match connections.get_or_connect(&broker, leader).await {
                         Ok(connection) => {
                             let found = list_offsets(&connection, partitions, LATEST).await;
                             found.into_iter().map(|(at, (end, _))| (at, end)).collect()
@@ -146,7 +152,7 @@ impl LagReader {
 }
 
 /// The partitions of which lag is exported: all of each topic that a group has committed an offset of.
-fn partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize) -> Vec<GroupLag> {
+fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize) -> Vec<GroupLag> {
     let group = |progress: Progress| {
         let committed: HashMap<TopicPartition, i64> = progress.committed.into_iter().collect();
         let topics: HashSet<&Arc<str>> = committed.keys().map(|at| &at.topic).collect();
@@ -179,7 +185,10 @@ fn partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize) ->
     progress.into_iter().map(group).collect()
 }
 
-async fn own_ends(broker: &Broker, partitions: Vec<TopicPartition>) -> Vec<(TopicPartition, i64)> {
+async fn local_end_offsets(
+    broker: &Broker,
+    partitions: Vec<TopicPartition>,
+) -> Vec<(TopicPartition, i64)> {
     let latest = || OffsetQuery::Latest(Isolation::HighWatermark);
     let asked = partitions.iter().map(|at| (at.clone(), latest(), None));
     let found = broker.shards().list_offsets(asked.collect()).await;
@@ -266,7 +275,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let (image, _) = ClusterImage::default().updated(&request);
+        let (image, _) = ClusterImage::default().with_update(&request);
         let group = |name: &str| Progress {
             group_id: name.into(),
             members: 2,
@@ -275,7 +284,7 @@ mod tests {
                 (TopicPartition::new("deleted", 0), 9),
             ],
         };
-        let lags = partitions(vec![group("a"), group("b")], &image, 5);
+        let lags = lag_partitions(vec![group("a"), group("b")], &image, 5);
         let committed = |group: &GroupLag| {
             let topics = group.topics.values().flatten();
             topics.map(|one| one.committed).collect::<Vec<_>>()

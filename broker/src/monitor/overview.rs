@@ -7,7 +7,7 @@ use crate::service::Broker;
 
 pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
     let metrics = &broker.metrics;
-    let state = match metrics.state.now() {
+    let state = match metrics.state.get() {
         1 => "starting",
         3 => "running",
         6 => "handing its leaderships over",
@@ -30,7 +30,7 @@ pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
         image.topics.len()
     )?;
     for (listener, meters) in metrics.listeners.all() {
-        let (accepted, closed) = meters.counts();
+        let (accepted, closed) = meters.accepted_and_closed();
         writeln!(
             out,
             "Listener {listener}: {} connections",
@@ -38,7 +38,7 @@ pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
         )?;
     }
     let mut waiting = |what: &str, meter: &WaitMeter| {
-        let (requests, partitions) = meter.now();
+        let (requests, partitions) = meter.waiting_counts();
         writeln!(
             out,
             "{what}: {requests} requests for {partitions} partitions"

@@ -63,5 +63,5 @@ async fn answer(
     if request.path != "/metrics" {
         return Response::not_found();
     }
-    Response::metrics(&request, export::families(&broker, &lags).await)
+    Response::metrics(&request, export::collect_families(&broker, &lags).await)
 }

@@ -25,22 +25,22 @@ pub(super) struct ReadBuffer {
 impl ReadBuffer {
     /// Makes room for `more` bytes.
     pub(super) fn make_room(&mut self, more: usize) {
-        if self.spare() >= more || self.bytes.try_reclaim(more) {
+        if self.spare_capacity() >= more || self.bytes.try_reclaim(more) {
             return;
         }
         let mut next = Self::with_room(self.bytes.len() + more);
         next.bytes.extend_from_slice(&self.bytes);
-        std::mem::replace(self, next).give_back();
+        std::mem::replace(self, next).return_to_pool();
     }
 
     /// Bytes that fit in without more room.
-    pub(super) fn spare(&self) -> usize {
+    pub(super) fn spare_capacity(&self) -> usize {
         self.bytes.capacity() - self.bytes.len()
     }
 
     /// Leaves the memory to others, once the requests in it are done. Nothing unread may be in it.
     pub(super) fn release(&mut self) {
-        std::mem::take(self).give_back();
+        std::mem::take(self).return_to_pool();
     }
 
     fn with_room(size: usize) -> Self {
@@ -58,7 +58,7 @@ impl ReadBuffer {
         })
     }
 
-    fn give_back(mut self) {
+    fn return_to_pool(mut self) {
         if self.size == 0 || self.size > MAX_SPARE_BUFFER_BYTES {
             return;
         }
@@ -110,7 +110,7 @@ mod tests {
         buffer.bytes.extend_from_slice(b"what came first");
         let first = buffer.bytes.split_to(5);
         buffer.make_room(10_000);
-        assert!(buffer.spare() >= 10_000);
+        assert!(buffer.spare_capacity() >= 10_000);
         assert_eq!(
             (&first[..], &buffer.bytes[..]),
             (&b"what "[..], &b"came first"[..])

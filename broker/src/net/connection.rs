@@ -146,7 +146,7 @@ impl Connection {
     }
 
     /// Continues after the handshakes of a listener.
-    pub(super) fn after(mut self, entered: Entered) -> Self {
+    pub(super) fn with_handshake(mut self, entered: Entered) -> Self {
         (self.buf, self.session) = (entered.received, entered.session);
         if let Some(tls) = entered.tls {
             self.outbox.set_tls(tls);
@@ -167,7 +167,7 @@ impl Connection {
                     self.lend_request(cx);
                 }
                 if let Some(begun) = begun {
-                    self.peer.spend(begun.elapsed());
+                    self.peer.add_thread_time(begun.elapsed());
                 }
                 polled
             })
@@ -202,7 +202,7 @@ impl Connection {
         mut idle: Pin<&mut Sleep>,
     ) -> Poll<CloseReason> {
         loop {
-            let is_done = match self.advance(cx) {
+            let is_done = match self.make_progress(cx) {
                 Ok(is_done) => is_done,
                 Err(end) => match self.end_with(end) {
                     Some(end) => return Poll::Ready(end),
@@ -211,7 +211,7 @@ impl Connection {
             };
             if is_done && !self.is_answering() && self.outbox.is_empty() {
                 // a client that is held back may have sent its last requests
-                let has_more = self.peer.is_held() && !self.buf.bytes.is_empty();
+                let has_more = self.peer.is_muted() && !self.buf.bytes.is_empty();
                 let closed = (self.read_closed && !has_more).then_some(CloseReason::Closed);
                 if let Some(end) = self.ending.take().or(closed) {
                     return Poll::Ready(end);
@@ -263,7 +263,7 @@ impl Connection {
     }
 
     /// Everything that can be done without waiting. Whether that was all.
-    fn advance(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
+    fn make_progress(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         // not for ever: other connections share the thread
         for _ in 0..MAX_READS_IN_A_ROW {
             self.write()?;
@@ -287,7 +287,7 @@ impl Connection {
         let mut now = None;
         while let Some((_, timed)) = self.sending.front().filter(|(end, _)| *end <= written) {
             let now = *now.get_or_insert_with(std::time::Instant::now);
-            self.broker.metrics.requests.done(timed, now);
+            self.broker.metrics.requests.record_request(timed, now);
             self.sending.pop_front();
         }
         Ok(())
@@ -303,7 +303,7 @@ impl Connection {
     fn may_begin(&self) -> bool {
         self.entering.is_none()
             && self.ending.is_none()
-            && !self.peer.is_held()
+            && !self.peer.is_muted()
             && self.outbox.len() + self.answered < MAX_UNSENT_BYTES
             && self.in_progress.len() < self.rules.max_in_progress
     }
@@ -316,35 +316,36 @@ impl Connection {
     fn begin_requests(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         let mut begun = false;
         while self.may_begin() {
-            let Next::Request(size) = frames::next(&self.buf.bytes, self.rules.max_request)? else {
+            let Next::Request(size) = frames::peek_size(&self.buf.bytes, self.rules.max_request)?
+            else {
                 break;
             };
-            if self.reserved.is_none() && !self.reserve(size) {
+            if self.reserved.is_none() && !self.reserve_memory(size) {
                 break;
             }
             if !frames::is_complete(&self.buf.bytes, size) {
-                self.expect(size);
+                self.start_body_deadline(size);
                 break;
             }
             let reserved = self.reserved.take().flatten();
             if self.expects {
                 self.expects = false;
-                self.activity.expects_nothing();
+                self.activity.clear_body_deadline();
             }
             if let Some(session) = &mut self.session {
-                session.admit(&self.buf.bytes, self.read_at)?;
+                session.check_request(&self.buf.bytes, self.read_at)?;
             }
-            let frame = frames::take(&mut self.buf.bytes, size);
+            let frame = frames::take_frame(&mut self.buf.bytes, size);
             begun = true;
             let timed = Timed::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
-            self.handled(handled, timed, reserved, cx)?;
+            self.accept_handler_result(handled, timed, reserved, cx)?;
         }
         Ok(begun)
     }
 
     /// Takes what a handler has returned: its answer, or how to get it.
-    fn handled(
+    fn accept_handler_result(
         &mut self,
         handled: Handled,
         mut timed: Option<Timed>,
@@ -355,7 +356,7 @@ impl Connection {
         let work = match handled {
             Handled::Ready(frame, account) => {
                 if let Some(timed) = &mut timed {
-                    timed.ready(std::time::Instant::now(), account);
+                    timed.mark_ready(std::time::Instant::now(), account);
                 }
                 if self.in_progress.is_empty() {
                     self.send(frame, timed);
@@ -373,7 +374,7 @@ impl Connection {
                 return Ok(());
             }
             Handled::NoReply => {
-                self.answered_nothing(timed);
+                self.record_no_reply(timed);
                 return Ok(());
             }
             Handled::Close => return Err(CloseReason::Refused),
@@ -382,12 +383,12 @@ impl Connection {
         let mut request = InProgress::new(work, timed, reserved);
         request.is_direct = is_direct;
         let (place, mut clock) = (self.in_progress.len(), LazyClock::default());
-        self.answered += request.answered();
+        self.answered += request.answer_len();
         self.answered += if place < MAX_POLLED_REQUESTS {
             request.is_fresh = true;
             request.poll(cx, &mut clock)
         } else {
-            request.signal = Some(self.signals.signal(self.oldest + place as u64));
+            request.signal = Some(self.signals.new_signal(self.oldest + place as u64));
             request.poll_signalled(&mut clock)
         };
         self.in_progress.push_back(request);
@@ -395,18 +396,18 @@ impl Connection {
     }
 
     /// Memory is kept for a request that is not here yet.
-    fn expect(&mut self, size: usize) {
+    fn start_body_deadline(&mut self, size: usize) {
         let is_kept = matches!(self.reserved, Some(Some(_)));
         if is_kept && !self.expects {
             self.expects = true;
             let now = std::time::Instant::now();
             self.activity.touch(now);
-            self.activity.expects(size, now);
+            self.activity.set_body_deadline(size, now);
         }
     }
 
     /// Whether the request at the start of the buffer has its memory.
-    fn reserve(&mut self, size: usize) -> bool {
+    fn reserve_memory(&mut self, size: usize) -> bool {
         if self.reserving.is_some() {
             return false;
         }
@@ -420,15 +421,15 @@ impl Connection {
     /// Reads once; whether anything came.
     fn read(&mut self) -> Result<bool, CloseReason> {
         let here = self.buf.bytes.len();
-        let missing = match frames::next(&self.buf.bytes, self.rules.max_request)? {
+        let missing = match frames::peek_size(&self.buf.bytes, self.rules.max_request)? {
             Next::Unknown => 0,
-            Next::Request(size) => frames::room(here, size),
+            Next::Request(size) => frames::bytes_to_reserve(here, size),
         };
         let room = missing
             .max(self.reach.saturating_sub(here))
             .max(READ_SIZE_RANGE.0);
         self.buf.make_room(room);
-        let spare = self.buf.spare();
+        let spare = self.buf.spare_capacity();
         match self.read_some(spare) {
             Ok(0) => {
                 self.read_closed = true;
@@ -481,7 +482,7 @@ impl Connection {
         if self.poll_answers(cx)? || self.poll_entering(cx)? || self.poll_memory(cx) {
             return Poll::Ready(Ok(()));
         }
-        if self.peer.is_held() && self.poll_held(cx)? {
+        if self.peer.is_muted() && self.poll_held(cx)? {
             return Poll::Ready(Ok(()));
         }
         if self.wants_read() {
@@ -509,7 +510,7 @@ impl Connection {
         if self.in_progress.len() <= MAX_POLLED_REQUESTS {
             return;
         }
-        self.signals.take(cx, &mut self.rung);
+        self.signals.take_fired(cx, &mut self.rung);
         for number in self.rung.drain(..) {
             // answers have left meanwhile, and the oldest were asked already
             let place = number
@@ -538,11 +539,11 @@ impl Connection {
                 break;
             };
             self.oldest += 1;
-            self.answered -= request.answered();
+            self.answered -= request.answer_len();
             match request.work {
                 Work::Answered(Answer::Frame(frame, _)) => {
                     if let Some(timed) = &mut request.timed {
-                        timed.sends(clock.now());
+                        timed.mark_sending(clock.now());
                     }
                     self.send(frame, request.timed);
                 }
@@ -551,17 +552,17 @@ impl Connection {
                     self.entering = None;
                     return Err(CloseReason::Failed);
                 }
-                _ => self.answered_nothing(request.timed),
+                _ => self.record_no_reply(request.timed),
             }
         }
         Ok(any)
     }
 
-    fn answered_nothing(&self, timed: Option<Timed>) {
+    fn record_no_reply(&self, timed: Option<Timed>) {
         if let Some(mut timed) = timed {
             let now = std::time::Instant::now();
-            timed.ready(now, Account::default());
-            self.broker.metrics.requests.done(&timed, now);
+            timed.mark_ready(now, Account::default());
+            self.broker.metrics.requests.record_request(&timed, now);
         }
     }
 
@@ -577,7 +578,7 @@ impl Connection {
             timed, reserved, ..
         }) = self.entering.take()
         {
-            self.handled(handled, timed, reserved, cx)?;
+            self.accept_handler_result(handled, timed, reserved, cx)?;
         }
         Ok(true)
     }
@@ -594,10 +595,10 @@ impl Connection {
             }
         }
         loop {
-            let until_ms = self.peer.held_until();
+            let until_ms = self.peer.muted_until();
             let left = until_ms.saturating_sub(self.broker.uptime_ms());
             if left == 0 {
-                self.peer.release(until_ms);
+                self.peer.unmute(until_ms);
                 self.held = None;
                 return Ok(true);
             }

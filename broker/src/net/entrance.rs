@@ -39,7 +39,7 @@ pub(super) struct Entered {
 }
 
 /// Reads key stores and users. The error is a sentence that names the file.
-pub(super) fn entrances(config: &KafkaConfig) -> Result<Entrances, String> {
+pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, String> {
     let points = config.listeners.iter();
     let guarded = points.filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
     let entrance = |point: &EndPoint| {
@@ -68,7 +68,7 @@ pub struct Protection {
 /// The error is about a file that cannot be used.
 pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
     let mut found = Protection::default();
-    let entrances = entrances(config)?;
+    let entrances = load_entrances(config)?;
     // without any secured listener the line has no news
     let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
     let plain = plain.filter(|point| !entrances.contains_key(&point.name));
@@ -78,10 +78,10 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
     for (name, entrance) in entrances {
         found.warnings.extend(entrance.warnings(config));
         if let Some(secure) = &entrance.secure {
-            found.warnings.extend(secure.ending());
+            found.warnings.extend(secure.expiry_warnings());
             found.users.extend(secure.describe());
         }
-        found.users.extend(entrance.users(&name));
+        found.users.extend(entrance.describe_users(&name));
     }
     let security = config.read_peer_security()?;
     if let Some(login) = security.login {
@@ -92,9 +92,9 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
 
 impl Entrance {
     /// Reloads changed files and the keys of an identity provider, and warns of certificates that end soon.
-    pub(super) fn watch(&self, meters: &ListenerMeters) {
+    pub(super) fn watch_certificates(&self, meters: &ListenerMeters) {
         if let Some(secure) = &self.secure {
-            secure.watch(meters);
+            secure.watch_certificates(meters);
         }
         let logins = self.logins.as_ref();
         if let Some(validator) = logins.and_then(|logins| logins.settings().oauth.as_ref()) {
@@ -103,7 +103,7 @@ impl Entrance {
     }
 
     /// Does the handshakes. `None`: the client was turned away, and the log has the reason.
-    pub(super) async fn enter(
+    pub(super) async fn run_handshakes(
         &self,
         stream: &TcpStream,
         peer: &Peer,
@@ -142,12 +142,14 @@ impl Entrance {
     /// A line for each thing that keeps clients out, or lets all in.
     pub(super) fn warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let secure = self.secure.iter();
-        let mut lines: Vec<String> = secure.flat_map(|one| one.missing_names(config)).collect();
+        let mut lines: Vec<String> = secure
+            .flat_map(|one| one.missing_name_warnings(config))
+            .collect();
         lines.extend(self.logins.iter().flat_map(|logins| logins.warnings()));
         lines
     }
 
-    fn users(&self, listener: &str) -> Option<String> {
+    fn describe_users(&self, listener: &str) -> Option<String> {
         let settings = self.logins.as_ref()?.settings();
         let mechanisms = settings.mechanisms.iter().map(|mechanism| {
             let users = match mechanism {

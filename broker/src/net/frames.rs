@@ -32,7 +32,7 @@ pub(super) enum Next {
 }
 
 /// Looks at the size at the start of `buf`.
-pub(super) fn next(buf: &[u8], max: usize) -> Result<Next, FrameError> {
+pub(super) fn peek_size(buf: &[u8], max: usize) -> Result<Next, FrameError> {
     let Some(prefix) = buf.first_chunk::<PREFIX>() else {
         return Ok(Next::Unknown);
     };
@@ -55,20 +55,20 @@ pub(super) fn next(buf: &[u8], max: usize) -> Result<Next, FrameError> {
     Ok(Next::Request(size))
 }
 
-/// Whether the request that [`next`] found is complete.
+/// Whether the request that [`peek_size`] found is complete.
 pub(super) fn is_complete(buf: &[u8], size: usize) -> bool {
     buf.len() >= PREFIX + size
 }
 
-/// Takes the request that [`next`] found, once it is complete.
-pub(super) fn take(buf: &mut BytesMut, size: usize) -> Bytes {
+/// Takes the request that [`peek_size`] found, once it is complete.
+pub(super) fn take_frame(buf: &mut BytesMut, size: usize) -> Bytes {
     buf.advance(PREFIX);
     buf.split_to(size).freeze()
 }
 
 /// Bytes to reserve for the rest of a request of `size`: at most as much again as has come already,
 /// so that memory follows what was sent and not what was announced.
-pub(super) fn room(buffered: usize, size: usize) -> usize {
+pub(super) fn bytes_to_reserve(buffered: usize, size: usize) -> usize {
     const FIRST_BUFFER_BYTES: usize = 64 * 1024;
     (PREFIX + size)
         .saturating_sub(buffered)
@@ -82,32 +82,38 @@ mod tests {
     #[test]
     fn takes_requests_as_they_complete() {
         let mut buf = BytesMut::from(&[0, 0, 0, 2, 7][..]);
-        assert_eq!(next(&buf, 10), Ok(Next::Request(2)));
+        assert_eq!(peek_size(&buf, 10), Ok(Next::Request(2)));
         assert!(!is_complete(&buf, 2));
         buf.extend_from_slice(&[8, 0, 0]);
         assert!(is_complete(&buf, 2));
-        assert_eq!(take(&mut buf, 2), &[7, 8][..]);
-        assert_eq!(next(&buf, 10), Ok(Next::Unknown));
+        assert_eq!(take_frame(&mut buf, 2), &[7, 8][..]);
+        assert_eq!(peek_size(&buf, 10), Ok(Next::Unknown));
     }
 
     #[test]
     fn names_what_is_not_kafka() {
-        assert_eq!(next(b"GET / HTTP/1.1", usize::MAX), Err(FrameError::Http));
-        assert_eq!(next(&[0x16, 3, 1, 2, 0], usize::MAX), Err(FrameError::Tls));
         assert_eq!(
-            next(&[0xff, 0xff, 0xff, 0xff], 10),
+            peek_size(b"GET / HTTP/1.1", usize::MAX),
+            Err(FrameError::Http)
+        );
+        assert_eq!(
+            peek_size(&[0x16, 3, 1, 2, 0], usize::MAX),
+            Err(FrameError::Tls)
+        );
+        assert_eq!(
+            peek_size(&[0xff, 0xff, 0xff, 0xff], 10),
             Err(FrameError::Negative(-1))
         );
         assert_eq!(
-            next(&[0, 0, 0, 11], 10),
+            peek_size(&[0, 0, 0, 11], 10),
             Err(FrameError::TooLarge { size: 11, max: 10 })
         );
     }
 
     #[test]
     fn room_follows_what_has_come() {
-        assert_eq!(room(4, 100_000_000), 64 * 1024);
-        assert_eq!(room(1_000_000, 100_000_000), 1_000_000);
-        assert_eq!(room(6, 4), 2);
+        assert_eq!(bytes_to_reserve(4, 100_000_000), 64 * 1024);
+        assert_eq!(bytes_to_reserve(1_000_000, 100_000_000), 1_000_000);
+        assert_eq!(bytes_to_reserve(6, 4), 2);
     }
 }

@@ -52,7 +52,7 @@ impl Quotas {
         Self {
             total: size(config.max_connections),
             per_ip: size(config.max_connections_per_ip),
-            overrides: overrides(config),
+            overrides: per_ip_overrides(config),
             per_second: rate(config.max_connection_creation_rate),
             listeners: listeners.collect(),
             protected: several.then(|| config.inter_broker_listener.as_str().into()),
@@ -66,7 +66,7 @@ impl Quotas {
 }
 
 /// By address. A host that has no address here can never connect and is left out.
-fn overrides(config: &KafkaConfig) -> HashMap<IpAddr, usize> {
+fn per_ip_overrides(config: &KafkaConfig) -> HashMap<IpAddr, usize> {
     let mut all = HashMap::new();
     for (host, max) in config.connections_per_host().unwrap_or_default() {
         match (host, 0).to_socket_addrs() {
@@ -144,7 +144,7 @@ impl Limits {
 
     /// Counts a connection from an address that may open `per_second` connections a second (/config/ips). If it is one too
     /// many: for how long it gets no answer before it is closed, in milliseconds. Then it counts nowhere.
-    pub(super) fn delay(
+    pub(super) fn throttle_delay_ms(
         &mut self,
         listener: &str,
         address: IpAddr,
@@ -164,11 +164,11 @@ impl Limits {
             return None;
         }
         rate.record(window, -1.0, now_ms);
-        self.rate.give_back(self.quotas.per_second);
+        self.rate.refund(self.quotas.per_second);
         let of_listener = self.quotas.listeners.get(listener);
         let rates = self.listener_rates.get_mut(listener);
         if let Some((rate, (_, per_second))) = rates.zip(of_listener) {
-            rate.give_back(*per_second);
+            rate.refund(*per_second);
         }
         Some(delay.min(window.length_ms))
     }
@@ -206,7 +206,7 @@ impl Limits {
 
     /// Connections beyond `max.connections`: those of a protected listener came in all the same,
     /// or the limit was lowered.
-    pub(super) fn excess(&self) -> usize {
+    pub(super) fn excess_connections(&self) -> usize {
         self.total.saturating_sub(self.quotas.total)
     }
 }
@@ -222,7 +222,7 @@ struct Rate {
 
 impl Rate {
     /// A connection that was let in does not count after all.
-    fn give_back(&mut self, per_second: u64) {
+    fn refund(&mut self, per_second: u64) {
         let cost = SECOND_US.checked_div(per_second).unwrap_or(0);
         self.available_us = self.available_us.saturating_add(cost).min(SECOND_US);
     }
@@ -294,9 +294,9 @@ mod tests {
         limits.open(&outside, A).unwrap();
         assert_eq!(limits.may_accept(&outside, 0), Err(None));
         assert_eq!(limits.may_accept(&inside, 0), Ok(()));
-        assert_eq!(limits.excess(), 0);
+        assert_eq!(limits.excess_connections(), 0);
         limits.open(&inside, B).unwrap();
-        assert_eq!(limits.excess(), 1);
+        assert_eq!(limits.excess_connections(), 1);
         limits.open(&inside, B).unwrap();
         // but not beyond its own limit
         assert_eq!(limits.may_accept(&inside, 0), Err(None));
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn an_address_begins_as_many_connections_as_it_may() {
         let mut limits = limits("PLAINTEXT://127.0.0.1:0", "quota.window.num=3");
-        let mut begin = |address, now| limits.delay("PLAINTEXT", address, 2, now);
+        let mut begin = |address, now| limits.throttle_delay_ms("PLAINTEXT", address, 2, now);
         // two whole samples' worth at first, then one each half second
         assert_eq!([0, 0, 0, 0].map(|now| begin(A, now)), [None; 4]);
         assert_eq!(begin(A, 0), Some(500));
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(begin(B, 500), None);
         let address = |n: u32| IpAddr::V4(n.into());
         for n in 0..5000 {
-            limits.delay("PLAINTEXT", address(n), 2, u64::from(n) * 100);
+            limits.throttle_delay_ms("PLAINTEXT", address(n), 2, u64::from(n) * 100);
         }
         assert!(limits.address_rates.len() <= FEW_ADDRESSES);
     }

@@ -17,7 +17,7 @@ use tracing::{debug, error, info, warn};
 
 use super::close_reason::CloseReason;
 use super::connection::{Connection, Rules};
-use super::entrance::{Entrance, Entrances, entrances};
+use super::entrance::{Entrance, Entrances, load_entrances};
 use super::limits::{Limits, Quotas};
 use super::memory::Memory;
 use super::open::OpenConnections;
@@ -73,7 +73,7 @@ const THREADS: Purpose = Purpose {
 };
 
 /// `num.network.threads`, but no more than the machine can run at a time.
-fn threads(config: &KafkaConfig) -> usize {
+fn network_thread_count(config: &KafkaConfig) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     usize::try_from(config.num_network_threads).map_or(1, |count| count.clamp(1, cores))
 }
@@ -136,7 +136,7 @@ const MOST_REFUSED: usize = 256;
 /// limit.
 const KEPT_DESCRIPTORS: u64 = 4096;
 
-fn descriptors() -> Descriptors {
+fn descriptor_limits() -> Descriptors {
     match service_common::limits::raise_open_files() {
         Ok(files) => Descriptors::new(files.soft, KEPT_DESCRIPTORS),
         Err(_) => Descriptors::default(),
@@ -146,7 +146,7 @@ fn descriptors() -> Descriptors {
 impl Net {
     /// Binds every listener of the configuration.
     pub fn bind(config: &KafkaConfig) -> Result<Self, BindError> {
-        let entrances = entrances(config).map_err(BindError::Entrance)?;
+        let entrances = load_entrances(config).map_err(BindError::Entrance)?;
         for line in entrances.values().flat_map(|one| one.warnings(config)) {
             warn!(target: service_common::logging::STARTUP, "{line}");
         }
@@ -154,7 +154,7 @@ impl Net {
         let mut bound = Vec::new();
         for point in &config.listeners {
             let place = || config.settings.location_of("listeners");
-            let listener = addresses(point, &config.listeners)
+            let listener = bind_addresses(point, &config.listeners)
                 .and_then(|addresses| listen::bind_first(&addresses, &settings.sockets));
             let listener = listener.map_err(|error| match error.kind() {
                 io::ErrorKind::AddrInUse => BindError::Taken {
@@ -178,7 +178,8 @@ impl Net {
             })?;
             bound.push((point.clone(), listener));
         }
-        let threads = Threads::start(THREADS, threads(config)).map_err(BindError::Threads)?;
+        let threads =
+            Threads::start(THREADS, network_thread_count(config)).map_err(BindError::Threads)?;
         Ok(Self {
             bound,
             entrances,
@@ -208,14 +209,17 @@ impl Net {
     /// Serves until `stop` turns true; connections end with it.
     pub fn serve(self, broker: &Arc<Broker>, stop: &watch::Receiver<bool>) {
         let s = self.settings;
-        broker.metrics.threads.watch(self.threads.runtimes());
+        broker
+            .metrics
+            .threads
+            .set_runtimes(self.threads.runtime_metrics());
         let shared = Arc::new(Shared {
             limits: Mutex::new(Limits::new(Quotas::new(&broker.config()))),
             open: Mutex::default(),
             closed: Notify::new(),
             start: Instant::now(),
             complaints: Complaints::default(),
-            descriptors: descriptors(),
+            descriptors: descriptor_limits(),
             threads: self.threads,
             refused: AtomicUsize::new(0),
         });
@@ -226,7 +230,7 @@ impl Net {
             }
         };
         let memory = Memory::new(s.memory, Arc::new(is_short));
-        let (size, free) = memory.room();
+        let (size, free) = memory.pool();
         broker.metrics.listeners.set_memory(size, free);
         let rules = Arc::new(Rules {
             max_request: s.max_request,
@@ -248,7 +252,7 @@ impl Net {
             let entrance = self.entrances.get(&point.name).cloned();
             let meters = broker.metrics.listeners.register(&name);
             if let Some(entrance) = &entrance {
-                entrance.watch(&meters);
+                entrance.watch_certificates(&meters);
             }
             let acceptor = Acceptor {
                 entrance,
@@ -269,7 +273,7 @@ fn port_of(listener: &TcpListener) -> u16 {
 }
 
 /// Where a listener is bound. `0.0.0.0` means the interfaces of IPv4 alone where a listener of IPv6 has the same port.
-fn addresses(point: &EndPoint, all: &[EndPoint]) -> io::Result<Vec<SocketAddr>> {
+fn bind_addresses(point: &EndPoint, all: &[EndPoint]) -> io::Result<Vec<SocketAddr>> {
     let on_its_port = all.iter().filter(|other| other.port == point.port);
     if point.host == "0.0.0.0" && point.port != 0 && on_its_port.count() > 1 {
         return Ok(vec![(Ipv4Addr::UNSPECIFIED, point.port).into()]);
@@ -277,7 +281,7 @@ fn addresses(point: &EndPoint, all: &[EndPoint]) -> io::Result<Vec<SocketAddr>> 
     listen::addresses(&point.host, point.port)
 }
 
-async fn stopped(mut stop: watch::Receiver<bool>) {
+async fn wait_for_stop(mut stop: watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
@@ -293,7 +297,7 @@ struct Acceptor {
 
 impl Acceptor {
     async fn run(mut self, listener: TcpListener) {
-        let stopped = stopped(self.stop.clone());
+        let stopped = wait_for_stop(self.stop.clone());
         tokio::select! {
             () = stopped => {}
             () = self.accept_all(&listener) => {}
@@ -301,7 +305,7 @@ impl Acceptor {
     }
 
     async fn accept_all(&mut self, listener: &TcpListener) {
-        let mut reconfigured = self.broker.reconfigured();
+        let mut reconfigured = self.broker.watch_config();
         loop {
             self.wait_for_room(&mut reconfigured).await;
             let accepted = tokio::select! {
@@ -312,7 +316,7 @@ impl Acceptor {
                 }
             };
             match accepted {
-                Ok((stream, address)) => self.accepted(stream, address),
+                Ok((stream, address)) => self.spawn_connection(stream, address),
                 Err(e) => {
                     // out of file descriptors, mostly: the backlog waits with us
                     let text = format!("listener {} cannot accept: {e}", self.name);
@@ -337,7 +341,8 @@ impl Acceptor {
                 Ok(()) => {
                     if let Some(since) = since {
                         let blocked = now_us.saturating_sub(since);
-                        self.meters.blocked(Duration::from_micros(blocked));
+                        self.meters
+                            .record_blocked_time(Duration::from_micros(blocked));
                     }
                     return;
                 }
@@ -359,30 +364,33 @@ impl Acceptor {
         let config = self.broker.config();
         self.shared.apply(&config);
         // the first of several listeners that is notified does it
-        let (threads, count) = (&self.shared.threads, threads(&config));
+        let (threads, count) = (&self.shared.threads, network_thread_count(&config));
         if threads.count() != count {
             match threads.resize(count) {
                 Ok(()) => info!("Network threads are {count} now"),
                 Err(e) => warn!("network threads cannot be started: {e}"),
             }
-            self.broker.metrics.threads.watch(threads.runtimes());
+            self.broker
+                .metrics
+                .threads
+                .set_runtimes(threads.runtime_metrics());
         }
     }
 
     /// Time that a new connection waits without an answer, because its address has exceeded its
     /// rate.
-    fn delay(&self, ip: IpAddr) -> Option<Duration> {
+    fn throttle_delay(&self, ip: IpAddr) -> Option<Duration> {
         let per_second = self.broker.quotas.connection_rate(&ip)?;
         let now_ms = self.shared.now_us() / 1000;
         let delay = self
             .shared
             .lock()
-            .delay(&self.name, ip, per_second, now_ms)?;
+            .throttle_delay_ms(&self.name, ip, per_second, now_ms)?;
         Some(Duration::from_millis(delay))
     }
 
-    fn accepted(&self, stream: TcpStream, address: SocketAddr) {
-        let Some(seat) = self.shared.threads.next() else {
+    fn spawn_connection(&self, stream: TcpStream, address: SocketAddr) {
+        let Some(seat) = self.shared.threads.next_slot() else {
             return;
         };
         // it is served by another thread than this one
@@ -403,7 +411,7 @@ impl Acceptor {
             }
             return;
         }
-        if let Some(delay) = self.delay(ip) {
+        if let Some(delay) = self.throttle_delay(ip) {
             self.shared.refuse_after(stream, delay);
             return;
         }
@@ -421,10 +429,10 @@ impl Acceptor {
         let peer = Peer::new(address, self.name.clone());
         let entrance = self.entrance.clone();
         let activity = self.shared.open().insert(protected);
-        self.shared.evict();
+        self.shared.evict_excess();
         let (broker, rules) = (self.broker.clone(), self.rules.clone());
         let name = self.name.clone();
-        let (shared, stop) = (self.shared.clone(), stopped(self.stop.clone()));
+        let (shared, stop) = (self.shared.clone(), wait_for_stop(self.stop.clone()));
         let open = self.meters.open();
         seat.spawn(async move {
             let end = match TcpStream::from_std(stream) {
@@ -442,7 +450,7 @@ impl Acceptor {
                     tokio::select! {
                         end = run => end,
                         () = stop => CloseReason::Closed,
-                        why = activity.evicted() => CloseReason::Evicted(why),
+                        why = activity.wait_for_eviction() => CloseReason::Evicted(why),
                     }
                 }
                 Err(e) => CloseReason::Io(e),
@@ -481,11 +489,14 @@ async fn serve_behind(
     serve: impl FnOnce(TcpStream, Peer, Arc<Broker>) -> Connection,
 ) -> CloseReason {
     // on the heap, and gone after the handshakes: the connection may last for months
-    let Some(entered) = Box::pin(entrance.enter(&stream, &peer, &broker)).await else {
+    let Some(entered) = Box::pin(entrance.run_handshakes(&stream, &peer, &broker)).await else {
         return CloseReason::Closed;
     };
     peer.principal = entered.principal.clone();
-    serve(stream, peer, broker).after(entered).run().await
+    serve(stream, peer, broker)
+        .with_handshake(entered)
+        .run()
+        .await
 }
 
 impl Shared {
@@ -503,12 +514,12 @@ impl Shared {
         let quotas = Quotas::new(config);
         self.lock().set_quotas(quotas);
         self.closed.notify_waiters();
-        self.evict();
+        self.evict_excess();
     }
 
     /// Closes as many connections as are too many, those first that did nothing for the longest.
-    fn evict(&self) {
-        let excess = self.lock().excess();
+    fn evict_excess(&self) {
+        let excess = self.lock().excess_connections();
         if excess > 0 {
             self.open().evict(excess);
         }
@@ -577,7 +588,7 @@ mod tests {
             point("::1", 9092),
             point("0.0.0.0", 9093),
         ];
-        let first = |at: usize| addresses(&points[at], &points).unwrap()[0].to_string();
+        let first = |at: usize| bind_addresses(&points[at], &points).unwrap()[0].to_string();
         assert_eq!(
             [0, 1, 2].map(first),
             ["0.0.0.0:9092", "[::1]:9092", "[::]:9093"]

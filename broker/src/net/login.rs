@@ -60,7 +60,7 @@ impl From<io::Error> for End {
     }
 }
 
-fn refused(why: impl Into<String>) -> End {
+fn refusal_end(why: impl Into<String>) -> End {
     End::Refused(Refusal {
         answer: None,
         why: why.into(),
@@ -111,9 +111,9 @@ impl Logins {
         let previous = of_session.map(|mechanism| (mechanism, peer.principal.clone()));
         let mut login = Login::new(self.settings.clone(), previous);
         let stranger = Arc::new(Peer::new(peer.address, peer.listener.clone()));
-        let refusal = match self.exchange(&mut login, wire, &stranger, broker).await {
+        let refusal = match self.run_exchange(&mut login, wire, &stranger, broker).await {
             Ok(granted) => {
-                let (kind, principal) = (login.kind(), &granted.identity.principal);
+                let (kind, principal) = (login.auth_kind_name(), &granted.identity.principal);
                 debug!("{kind} of {}: {principal}", peer.address);
                 return Some(granted);
             }
@@ -127,12 +127,12 @@ impl Logins {
             Err(End::Refused(refusal)) => refusal,
         };
         let (name, protocol) = (&self.listener.name, self.listener.protocol);
-        let why = format!("{}: {}", login.attempt(), refusal.why);
+        let why = format!("{}: {}", login.describe_attempt(), refusal.why);
         let why = why.trim_start_matches(": ");
         if self.complaints.may_complain(peer.address.ip(), why) {
             warn!(
                 "Failed {} with {} (listener {name}, security.protocol={protocol}): {why}",
-                login.kind(),
+                login.auth_kind_name(),
                 peer.address
             );
         }
@@ -148,7 +148,7 @@ impl Logins {
         None
     }
 
-    async fn exchange(
+    async fn run_exchange(
         &self,
         login: &mut Login,
         wire: &mut Wire<'_>,
@@ -159,7 +159,7 @@ impl Logins {
             let message = timeout(MESSAGE_TIMEOUT, wire.receive(self.max_message)).await;
             let message = message.map_err(|_| {
                 let seconds = MESSAGE_TIMEOUT.as_secs();
-                refused(format!(
+                refusal_end(format!(
                     "it did not send its next message within {seconds} s"
                 ))
             })??;
@@ -170,7 +170,7 @@ impl Logins {
             };
             if !answer.is_empty() {
                 let sent = timeout(MESSAGE_TIMEOUT, wire.send(&answer)).await;
-                sent.map_err(|_| refused("it reads no answers"))??;
+                sent.map_err(|_| refusal_end("it reads no answers"))??;
             }
             if let Some(granted) = granted {
                 return Ok(granted);
@@ -179,8 +179,8 @@ impl Logins {
     }
 }
 
-fn explained(error: FrameError, has_tls: bool) -> End {
-    refused(match error {
+fn frame_refusal(error: FrameError, has_tls: bool) -> End {
+    refusal_end(match error {
         FrameError::TooLarge { size, max } => {
             format!("a message of {size} bytes, more than sasl.server.max.receive.size={max}")
         }
@@ -197,12 +197,12 @@ impl Wire<'_> {
     async fn receive(&mut self, max: usize) -> Result<Bytes, End> {
         let mut long = None;
         loop {
-            let next = frames::next(&self.received.bytes, max);
+            let next = frames::peek_size(&self.received.bytes, max);
             if let Next::Request(size) =
-                next.map_err(|error| explained(error, self.tls.is_some()))?
+                next.map_err(|error| frame_refusal(error, self.tls.is_some()))?
             {
                 if frames::is_complete(&self.received.bytes, size) {
-                    return Ok(frames::take(&mut self.received.bytes, size));
+                    return Ok(frames::take_frame(&mut self.received.bytes, size));
                 }
                 if size > MAX_USUAL_BYTES && long.is_none() {
                     long = LONG_MESSAGES.acquire().await.ok();
@@ -228,7 +228,7 @@ impl Wire<'_> {
 
     async fn send(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         if let Some(tls) = &mut self.tls {
-            tls.seal(bytes)?;
+            tls.encrypt(bytes)?;
             while !tls.flush(self.stream)? {
                 self.stream.writable().await?;
             }

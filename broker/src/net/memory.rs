@@ -40,11 +40,11 @@ impl Memory {
     }
 
     /// Size of the pool in bytes, with its free part.
-    pub(super) fn room(&self) -> (usize, Arc<Semaphore>) {
+    pub(super) fn pool(&self) -> (usize, Arc<Semaphore>) {
         (self.size, self.bytes.clone())
     }
 
-    fn counted(size: usize) -> Option<u32> {
+    fn counted_bytes(size: usize) -> Option<u32> {
         if size < UNCOUNTED_REQUEST_BYTES {
             None
         } else {
@@ -54,7 +54,7 @@ impl Memory {
 
     /// Reserves at once, if there is room.
     pub(super) fn try_reserve(&self, size: usize) -> Option<Reserved> {
-        match Self::counted(size) {
+        match Self::counted_bytes(size) {
             None => Some(None),
             Some(size) => self
                 .bytes
@@ -67,7 +67,7 @@ impl Memory {
 
     /// Waits for room, in the order of asking.
     pub(super) async fn reserve(self, size: usize) -> Reserved {
-        let mut acquire = pin!(self.bytes.acquire_many_owned(Self::counted(size)?));
+        let mut acquire = pin!(self.bytes.acquire_many_owned(Self::counted_bytes(size)?));
         loop {
             match timeout(REPORT_INTERVAL, acquire.as_mut()).await {
                 Ok(reserved) => return reserved.ok(),

@@ -44,41 +44,41 @@ const MIN_BYTES_PER_SECOND: u64 = 256 * 1024;
 impl Activity {
     /// Something was read or written.
     pub(super) fn touch(&self, now: Instant) {
-        self.last_us.store(self.us_at(now), Ordering::Relaxed);
+        self.last_us.store(self.age_us(now), Ordering::Relaxed);
     }
 
-    fn last(&self) -> Instant {
+    fn last_active(&self) -> Instant {
         let us = self.last_us.load(Ordering::Relaxed);
         self.opened + Duration::from_micros(us)
     }
 
-    fn us_at(&self, now: Instant) -> u64 {
+    fn age_us(&self, now: Instant) -> u64 {
         let us = now.saturating_duration_since(self.opened).as_micros();
         u64::try_from(us).unwrap_or(u64::MAX)
     }
 
     /// Notes that memory is reserved for a request of `bytes` bytes, which have not arrived yet.
-    pub(super) fn expects(&self, bytes: usize, now: Instant) {
+    pub(super) fn set_body_deadline(&self, bytes: usize, now: Instant) {
         let time = Duration::from_micros(bytes as u64 * 1_000_000 / MIN_BYTES_PER_SECOND);
-        let due = self.us_at(now + REPORT_INTERVAL + time);
+        let due = self.age_us(now + REPORT_INTERVAL + time);
         self.due_us.store(due, Ordering::Relaxed);
     }
 
     /// The awaited bytes are here.
-    pub(super) fn expects_nothing(&self) {
+    pub(super) fn clear_body_deadline(&self) {
         self.due_us.store(0, Ordering::Relaxed);
     }
 
     /// Holds memory without sending what it is for, or sends it drop by drop.
-    fn keeps_others_waiting(&self, now: Instant) -> bool {
+    fn is_stalling(&self, now: Instant) -> bool {
         let due = self.due_us.load(Ordering::Relaxed);
         due > 0
-            && (now.saturating_duration_since(self.last()) >= REPORT_INTERVAL
-                || self.us_at(now) > due)
+            && (now.saturating_duration_since(self.last_active()) >= REPORT_INTERVAL
+                || self.age_us(now) > due)
     }
 
     /// Returns when this connection has to go.
-    pub(super) async fn evicted(&self) -> Eviction {
+    pub(super) async fn wait_for_eviction(&self) -> Eviction {
         self.evict.notified().await;
         match self.is_slow.load(Ordering::Relaxed) {
             true => Eviction::TooSlow,
@@ -116,7 +116,7 @@ impl OpenConnections {
 
     /// Closes connections that hold memory for requests which they do not send. Other connections wait for that memory.
     pub(super) fn evict_slow(&self, now: Instant) {
-        for activity in self.open.values().filter(|a| a.keeps_others_waiting(now)) {
+        for activity in self.open.values().filter(|a| a.is_stalling(now)) {
             activity.is_slow.store(true, Ordering::Relaxed);
             activity.going.store(true, Ordering::Relaxed);
             activity.evict.notify_one();
@@ -129,7 +129,7 @@ impl OpenConnections {
         let all = self.open.values();
         let more = excess.saturating_sub(all.clone().filter(going).count());
         let mut stay: Vec<_> = all.filter(|a| !a.protected && !going(a)).collect();
-        stay.sort_unstable_by_key(|activity| activity.last());
+        stay.sort_unstable_by_key(|activity| activity.last_active());
         for activity in stay.into_iter().take(more) {
             activity.going.store(true, Ordering::Relaxed);
             activity.evict.notify_one();
@@ -148,9 +148,9 @@ mod tests {
         let now = Instant::now();
         let later = now + 3 * REPORT_INTERVAL;
         for activity in [&silent, &slow, &sends] {
-            activity.expects(1 << 20, now);
+            activity.set_body_deadline(1 << 20, now);
         }
-        sends.expects(100 << 20, now);
+        sends.set_body_deadline(100 << 20, now);
         for activity in [&slow, &sends] {
             activity.touch(later - Duration::from_secs(1));
         }
@@ -162,7 +162,7 @@ mod tests {
             [&silent, &slow, &sends, &idle].map(is_slow),
             [true, true, false, false]
         );
-        sends.expects_nothing();
+        sends.clear_body_deadline();
         all.evict_slow(later + 1000 * REPORT_INTERVAL);
         assert!(!is_slow(&sends));
     }

@@ -92,7 +92,7 @@ impl Outbox {
     }
 
     /// Leaves out the first bytes, which were written from elsewhere.
-    pub(super) fn skip(&mut self, written: usize) {
+    pub(super) fn skip_written(&mut self, written: usize) {
         self.len -= written;
         self.advance_bytes(written);
     }
@@ -145,11 +145,11 @@ impl Outbox {
         }
         let is_region = |segment: &Segment| matches!(segment, Segment::Region(_));
         if !self.corked && self.segments.iter().any(is_region) {
-            self.cork(stream, true)?;
+            self.set_cork(stream, true)?;
         }
         self.write_all(stream)?;
         if self.corked && self.segments.is_empty() {
-            self.cork(stream, false)?;
+            self.set_cork(stream, false)?;
         }
         Ok(())
     }
@@ -162,9 +162,9 @@ impl Outbox {
             }
             self.sealed = PLAIN.with_borrow_mut(|plain| {
                 plain.clear();
-                self.take_plain(plain)?;
+                self.take_plaintext(plain)?;
                 if !plain.is_empty() {
-                    tls.seal(plain)?;
+                    tls.encrypt(plain)?;
                 }
                 io::Result::Ok(plain.len())
             })?;
@@ -173,7 +173,7 @@ impl Outbox {
     }
 
     /// Moves bytes from the front into `plain`, up to what is sealed at once, or to a region that is not in memory.
-    fn take_plain(&mut self, plain: &mut Vec<u8>) -> io::Result<()> {
+    fn take_plaintext(&mut self, plain: &mut Vec<u8>) -> io::Result<()> {
         while plain.len() < MAX_SEALED_BYTES {
             let room = MAX_SEALED_BYTES - plain.len();
             let region = match self.segments.front() {
@@ -189,7 +189,7 @@ impl Outbox {
             let file = file_of(region)?;
             let (position, len) = (region.position, region.len.min(SENDFILE));
             let in_memory = region.in_memory;
-            self.look(&file, position, len, in_memory);
+            self.probe_page_cache(&file, position, len, in_memory);
             if self.warm == 0 {
                 self.loading = Some((len, self.readers.load(file, position, len)));
                 break;
@@ -207,7 +207,7 @@ impl Outbox {
     }
 
     /// Has the system keep what does not fill a packet, or send it.
-    fn cork(&mut self, stream: &TcpStream, corked: bool) -> io::Result<()> {
+    fn set_cork(&mut self, stream: &TcpStream, corked: bool) -> io::Result<()> {
         SockRef::from(stream).set_tcp_cork(corked)?;
         self.corked = corked;
         Ok(())
@@ -239,7 +239,7 @@ impl Outbox {
         let in_memory = region.in_memory;
         // a socket that takes nothing is no reason to look at the file
         let sent = stream.try_io(Interest::WRITABLE, || {
-            self.look(&file, position, len, in_memory);
+            self.probe_page_cache(&file, position, len, in_memory);
             match self.warm {
                 0 => Ok(0),
                 warm => send(stream, &file, position, len.min(warm)),
@@ -254,7 +254,7 @@ impl Outbox {
     }
 
     /// Finds out how many bytes are in memory, unless that is known from a moment ago.
-    fn look(&mut self, file: &File, position: u64, len: usize, in_memory: bool) {
+    fn probe_page_cache(&mut self, file: &File, position: u64, len: usize, in_memory: bool) {
         let now = Instant::now();
         let fresh = |at: Instant| now.duration_since(at) < PAGE_CACHE_GRACE;
         if self.warm > 0 && self.warm_at.is_none_or(fresh) {
@@ -265,7 +265,7 @@ impl Outbox {
         self.warm_at = Some(now);
         self.warm = match in_memory {
             true => len,
-            false => page_cache::in_memory(file, position, len),
+            false => page_cache::cached_len(file, position, len),
         };
     }
 

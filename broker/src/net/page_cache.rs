@@ -24,12 +24,12 @@ const READ_AHEAD_BYTES: usize = 2 << 20;
 const MAX_CONCURRENT_READS: usize = 16;
 
 /// Number of bytes out of `len` from `position` on that can be sent without the disk.
-pub(super) fn in_memory(file: &File, position: u64, len: usize) -> usize {
-    warm(len, |at| is_cold(file, position + at as u64))
+pub(super) fn cached_len(file: &File, position: u64, len: usize) -> usize {
+    cached_prefix_len(len, |at| is_cold(file, position + at as u64))
 }
 
 /// Number of bytes out of `len` before the first step that begins or ends with an uncached one.
-fn warm(len: usize, is_cold: impl Fn(usize) -> bool) -> usize {
+fn cached_prefix_len(len: usize, is_cold: impl Fn(usize) -> bool) -> usize {
     let mut known = 0;
     while known < len {
         // the last byte too: a step may end in the middle of what was read ahead
@@ -123,28 +123,28 @@ pub(super) mod tests {
         let bytes = vec![7; 3 * PROBE_STEP_BYTES + 5];
         let warm = tempfile::tempfile().unwrap();
         warm.write_all_at(&bytes, 0).unwrap();
-        assert_eq!(in_memory(&warm, 0, bytes.len()), bytes.len());
+        assert_eq!(cached_len(&warm, 0, bytes.len()), bytes.len());
         let Some(cold) = cold_file(&bytes) else {
             return;
         };
-        assert!(in_memory(&cold, 0, bytes.len()) < bytes.len());
+        assert!(cached_len(&cold, 0, bytes.len()) < bytes.len());
         let readers = Readers::default();
         readers.load(cold.clone(), 0, bytes.len()).await;
-        assert_eq!(in_memory(&cold, 0, bytes.len()), bytes.len());
+        assert_eq!(cached_len(&cold, 0, bytes.len()), bytes.len());
     }
 
     #[test]
     fn a_piece_that_is_missing_in_the_middle_is_seen() {
         // not with a file: which of its pages the kernel drops or reads ahead is up to the kernel
         let len = 8 * PROBE_STEP_BYTES + 5;
-        assert_eq!(warm(len, |_| false), len);
+        assert_eq!(cached_prefix_len(len, |_| false), len);
         for missing in 1..=8 {
             let piece = missing * PROBE_STEP_BYTES..(missing + 1) * PROBE_STEP_BYTES;
             assert_eq!(
-                warm(len, |at| piece.contains(&at)),
+                cached_prefix_len(len, |at| piece.contains(&at)),
                 missing * PROBE_STEP_BYTES
             );
         }
-        assert_eq!(warm(len, |at| at == 0), 0);
+        assert_eq!(cached_prefix_len(len, |at| at == 0), 0);
     }
 }

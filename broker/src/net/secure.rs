@@ -54,7 +54,7 @@ impl Secure {
     }
 
     /// Has changed files read again, and certificates that end soon warned about and measured.
-    pub(super) fn watch(&self, meters: &ListenerMeters) {
+    pub(super) fn watch_certificates(&self, meters: &ListenerMeters) {
         meters.set_tls(self.acceptor.clone());
         self.acceptor.live().spawn_reloader();
     }
@@ -92,7 +92,7 @@ impl Secure {
     }
 
     /// A line for each advertised name of this listener that none of its certificates has.
-    pub(super) fn missing_names(&self, config: &KafkaConfig) -> Vec<String> {
+    pub(super) fn missing_name_warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let own = self.acceptor.live().certificates();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();
         let points = config.advertised_listeners.iter();
@@ -134,7 +134,7 @@ impl Secure {
     }
 
     /// A line for each certificate that ends soon.
-    pub(super) fn ending(&self) -> Vec<String> {
+    pub(super) fn expiry_warnings(&self) -> Vec<String> {
         let now = now_ms() / 1000;
         let own = self.acceptor.live().certificates();
         let days = own.iter().map(|own| (own, own.days_left(now)));

@@ -38,7 +38,11 @@ impl Session {
     }
 
     /// Checks the request at the start of `received` before it is begun. An expired session can still be renewed.
-    pub(super) fn admit(&mut self, received: &[u8], read_at: Instant) -> Result<(), CloseReason> {
+    pub(super) fn check_request(
+        &mut self,
+        received: &[u8],
+        read_at: Instant,
+    ) -> Result<(), CloseReason> {
         // behind the length
         let key = (ApiKey::SaslHandshake as i16).to_be_bytes();
         if received.get(4..6) == Some(&key[..])
@@ -55,7 +59,7 @@ impl Session {
         }
     }
 
-    /// Runs the login that [`Self::admit`] has found, and returns the next session.
+    /// Runs the login that [`Self::check_request`] has found, and returns the next session.
     pub(super) async fn renew(
         &self,
         mut wire: Wire<'_>,

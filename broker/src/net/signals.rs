@@ -50,14 +50,14 @@ impl Wake for Signal {
 
 impl Signal {
     /// Clears the signal, so that it can fire again; the request is polled after this.
-    pub(super) fn answer(&self) {
+    pub(super) fn clear(&self) {
         self.is_rung.store(false, Ordering::Release);
     }
 }
 
 impl Signals {
     /// A signal for the request of this number.
-    pub(super) fn signal(&self, number: u64) -> Arc<Signal> {
+    pub(super) fn new_signal(&self, number: u64) -> Arc<Signal> {
         Arc::new(Signal {
             number,
             is_rung: AtomicBool::new(false),
@@ -66,7 +66,7 @@ impl Signals {
     }
 
     /// Moves the numbers that were rung for into `rung`, which is empty. Whatever rings later wakes the task.
-    pub(super) fn take(&self, cx: &Context<'_>, rung: &mut Vec<u64>) {
+    pub(super) fn take_fired(&self, cx: &Context<'_>, rung: &mut Vec<u64>) {
         let mut board = lock(&self.0);
         std::mem::swap(&mut board.numbers, rung);
         match &mut board.task {
@@ -97,11 +97,11 @@ mod tests {
         let waker = Waker::from(task.clone());
         let cx = Context::from_waker(&waker);
         let signals = Signals::default();
-        let all: Vec<_> = (0..4).map(|number| signals.signal(number)).collect();
+        let all: Vec<_> = (0..4).map(|number| signals.new_signal(number)).collect();
         let ring = |at: usize| all[at].wake_by_ref();
         let take = || {
             let mut rung = Vec::new();
-            signals.take(&cx, &mut rung);
+            signals.take_fired(&cx, &mut rung);
             rung
         };
         // before the connection has looked for the first time
@@ -115,7 +115,7 @@ mod tests {
         assert_eq!(take(), [2, 0]);
         ring(2);
         assert!(take().is_empty(), "not answered yet");
-        all[2].answer();
+        all[2].clear();
         ring(2);
         assert_eq!(take(), [2]);
     }

@@ -80,7 +80,7 @@ impl Tls {
     }
 
     /// Adds the records of these bytes to what the socket is to take.
-    pub(super) fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
+    pub(super) fn encrypt(&mut self, plain: &[u8]) -> io::Result<()> {
         let sealed = self.records.encrypt(plain, &mut self.sealed);
         sealed.map_err(io::Error::other)
     }

@@ -76,13 +76,13 @@ impl Follower {
         &self.log
     }
 
-    pub fn next(&self, leader: LeaderFeatures) -> Next {
+    pub fn next_action(&self, leader: LeaderFeatures) -> Next {
         let OwnLog {
             start,
             end,
             last_epoch,
         } = self.log;
-        let compares = leader.compares_on_fetch && !mutants::is(Mutant::CutToHighWatermark);
+        let compares = leader.compares_on_fetch && !mutants::is_active(Mutant::CutToHighWatermark);
         let fetch = Next::Fetch {
             offset: end,
             last_epoch: last_epoch.filter(|_| compares),
@@ -92,7 +92,7 @@ impl Follower {
             (State::OutOfRange, _) => Next::AskBounds,
             (State::Fetching, _) => fetch,
             (State::Doubtful, _) if start == end => fetch,
-            (State::Doubtful, _) if mutants::is(Mutant::CutToHighWatermark) => {
+            (State::Doubtful, _) if mutants::is_active(Mutant::CutToHighWatermark) => {
                 Next::CutToHighWatermark
             }
             (State::Doubtful, Some(_)) if leader.compares_on_fetch => fetch,
@@ -102,18 +102,18 @@ impl Follower {
     }
 
     /// Whether an answer to a fetch from there still counts: the log may have been cut meanwhile.
-    pub fn awaits(&self, offset: i64) -> bool {
+    pub fn expects_offset(&self, offset: i64) -> bool {
         self.state != State::OutOfRange && self.log.end == offset
     }
 
     /// Reports that fetched records are in the log, or that there were none.
-    pub fn fetched(&mut self, log: OwnLog) {
+    pub fn on_fetched(&mut self, log: OwnLog) {
         self.log = log;
         self.state = State::Fetching;
     }
 
     /// The log was cut; `compared`: what is left is the leader's too.
-    pub fn cut(&mut self, log: OwnLog, compared: bool) {
+    pub fn on_truncated(&mut self, log: OwnLog, compared: bool) {
         self.log = log;
         self.state = if compared {
             State::Fetching
@@ -122,7 +122,7 @@ impl Follower {
         };
     }
 
-    pub fn out_of_range(&mut self) {
+    pub fn on_out_of_range(&mut self) {
         self.state = State::OutOfRange;
     }
 }
@@ -138,7 +138,7 @@ pub struct EpochEnd {
 
 impl EpochEnd {
     /// Converts from the fields of Kafka's messages, where -1 means absent.
-    pub fn of(epoch: i32, end: i64) -> Self {
+    pub fn from_wire(epoch: i32, end: i64) -> Self {
         Self {
             epoch: Some(epoch).filter(|epoch| *epoch >= 0),
             end: Some(end).filter(|end| *end >= 0),
@@ -172,7 +172,7 @@ pub fn cut_by_epoch(
     let (offset, compared) = match (leader.epoch, own_end) {
         // This log does not have that epoch: the logs diverge before it, at an offset that is not known yet (KIP-279).
         (Some(epoch), Some((own, own_end)))
-            if own != epoch && !mutants::is(Mutant::TrustOtherEpoch) =>
+            if own != epoch && !mutants::is_active(Mutant::TrustOtherEpoch) =>
         {
             (own_end, false)
         }

@@ -91,23 +91,23 @@ impl Isr {
 
     /// Whether the controller may regard a replica as in sync, since it may have written a pending change already. A leaving
     /// replica counts until the change is confirmed, and a joining replica counts from the start.
-    pub fn may_have(&self, replica: i32) -> bool {
+    pub fn maximal_contains(&self, replica: i32) -> bool {
         if let Some(pending) = self
             .pending
             .as_ref()
-            .filter(|_| mutants::is(Mutant::ShrinkAtOnce))
+            .filter(|_| mutants::is_active(Mutant::ShrinkAtOnce))
         {
             return pending.isr.contains(&replica);
         }
-        self.committed.contains(&replica) || self.joining() == Some(replica)
+        self.committed.contains(&replica) || self.joining_replica() == Some(replica)
     }
 
     /// The largest number of replicas that may be in sync.
-    pub fn most(&self) -> usize {
-        self.committed.len() + usize::from(self.joining().is_some())
+    pub fn maximal_size(&self) -> usize {
+        self.committed.len() + usize::from(self.joining_replica().is_some())
     }
 
-    fn joining(&self) -> Option<i32> {
+    fn joining_replica(&self) -> Option<i32> {
         match self.pending.as_ref()?.change {
             ChangeKind::Join(replica) => Some(replica),
             ChangeKind::Leave(_) => None,
@@ -119,7 +119,7 @@ impl Isr {
         self.pending.is_none()
     }
 
-    pub fn lets_join(&self, replica: i32, now_ms: i64) -> bool {
+    pub fn may_join(&self, replica: i32, now_ms: i64) -> bool {
         self.is_settled() && !self.committed.contains(&replica) && now_ms >= self.closed_until_ms
     }
 
@@ -143,7 +143,7 @@ impl Isr {
 
     /// The controller has answered. The larger ISR may be forgotten only if the answer shows that the controller did not try
     /// to write it. After any other error it may have been written.
-    pub fn answered(
+    pub fn on_answer(
         &mut self,
         proposal: &IsrChange,
         answer: Result<Confirmed, ErrorCode>,
@@ -217,15 +217,15 @@ mod tests {
             (join.isr.as_slice(), join.partition_epoch),
             (&[1, 2, 3][..], 7)
         );
-        assert!(isr.may_have(3) && isr.most() == 3 && !isr.is_settled());
+        assert!(isr.maximal_contains(3) && isr.maximal_size() == 3 && !isr.is_settled());
         assert_eq!(isr.committed(), [1, 2]);
-        let joined = isr.answered(&join, confirmed(&[1, 2, 3], 8), 0);
+        let joined = isr.on_answer(&join, confirmed(&[1, 2, 3], 8), 0);
         assert_eq!(joined, IsrChangeResult::Changed(ChangeKind::Join(3)));
         let leave = isr.propose(leaving(2), 1, 5);
         assert_eq!(leave.isr, [1, 3]);
-        assert!(isr.may_have(2) && isr.most() == 3);
-        isr.answered(&leave, confirmed(&[1, 3], 9), 0);
-        assert!(!isr.may_have(2) && isr.partition_epoch() == 9);
+        assert!(isr.maximal_contains(2) && isr.maximal_size() == 3);
+        isr.on_answer(&leave, confirmed(&[1, 3], 9), 0);
+        assert!(!isr.maximal_contains(2) && isr.partition_epoch() == 9);
     }
 
     #[test]
@@ -243,15 +243,15 @@ mod tests {
         ] {
             let mut isr = Isr::new(vec![1], 7);
             let join = isr.propose(ChangeKind::Join(3), 1, 5);
-            let outcome = isr.answered(&join, Err(error), 100);
+            let outcome = isr.on_answer(&join, Err(error), 100);
             assert_eq!(isr.is_settled(), settled, "{error:?}");
-            assert_eq!(isr.may_have(3), !settled, "{error:?}");
+            assert_eq!(isr.maximal_contains(3), !settled, "{error:?}");
             assert_eq!(
                 matches!(outcome, IsrChangeResult::Again(_)),
                 again,
                 "{error:?}"
             );
-            assert!(!isr.lets_join(3, 100) && isr.lets_join(3, 9999) == settled);
+            assert!(!isr.may_join(3, 100) && isr.may_join(3, 9999) == settled);
         }
     }
 
@@ -259,14 +259,14 @@ mod tests {
     fn answers_of_other_times_change_nothing() {
         let mut isr = Isr::new(vec![1], 7);
         let join = isr.propose(ChangeKind::Join(3), 1, 5);
-        let older = isr.answered(&join, confirmed(&[1], 6), 0);
+        let older = isr.on_answer(&join, confirmed(&[1], 6), 0);
         assert_eq!((older, isr.is_settled()), (IsrChangeResult::Unknown, false));
         let mut known = Isr::new(vec![1, 3], 8);
-        let same = known.answered(&join, confirmed(&[1, 3], 8), 0);
+        let same = known.on_answer(&join, confirmed(&[1, 3], 8), 0);
         assert_eq!(same, IsrChangeResult::Changed(ChangeKind::Join(3)));
         let mut next = Isr::new(vec![1, 2], 9);
         assert_eq!(
-            next.answered(&join, confirmed(&[1, 3], 8), 0),
+            next.on_answer(&join, confirmed(&[1, 3], 8), 0),
             IsrChangeResult::Late
         );
         assert_eq!(next.committed(), [1, 2]);

@@ -75,7 +75,7 @@ impl Follower {
         }
     }
 
-    fn lagging(&self, log_end: i64, now_ms: i64) -> Lagging {
+    fn lag(&self, log_end: i64, now_ms: i64) -> Lagging {
         Lagging {
             replica: self.id,
             records: (self.log_end >= 0).then_some(log_end - self.log_end),
@@ -113,7 +113,7 @@ impl Leader {
             isr: Isr::new(assigned.isr.clone(), assigned.partition_epoch),
             followers: Vec::new(),
         };
-        leader.keep_followers(assigned, now_ms);
+        leader.sync_followers(assigned, now_ms);
         leader
     }
 
@@ -138,14 +138,14 @@ impl Leader {
             was_in && replicas.contains(&f.id) && !isr.contains(&f.id)
         };
         let gone = self.followers.iter().filter(gone);
-        let gone = gone.map(|f| f.lagging(log_end, now_ms)).collect();
+        let gone = gone.map(|f| f.lag(log_end, now_ms)).collect();
         let missed = assigned.leader_epoch > self.epoch + 1;
-        if missed && !mutants::is(Mutant::TrustFormerPositions) {
+        if missed && !mutants::is_active(Mutant::TrustFormerPositions) {
             *self = Self::new(assigned, log_end, now_ms);
             return gone;
         }
         self.isr = Isr::new(assigned.isr.clone(), assigned.partition_epoch);
-        self.keep_followers(assigned, now_ms);
+        self.sync_followers(assigned, now_ms);
         if assigned.leader_epoch > self.epoch {
             self.epoch = assigned.leader_epoch;
             self.epoch_start = log_end;
@@ -163,7 +163,7 @@ impl Leader {
         gone
     }
 
-    fn keep_followers(&mut self, assigned: &Assignment, now_ms: i64) {
+    fn sync_followers(&mut self, assigned: &Assignment, now_ms: i64) {
         let Assignment { replicas, isr, .. } = assigned;
         self.followers.retain(|f| replicas.contains(&f.id));
         for id in replicas.iter().filter(|id| **id != self.id) {
@@ -200,13 +200,13 @@ impl Leader {
         !self.followers.is_empty()
     }
 
-    pub fn replicas(&self) -> usize {
+    pub fn replica_count(&self) -> usize {
         self.followers.len() + 1
     }
 
     /// A follower's fetch has come. Counts when it comes, not when it is answered: one that waits for records
     /// may be of a broker that has died meanwhile.
-    pub fn fetched(
+    pub fn record_fetch(
         &mut self,
         at: &Position,
         log_end: i64,
@@ -241,7 +241,7 @@ impl Leader {
     }
 
     /// Records a fetch that did not name this partition. It arrived at `fetched_ms`, while both logs ended at `offset`.
-    pub fn fetched_while_idle(&mut self, replica: i32, offset: i64, fetched_ms: i64) {
+    pub fn record_idle_fetch(&mut self, replica: i32, offset: i64, fetched_ms: i64) {
         let is_there = |f: &&mut Follower| f.id == replica && f.log_end == offset;
         let follower = self.followers.iter_mut().find(is_there);
         let counts = self.isr.committed().contains(&replica);
@@ -258,7 +258,8 @@ impl Leader {
     /// Producers that want them have their error, and consumers of the others' records continue.
     pub fn high_watermark(&self, log_end: i64, moment: &LagInputs<'_>) -> i64 {
         let counts = |f: &&Follower| {
-            self.isr.may_have(f.id) || f.is_caught_up(log_end, moment) && moment.is_alive(f.id)
+            self.isr.maximal_contains(f.id)
+                || f.is_caught_up(log_end, moment) && moment.is_alive(f.id)
         };
         let behind = self.followers.iter().filter(|f| f.log_end < log_end);
         behind
@@ -276,7 +277,7 @@ impl Leader {
     }
 
     /// The replica of these that a consumer reads on from: in sync, and the furthest of them.
-    pub fn nearest(&self, near: &[i32], offset: i64) -> Option<i32> {
+    pub fn preferred_read_replica(&self, near: &[i32], offset: i64) -> Option<i32> {
         let has_it = |f: &&Follower| {
             let is_in_sync = near.contains(&f.id) && self.isr.committed().contains(&f.id);
             is_in_sync && (f.log_start..=f.log_end).contains(&offset)
@@ -296,13 +297,13 @@ impl Leader {
         moment: &LagInputs<'_>,
     ) -> Option<IsrChange> {
         let follower = self.followers.iter().find(|f| f.id == replica)?;
-        let least = match mutants::is(Mutant::JoinBeforeEpochStart) {
+        let least = match mutants::is_active(Mutant::JoinBeforeEpochStart) {
             true => high_watermark,
             false => high_watermark.max(self.epoch_start),
         };
         let has_all = follower.log_end >= least;
         let joins =
-            has_all && self.isr.lets_join(replica, moment.now_ms) && moment.is_alive(replica);
+            has_all && self.isr.may_join(replica, moment.now_ms) && moment.is_alive(replica);
         joins.then(|| {
             self.isr
                 .propose(ChangeKind::Join(replica), self.id, self.epoch)
@@ -327,7 +328,7 @@ impl Leader {
         let isr = self.isr.committed();
         let lagging = self.followers.iter().filter(|f| isr.contains(&f.id));
         let lagging = lagging.filter(|f| !f.is_caught_up(log_end, moment));
-        let lagging: Vec<_> = lagging.map(|f| f.lagging(log_end, moment.now_ms)).collect();
+        let lagging: Vec<_> = lagging.map(|f| f.lag(log_end, moment.now_ms)).collect();
         (!lagging.is_empty()).then(|| {
             self.isr
                 .propose(ChangeKind::Leave(lagging), self.id, self.epoch)
@@ -335,7 +336,7 @@ impl Leader {
     }
 
     /// The controller has answered a proposal.
-    pub fn isr_answered(
+    pub fn on_isr_answer(
         &mut self,
         proposal: &IsrChange,
         answer: Result<Confirmed, ErrorCode>,
@@ -344,7 +345,7 @@ impl Leader {
         if proposal.leader_epoch != self.epoch {
             return IsrChangeResult::Late;
         }
-        self.isr.answered(proposal, answer, now_ms)
+        self.isr.on_answer(proposal, answer, now_ms)
     }
 }
 
@@ -390,13 +391,13 @@ mod tests {
             -1,
             "nothing is known of 2"
         );
-        leader.fetched(&position(2, 8), 10, 1).unwrap();
+        leader.record_fetch(&position(2, 8), 10, 1).unwrap();
         assert_eq!(
             leader.high_watermark(10, &at(1)),
             8,
             "3 has never been there"
         );
-        leader.fetched(&position(3, 0), 0, 2).unwrap();
+        leader.record_fetch(&position(3, 0), 0, 2).unwrap();
         assert_eq!(
             leader.high_watermark(10, &at(3)),
             0,
@@ -413,13 +414,13 @@ mod tests {
     #[test]
     fn to_join_takes_what_is_committed_and_the_start_of_the_epoch() {
         let mut leader = Leader::new(&assigned(1, &[1]), 20, 0);
-        leader.fetched(&position(2, 15), 20, 1).unwrap();
+        leader.record_fetch(&position(2, 15), 20, 1).unwrap();
         assert_eq!(
             leader.propose_expand(2, 10, &at(1)),
             None,
             "20 may have been committed"
         );
-        leader.fetched(&position(2, 20), 30, 2).unwrap();
+        leader.record_fetch(&position(2, 20), 30, 2).unwrap();
         assert_eq!(
             leader.propose_expand(2, 25, &at(2)),
             None,
@@ -431,7 +432,7 @@ mod tests {
         };
         assert_eq!(leader.propose_expand(2, 20, &dead), None);
         assert_eq!(leader.propose_expand(2, 20, &at(2)).unwrap().isr, [1, 2]);
-        leader.fetched(&position(3, 30), 30, 2).unwrap();
+        leader.record_fetch(&position(3, 30), 30, 2).unwrap();
         assert_eq!(
             leader.propose_expand(3, 20, &at(2)),
             None,
@@ -444,9 +445,11 @@ mod tests {
         let mut leader = Leader::new(&assigned(1, &[1, 2, 3]), 0, 0);
         for (now_ms, end) in [(10, 5), (110, 9), (210, 13)] {
             // always one fetch behind, never at the end
-            leader.fetched(&position(2, end - 4), end, now_ms).unwrap();
+            leader
+                .record_fetch(&position(2, end - 4), end, now_ms)
+                .unwrap();
         }
-        leader.fetched(&position(3, 5), 9, 110).unwrap();
+        leader.record_fetch(&position(3, 5), 9, 110).unwrap();
         assert_eq!(leader.propose_shrink(13, &at(100)), None);
         let gone = leader.propose_shrink(13, &at(210)).unwrap();
         let lagging = Lagging {
@@ -471,7 +474,7 @@ mod tests {
         assert!(leader.propose_shrink(5, &at(1101)).is_some());
         // all there is, however long ago
         let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        leader.fetched(&position(2, 5), 5, 1).unwrap();
+        leader.record_fetch(&position(2, 5), 5, 1).unwrap();
         assert_eq!(leader.propose_shrink(5, &at(9999)), None);
     }
 
@@ -479,10 +482,10 @@ mod tests {
     fn idle_follower_lags_from_the_last_request_of_its_session() {
         let mut leader = Leader::new(&assigned(1, &[1, 2]), 5, 0);
         assert!(!leader.is_in_sync_at(2, 5), "its position is not known");
-        leader.fetched(&position(2, 5), 5, 1).unwrap();
+        leader.record_fetch(&position(2, 5), 5, 1).unwrap();
         assert!(leader.is_in_sync_at(2, 5));
-        leader.fetched_while_idle(2, 5, 5000);
-        leader.fetched_while_idle(2, 4, 9000);
+        leader.record_idle_fetch(2, 5, 5000);
+        leader.record_idle_fetch(2, 4, 9000);
         assert_eq!(leader.propose_shrink(6, &at(5100)), None);
         assert!(leader.propose_shrink(6, &at(5101)).is_some());
     }
@@ -490,11 +493,15 @@ mod tests {
     #[test]
     fn consumers_are_sent_to_a_replica_that_has_what_they_want() {
         let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        leader.fetched(&position(2, 8), 10, 1).unwrap();
-        leader.fetched(&position(3, 9), 10, 1).unwrap();
-        assert_eq!(leader.nearest(&[2, 3], 5), Some(2), "3 is not in sync");
-        assert_eq!(leader.nearest(&[2, 3], 9), None);
-        assert_eq!(leader.nearest(&[3], 5), None);
+        leader.record_fetch(&position(2, 8), 10, 1).unwrap();
+        leader.record_fetch(&position(3, 9), 10, 1).unwrap();
+        assert_eq!(
+            leader.preferred_read_replica(&[2, 3], 5),
+            Some(2),
+            "3 is not in sync"
+        );
+        assert_eq!(leader.preferred_read_replica(&[2, 3], 9), None);
+        assert_eq!(leader.preferred_read_replica(&[3], 5), None);
         assert_eq!(leader.low_watermark(7, &[1, 2]), 0);
         assert_eq!(leader.low_watermark(7, &[1]), 7);
     }
@@ -503,25 +510,28 @@ mod tests {
     fn strangers_are_distinguished() {
         let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
         assert_eq!(
-            leader.fetched(&position(9, 0), 0, 0),
+            leader.record_fetch(&position(9, 0), 0, 0),
             Err(RejectedFetch::NoReplica)
         );
-        leader.fetched(&position(2, 5), 5, 0).unwrap();
+        leader.record_fetch(&position(2, 5), 5, 0).unwrap();
         let former = Position {
             broker_epoch: 6,
             ..position(2, 9)
         };
-        assert_eq!(leader.fetched(&former, 9, 0), Err(RejectedFetch::FormerRun));
+        assert_eq!(
+            leader.record_fetch(&former, 9, 0),
+            Err(RejectedFetch::FormerRun)
+        );
     }
 
     #[test]
     fn only_what_is_newer_counts() {
         let mut leader = Leader::new(&assigned(1, &[1]), 0, 0);
-        leader.fetched(&position(2, 0), 0, 0).unwrap();
+        leader.record_fetch(&position(2, 0), 0, 0).unwrap();
         let join = leader.propose_expand(2, 0, &at(0)).unwrap();
         leader.update_assignment(&assigned(1, &[1]), 5, 1);
         assert!(
-            leader.isr().may_have(2),
+            leader.isr().maximal_contains(2),
             "the controller may have written it"
         );
         leader.update_assignment(&assigned(2, &[1, 3]), 5, 1);
@@ -536,7 +546,7 @@ mod tests {
             isr: vec![1, 2],
         };
         assert_eq!(
-            leader.isr_answered(&join, Ok(late), 1),
+            leader.on_isr_answer(&join, Ok(late), 1),
             IsrChangeResult::Late
         );
     }

@@ -45,13 +45,13 @@ impl Quotas {
         self.are_set.load(Ordering::Relaxed)
     }
 
-    pub fn with<T>(&self, with: impl FnOnce(&mut Usage) -> T) -> T {
+    pub fn with_usage<T>(&self, with: impl FnOnce(&mut Usage) -> T) -> T {
         with(&mut self.usage.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Takes what /config has of a user or a client; gives the values that are no numbers.
     pub fn set(&self, path: &str, config: &BTreeMap<String, String>) -> Vec<String> {
-        self.with(|usage| {
+        self.with_usage(|usage| {
             let wrong = usage.set(path, config);
             self.are_set.store(usage.has_limits(), Ordering::Relaxed);
             wrong

@@ -92,19 +92,19 @@ impl Rate {
     }
 
     /// Rate per second.
-    pub fn a_second(&mut self, window: Window, now_ms: u64) -> f64 {
+    pub fn per_second(&mut self, window: Window, now_ms: u64) -> f64 {
         self.sum(window, now_ms) / (self.time_ms(window, now_ms) as f64 / 1000.0)
     }
 
     /// For how long nothing may come until the rate is down at its limit; 0 where it does not exceed it.
     pub fn excess_ms(&mut self, window: Window, limit: f64, now_ms: u64) -> u64 {
-        let rate = self.a_second(window, now_ms);
+        let rate = self.per_second(window, now_ms);
         if rate <= limit {
             return 0;
         }
         let time_ms = self.time_ms(window, now_ms) as f64;
         match limit > 0.0 {
-            true => rounded((rate - limit) / limit * time_ms),
+            true => round_half_up((rate - limit) / limit * time_ms),
             // It never is: one look each window. (Java's number overflows here, and the client does not wait.)
             false => window.all_ms(),
         }
@@ -112,7 +112,7 @@ impl Rate {
 }
 
 /// `Math.round`
-fn rounded(ms: f64) -> u64 {
+fn round_half_up(ms: f64) -> u64 {
     (ms + 0.5).floor() as u64
 }
 
@@ -138,7 +138,7 @@ impl Bucket {
         self.tokens
     }
 
-    pub fn take(&mut self, window: Window, limit: f64, count: f64, now_ms: u64) {
+    pub fn take_tokens(&mut self, window: Window, limit: f64, count: f64, now_ms: u64) {
         self.tokens = self.tokens(window, limit, now_ms) - count;
     }
 
@@ -147,7 +147,7 @@ impl Bucket {
         let tokens = self.tokens(window, limit, now_ms);
         match limit > 0.0 {
             _ if tokens >= 0.0 => 0,
-            true => rounded(-tokens / limit * 1000.0).max(1),
+            true => round_half_up(-tokens / limit * 1000.0).max(1),
             false => window.all_ms(),
         }
     }
@@ -191,19 +191,19 @@ mod tests {
     #[test]
     fn a_rate_is_over_ten_whole_samples_and_a_part() {
         let mut rate = Rate::default();
-        assert_eq!(rate.a_second(WINDOW, 0), 0.0);
+        assert_eq!(rate.per_second(WINDOW, 0), 0.0);
         // at its very beginning the window has 10 s
         rate.record(WINDOW, 5000.0, 0);
-        assert_eq!(rate.a_second(WINDOW, 0), 500.0);
+        assert_eq!(rate.per_second(WINDOW, 0), 500.0);
         assert_eq!(rate.excess_ms(WINDOW, 500.0, 0), 0);
         assert_eq!(rate.excess_ms(WINDOW, 400.0, 0), 2500);
         // half a second later it has 10.5 s: (10000 / 10.5 - 500) / 500 * 10500
         rate.record(WINDOW, 5000.0, 500);
-        assert!((rate.a_second(WINDOW, 500) - 10_000.0 / 10.5).abs() < 1e-9);
+        assert!((rate.per_second(WINDOW, 500) - 10_000.0 / 10.5).abs() < 1e-9);
         assert_eq!(rate.excess_ms(WINDOW, 500.0, 500), 9500);
         // a sample goes 11 s after its last value, not after its beginning
         assert_eq!(rate.sum(WINDOW, 11_499), 10_000.0);
-        assert!((rate.a_second(WINDOW, 11_499) - 10_000.0 / 11.499).abs() < 1e-9);
+        assert!((rate.per_second(WINDOW, 11_499) - 10_000.0 / 11.499).abs() < 1e-9);
         assert_eq!(rate.sum(WINDOW, 11_500), 0.0);
     }
 
@@ -213,7 +213,7 @@ mod tests {
         for now in (0..60_000).step_by(100) {
             rate.record(WINDOW, 100.0, now);
         }
-        let measured = rate.a_second(WINDOW, 60_000);
+        let measured = rate.per_second(WINDOW, 60_000);
         assert!((990.0..1010.0).contains(&measured), "{measured}");
         assert_eq!(rate.samples.len(), 12);
         // what was taken back never came
@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(rate.excess_ms(WINDOW, 0.0, 0), 11_000);
         let mut bucket = Bucket::default();
         assert_eq!(bucket.excess_ms(WINDOW, 0.0, 0), 0);
-        bucket.take(WINDOW, 0.0, 1.0, 0);
+        bucket.take_tokens(WINDOW, 0.0, 1.0, 0);
         assert_eq!(bucket.excess_ms(WINDOW, 0.0, 5), 11_000);
     }
 
@@ -240,7 +240,7 @@ mod tests {
         let window = Window::new(100, 1);
         let mut bucket = Bucket::default();
         assert_eq!(bucket.tokens(window, 5.0, 7), 500.0);
-        bucket.take(window, 5.0, 560.0, 7);
+        bucket.take_tokens(window, 5.0, 560.0, 7);
         assert_eq!(bucket.excess_ms(window, 5.0, 7), 12_000);
         assert_eq!(bucket.excess_ms(window, 5.0, 10_007), 2000);
         assert_eq!(bucket.excess_ms(window, 5.0, 12_007), 0);

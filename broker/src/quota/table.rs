@@ -21,7 +21,7 @@ impl<'a> Name<'a> {
         Some(Self::Of(Cow::Borrowed(name)))
     }
 
-    fn decoded(encoded: &str) -> Option<Name<'static>> {
+    fn decode(encoded: &str) -> Option<Name<'static>> {
         Some(match encoded {
             DEFAULT => Name::Default,
             _ => Name::Of(Cow::Owned(decode(encoded))),
@@ -78,10 +78,10 @@ impl Table {
     pub fn set(&mut self, path: &str, config: &BTreeMap<String, String>) -> Vec<String> {
         let parts: Vec<&str> = path.split('/').collect();
         let (user, client, level) = match parts[..] {
-            ["users", user] => (Name::decoded(user), None, USERS),
-            ["clients", client] => (None, Name::decoded(client), CLIENTS),
+            ["users", user] => (Name::decode(user), None, USERS),
+            ["clients", client] => (None, Name::decode(client), CLIENTS),
             ["users", user, "clients", client] => {
-                (Name::decoded(user), Name::decoded(client), USERS_CLIENTS)
+                (Name::decode(user), Name::decode(client), USERS_CLIENTS)
             }
             _ => return Vec::new(),
         };
@@ -111,7 +111,7 @@ impl Table {
     }
 
     /// With whom this client is counted: a part that is empty does not matter.
-    pub fn counted_as<'a>(&self, kind: Kind, client: Client<'a>) -> Client<'a> {
+    pub fn quota_entity<'a>(&self, kind: Kind, client: Client<'a>) -> Client<'a> {
         let Client { user, id } = client;
         let (of_user, of_client) = (Client { user, id: "" }, Client { user: "", id });
         match self.levels {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn limit(table: &Table, user: &str, id: &str) -> Option<f64> {
-        let counted = table.counted_as(Kind::Produce, Client { user, id });
+        let counted = table.quota_entity(Kind::Produce, Client { user, id });
         table.limit(Kind::Produce, counted)
     }
 
@@ -207,7 +207,7 @@ mod tests {
         let mut table = Table::default();
         let client = Client { user: "u", id: "c" };
         let counted = |table: &Table| {
-            let counted = table.counted_as(Kind::Produce, client);
+            let counted = table.quota_entity(Kind::Produce, client);
             (counted.user, counted.id)
         };
         set(&mut table, "users/u", "1");
@@ -219,7 +219,7 @@ mod tests {
         set(&mut table, "users/%75/clients/<default>", "1");
         assert_eq!(counted(&table), ("u", "c"));
         // limits of one kind say nothing about another
-        let fetch = table.counted_as(Kind::Fetch, client);
+        let fetch = table.quota_entity(Kind::Fetch, client);
         assert_eq!((fetch.user, fetch.id), ("", "c"));
     }
 

@@ -80,12 +80,12 @@ impl Usage {
 
     /// The client's account, and its limit.
     fn account(&mut self, kind: Kind, client: Client, now_ms: u64) -> (&mut Account, Option<f64>) {
-        let counted = self.table.counted_as(kind, client);
+        let counted = self.table.quota_entity(kind, client);
         let limit = self.table.limit(kind, counted);
         let accounts = &mut self.accounts[kind as usize];
         let known = accounts.get(counted.user);
         if !known.is_some_and(|of_user| of_user.contains_key(counted.id)) {
-            forget(accounts, now_ms);
+            evict_accounts(accounts, now_ms);
         }
         let of_user = accounts.entry(counted.user.to_owned()).or_default();
         let account = of_user.entry(counted.id.to_owned()).or_default();
@@ -122,16 +122,16 @@ impl Usage {
     }
 
     /// The most that a consumer can take at once without having to wait each time.
-    pub fn most_at_once(&self, client: Client) -> Option<f64> {
+    pub fn max_fetch_bytes(&self, client: Client) -> Option<f64> {
         let Window { samples, length_ms } = self.windows.clients;
-        let counted = self.table.counted_as(Kind::Fetch, client);
+        let counted = self.table.quota_entity(Kind::Fetch, client);
         let limit = self.table.limit(Kind::Fetch, counted)?;
         Some(limit * (samples - 1) as f64 * (length_ms / 1000) as f64)
     }
 
     /// Partitions that a client makes or deletes. A client over its quota is refused (`Err`) if it understands the refusal,
     /// and is served otherwise.
-    pub fn mutate(
+    pub fn record_mutations(
         &mut self,
         client: Client,
         count: f64,
@@ -150,7 +150,7 @@ impl Usage {
             return Err(overdrawn_ms);
         }
         account.rate.record(window, count, now_ms);
-        account.bucket.take(window, limit, count, now_ms);
+        account.bucket.take_tokens(window, limit, count, now_ms);
         match is_strict {
             true => Ok(0),
             false => Ok(account.bucket.excess_ms(window, limit, now_ms)),
@@ -158,12 +158,12 @@ impl Usage {
     }
 
     /// Records the throttle time that was sent to a client.
-    pub fn waits(&mut self, kind: Kind, client: Client, ms: u64, now_ms: u64) {
+    pub fn record_throttle(&mut self, kind: Kind, client: Client, ms: u64, now_ms: u64) {
         let (account, _) = self.account(kind, client, now_ms);
         account.waits.record(ms as f64, now_ms);
     }
 
-    pub fn figures(&mut self, now_ms: u64) -> Vec<Figures> {
+    pub fn metrics(&mut self, now_ms: u64) -> Vec<Figures> {
         let mut all = Vec::new();
         for kind in Kind::ALL {
             let window = self.window(kind);
@@ -176,7 +176,7 @@ impl Usage {
                         kind,
                         user: user.clone(),
                         client: id.clone(),
-                        rate: account.rate.a_second(window, now_ms),
+                        rate: account.rate.per_second(window, now_ms),
                         tokens: limit.map_or(f64::NAN, |limit| {
                             account.bucket.tokens(window, limit, now_ms)
                         }),
@@ -190,7 +190,7 @@ impl Usage {
 }
 
 /// Makes room for one more. Down to half of what is allowed, so that it is not done for each.
-fn forget(accounts: &mut Accounts, now_ms: u64) {
+fn evict_accounts(accounts: &mut Accounts, now_ms: u64) {
     let count = |accounts: &Accounts| accounts.values().map(HashMap::len).sum::<usize>();
     if count(accounts) < MAX_TRACKED_CLIENTS {
         return;
@@ -251,7 +251,7 @@ mod tests {
     #[test]
     fn a_consumer_never_asks_for_what_it_cannot_have() {
         let mut usage = usage(&[("clients/c", "consumer_byte_rate", "1000")]);
-        let most = usage.most_at_once(CLIENT).unwrap();
+        let most = usage.max_fetch_bytes(CLIENT).unwrap();
         assert_eq!(most, 10_000.0);
         assert_eq!(usage.fetch(CLIENT, most, 0), (true, 0));
         assert_eq!(usage.fetch(CLIENT, 5000.0, 0), (false, 5000));
@@ -260,7 +260,7 @@ mod tests {
         assert_eq!(usage.fetch(CLIENT, 20_000.0, 10_999), (false, 19_001));
         assert_eq!(usage.fetch(CLIENT, 20_000.0, 11_000), (true, 9999));
         let other = Client { user: "u", id: "d" };
-        assert_eq!(usage.most_at_once(other), None);
+        assert_eq!(usage.max_fetch_bytes(other), None);
     }
 
     #[test]
@@ -275,12 +275,12 @@ mod tests {
     fn mutations_are_refused_once_the_bucket_is_overdrawn() {
         let mut usage = usage(&[("users/u", "controller_mutation_rate", "2")]);
         // 22 are there at first, and a request may take more
-        assert_eq!(usage.mutate(CLIENT, 22.0, true, 0), Ok(0));
-        assert_eq!(usage.mutate(CLIENT, 4.0, true, 0), Ok(0));
-        assert_eq!(usage.mutate(CLIENT, 1.0, true, 0), Err(2000));
-        assert_eq!(usage.mutate(CLIENT, 2.0, false, 0), Ok(3000));
-        assert_eq!(usage.mutate(CLIENT, 1.0, true, 3000), Ok(0));
-        let all = usage.figures(3000);
+        assert_eq!(usage.record_mutations(CLIENT, 22.0, true, 0), Ok(0));
+        assert_eq!(usage.record_mutations(CLIENT, 4.0, true, 0), Ok(0));
+        assert_eq!(usage.record_mutations(CLIENT, 1.0, true, 0), Err(2000));
+        assert_eq!(usage.record_mutations(CLIENT, 2.0, false, 0), Ok(3000));
+        assert_eq!(usage.record_mutations(CLIENT, 1.0, true, 3000), Ok(0));
+        let all = usage.metrics(3000);
         assert_eq!((all.len(), all[0].tokens), (1, -1.0));
         assert_eq!((&*all[0].user, &*all[0].client), ("u", ""));
     }
@@ -293,7 +293,7 @@ mod tests {
             let client = Client { user: "u", id: &id };
             usage.record(Kind::Produce, client, 1.0, n / 100);
         }
-        let figures = usage.figures(0);
+        let figures = usage.metrics(0);
         assert!(figures.len() <= MAX_TRACKED_CLIENTS, "{}", figures.len());
         let last = (3 * MAX_TRACKED_CLIENTS - 1).to_string();
         assert!(figures.iter().any(|one| one.client == last));

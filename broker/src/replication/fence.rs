@@ -19,7 +19,7 @@ const EPOCH_DURING_DELETE: i32 = -2;
 /// Whether a request was meant for this broker's former registration (KIP-380). Versions without an epoch have -1.
 pub fn is_for_former_run(broker_epoch: i64, current: i64) -> bool {
     let is_former = broker_epoch >= 0 && broker_epoch < current;
-    is_former && !mutants::is(Mutant::ObeyForFormerRun)
+    is_former && !mutants::is_active(Mutant::ObeyForFormerRun)
 }
 
 /// A partition that this broker has a replica of.
@@ -61,7 +61,7 @@ impl Assigned {
     }
 
     /// All partitions of a request of any version, those without topics first.
-    pub fn all(request: &LeaderAndIsrRequest) -> Vec<Self> {
+    pub fn from_request(request: &LeaderAndIsrRequest) -> Vec<Self> {
         let ungrouped = request.ungrouped_partition_states.iter();
         let mut all: Vec<Self> = ungrouped
             .map(|state| Self::new(&(*state.topic_name).into(), Uuid::ZERO, state))
@@ -94,7 +94,7 @@ pub struct Stopped {
 
 impl Stopped {
     /// The partitions of a StopReplica of any version.
-    pub fn all(request: &StopReplicaRequest) -> Vec<Self> {
+    pub fn from_request(request: &StopReplicaRequest) -> Vec<Self> {
         let all = request.delete_partitions;
         let epoch = if all { EPOCH_DURING_DELETE } else { -1 };
         let one = |topic: &str, index: i32, leader_epoch: i32, delete: bool| Self {
@@ -152,7 +152,7 @@ impl Fence {
     /// Whether a controller of this epoch is to be obeyed.
     pub fn accept_controller(&mut self, epoch: i32) -> bool {
         self.controller_epoch = epoch.max(self.controller_epoch);
-        epoch >= self.controller_epoch || mutants::is(Mutant::ObeyFormerController)
+        epoch >= self.controller_epoch || mutants::is_active(Mutant::ObeyFormerController)
     }
 
     pub fn get(&self, partition: &TopicPartition) -> Option<&Hosted> {
@@ -209,7 +209,7 @@ impl Fence {
     }
 
     /// A controller that has learnt of topic ids repeats its last assignment, with the id.
-    pub fn only_names_topic(&mut self, assigned: &Assigned) -> bool {
+    pub fn only_adds_topic_id(&mut self, assigned: &Assigned) -> bool {
         let known = self.hosted.get_mut(&assigned.partition);
         let known = known.filter(|known| known.leader_epoch == assigned.state.leader_epoch);
         known.is_some_and(|known| {
@@ -219,7 +219,7 @@ impl Fence {
     }
 
     /// A partition has taken the role that it was assigned.
-    pub fn has_become(&mut self, assigned: &Assigned) {
+    pub fn record_role(&mut self, assigned: &Assigned) {
         let hosted = Hosted {
             leader_epoch: assigned.state.leader_epoch,
             topic_id: assigned.topic_id,
@@ -282,7 +282,7 @@ impl Fence {
         Ok(known)
     }
 
-    pub fn has_stopped(&mut self, stopped: &Stopped) {
+    pub fn record_stopped(&mut self, stopped: &Stopped) {
         let partition = &stopped.partition;
         self.forget_reassignment(partition);
         let known = self.hosted.remove(partition).map(|one| one.leader_epoch);
@@ -344,12 +344,12 @@ mod tests {
         assert_eq!(epochs, [5]);
         fence.defer(assigned(5));
         assert!(fence.check_stop(&stopped(5)).is_ok());
-        fence.has_stopped(&stopped(5));
+        fence.record_stopped(&stopped(5));
         assert!(fence.take_due(|_| true).is_empty());
         let late = fence.check(&assigned(4));
         assert_eq!(late, Err(ErrorCode::STALE_CONTROLLER_EPOCH));
         // the topic is deleted, and may be created again
-        fence.has_stopped(&Stopped {
+        fence.record_stopped(&Stopped {
             delete: true,
             ..stopped(5)
         });

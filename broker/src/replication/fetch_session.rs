@@ -28,12 +28,12 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn want(&mut self, topic: &Arc<str>, id: Uuid, partition: FetchPartition) {
+    pub(super) fn add_partition(&mut self, topic: &Arc<str>, id: Uuid, partition: FetchPartition) {
         let of_topic = self.wanted.entry(topic.clone());
         of_topic.or_insert((id, Vec::new())).1.push(partition);
     }
 
-    pub(super) fn forget(&mut self, topic: &Arc<str>, id: Uuid, partition: i32) {
+    pub(super) fn forget_partition(&mut self, topic: &Arc<str>, id: Uuid, partition: i32) {
         let of_topic = self.forgotten.entry(topic.clone());
         of_topic.or_insert((id, Vec::new())).1.push(partition);
     }
@@ -46,7 +46,7 @@ impl FetchSession {
     }
 
     /// Puts the changes into a request of this version.
-    pub(super) fn fill(&self, version: i16, changes: Changes, request: &mut FetchRequest) {
+    pub(super) fn fill_request(&self, version: i16, changes: Changes, request: &mut FetchRequest) {
         let is_new = self.is_new();
         if version >= 7 {
             request.session_id = self.id;
@@ -76,7 +76,7 @@ impl FetchSession {
     }
 
     /// The leader has answered. After an error the session starts over.
-    pub(super) fn answered(&mut self, error: ErrorCode, id: i32) -> Result<(), ErrorCode> {
+    pub(super) fn on_response(&mut self, error: ErrorCode, id: i32) -> Result<(), ErrorCode> {
         match error {
             ErrorCode::NONE => {
                 self.id = id;
@@ -92,14 +92,14 @@ impl FetchSession {
                 Err(error)
             }
             _ => {
-                self.begin_anew();
+                self.reset();
                 Err(error)
             }
         }
     }
 
     /// Makes the next request end this session, because it is unknown what has reached the leader.
-    pub(super) fn begin_anew(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.epoch = FULL;
     }
 }
@@ -112,10 +112,10 @@ mod tests {
     fn next(session: &FetchSession, version: i16) -> (i32, i32, usize, usize) {
         let mut changes = Changes::default();
         let topic: Arc<str> = "t".into();
-        changes.want(&topic, Uuid::ZERO, FetchPartition::default());
-        changes.forget(&topic, Uuid::ZERO, 3);
+        changes.add_partition(&topic, Uuid::ZERO, FetchPartition::default());
+        changes.forget_partition(&topic, Uuid::ZERO, 3);
         let mut request = FetchRequest::default();
-        session.fill(version, changes, &mut request);
+        session.fill_request(version, changes, &mut request);
         let forgotten = request.forgotten_topics_data.len();
         let (id, epoch) = (request.session_id, request.session_epoch);
         (id, epoch, request.topics.len(), forgotten)
@@ -125,21 +125,21 @@ mod tests {
     fn session_begins_continues_and_starts_over() {
         let mut session = FetchSession::default();
         assert_eq!(next(&session, 12), (0, 0, 1, 0));
-        session.answered(ErrorCode::NONE, 7).unwrap();
+        session.on_response(ErrorCode::NONE, 7).unwrap();
         assert_eq!(next(&session, 12), (7, 1, 1, 1));
-        session.answered(ErrorCode::NONE, 7).unwrap();
+        session.on_response(ErrorCode::NONE, 7).unwrap();
         assert_eq!(next(&session, 12), (7, 2, 1, 1));
         session.epoch = i32::MAX;
-        session.answered(ErrorCode::NONE, 7).unwrap();
+        session.on_response(ErrorCode::NONE, 7).unwrap();
         assert_eq!(next(&session, 12), (7, 1, 1, 1));
-        let lost = session.answered(ErrorCode::INVALID_FETCH_SESSION_EPOCH, 0);
+        let lost = session.on_response(ErrorCode::INVALID_FETCH_SESSION_EPOCH, 0);
         lost.unwrap_err();
         assert_eq!(next(&session, 12), (7, 0, 1, 0), "the old one is closed");
-        let gone = session.answered(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, 0);
+        let gone = session.on_response(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, 0);
         gone.unwrap_err();
         assert_eq!(next(&session, 12), (0, 0, 1, 0));
         // a leader without room for sessions, and one that knows none
-        session.answered(ErrorCode::NONE, 0).unwrap();
+        session.on_response(ErrorCode::NONE, 0).unwrap();
         assert_eq!(next(&session, 12), (0, 0, 1, 0));
         assert_eq!(next(&session, 5), (0, -1, 1, 0));
     }

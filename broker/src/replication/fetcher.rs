@@ -24,10 +24,10 @@ use tracing::{debug, info, warn};
 
 use super::apply::{Work, apply};
 use super::fetch_session::Changes;
-use super::followers::{Followers, Step, pause_after};
+use super::followers::{Followers, Step, backoff_after};
 use super::lag_diagnosis::{Behind, Line};
 use super::offset_queries::{self, Asked};
-use super::versions::{Protocol, version_of};
+use super::versions::{Protocol, request_version};
 use crate::clock::now_ms;
 use crate::config::KafkaConfig;
 use crate::names::TopicPartition;
@@ -149,13 +149,13 @@ struct Rate {
 impl Rate {
     const SECONDS: f64 = 60.0;
 
-    fn at(&self, now: Instant) -> f64 {
+    fn value_at(&self, now: Instant) -> f64 {
         let passed = now.saturating_duration_since(self.at).as_secs_f64();
         self.value * (-passed / Self::SECONDS).exp()
     }
 
     fn count(&mut self, now: Instant) {
-        self.value = self.at(now) + 1.0 / Self::SECONDS;
+        self.value = self.value_at(now) + 1.0 / Self::SECONDS;
         self.at = now;
     }
 }
@@ -197,7 +197,7 @@ impl Fetcher {
     pub(super) async fn run(mut self) {
         let mut wait = Wait::ForOrders;
         while self.next_orders(wait).await {
-            wait = match self.round().await {
+            wait = match self.run_round().await {
                 Ok(true) => {
                     if std::mem::take(&mut self.failures) > 1 {
                         info!("{} reaches its leader again", self.name);
@@ -210,12 +210,12 @@ impl Fetcher {
                     (self.link, self.was_interrupted) = (None, true);
                     Wait::No
                 }
-                Err(error) => Wait::AtMost(self.failed(&error)),
+                Err(error) => Wait::AtMost(self.on_failure(&error)),
             };
         }
     }
 
-    fn failed(&mut self, error: &FetchError) -> Duration {
+    fn on_failure(&mut self, error: &FetchError) -> Duration {
         self.failures = self.failures.saturating_add(1);
         if !matches!(error, FetchError::Session(_)) {
             self.link = None;
@@ -227,7 +227,7 @@ impl Fetcher {
             2 => warn!("{} cannot fetch: {error}; retrying", self.name),
             _ => debug!("{} cannot fetch: {error}", self.name),
         }
-        pause_after(self.failures, self.followers.longest_pause)
+        backoff_after(self.failures, self.followers.longest_pause)
     }
 
     /// Takes all orders that are there, and resumes partitions whose pause is over. False at the end.
@@ -241,13 +241,13 @@ impl Fetcher {
         match first {
             Ok(None) => return false,
             Ok(Some(orders)) => {
-                self.take(orders);
+                self.apply_orders(orders);
             }
             Err(_) => {}
         }
         loop {
             match self.orders.try_recv() {
-                Ok(orders) => self.take(orders),
+                Ok(orders) => self.apply_orders(orders),
                 Err(mpsc::error::TryRecvError::Empty) => break,
                 Err(mpsc::error::TryRecvError::Disconnected) => return false,
             };
@@ -258,7 +258,7 @@ impl Fetcher {
     }
 
     /// Whether there is a partition more.
-    fn take(&mut self, orders: Vec<Order>) -> bool {
+    fn apply_orders(&mut self, orders: Vec<Order>) -> bool {
         let (mut come, mut gone) = (false, false);
         for order in orders {
             match order {
@@ -277,9 +277,9 @@ impl Fetcher {
                 Order::Report(to) => {
                     // the caller may have gone
                     let _ = to.send(Report {
-                        rate: self.rate.at(Instant::now()),
+                        rate: self.rate.value_at(Instant::now()),
                         lags: self.followers.lags().collect(),
-                        failing: self.followers.failing(),
+                        failing: self.followers.failing_count(),
                     });
                 }
             }
@@ -289,9 +289,9 @@ impl Fetcher {
     }
 
     /// Asks everything that is to be asked, and fetches once. False where there is nothing to fetch.
-    async fn round(&mut self) -> Result<bool, FetchError> {
+    async fn run_round(&mut self) -> Result<bool, FetchError> {
         if std::mem::take(&mut self.has_new_partitions) {
-            self.followers.topics_changed();
+            self.followers.refresh_topic_ids();
         }
         if self.followers.is_empty() {
             self.link = None;
@@ -300,33 +300,35 @@ impl Fetcher {
         }
         let leader = self.connect().await?;
         self.followers.begin_session();
-        while let Some(mut todo) = self.followers.next(leader) {
-            self.ask(todo.asked, &mut todo.works).await?;
+        while let Some(mut todo) = self.followers.next_work(leader) {
+            self.query_offsets(todo.asked, &mut todo.works).await?;
             self.apply(todo.works).await?;
         }
         let max_bytes = self.peers.config().replica_fetch_max_bytes;
         let throttle = &self.shards.throttles().follower;
         let changes = self
             .followers
-            .changes(leader, max_bytes, throttle, Instant::now());
+            .session_changes(leader, max_bytes, throttle, Instant::now());
         let is_fetching = changes.is_some();
         if let Some(changes) = changes {
             self.fetch(changes).await?;
         }
-        self.look();
+        self.report_lag();
         Ok(is_fetching)
     }
 
     /// Tells the operator of replicas that stay behind.
-    fn look(&mut self) {
+    fn report_lag(&mut self) {
         let now = Instant::now();
         if !self.behind.is_due(now) {
             return;
         }
         let longest = self.peers.config().replica_lag_time_max_ms;
         let longest = Duration::from_millis(u64::try_from(longest).unwrap_or(0));
-        let lacking = self.followers.lacking(&self.shards.throttles().follower);
-        match self.behind.look(now, longest, lacking.as_ref()) {
+        let lacking = self
+            .followers
+            .lag_summary(&self.shards.throttles().follower);
+        match self.behind.diagnose(now, longest, lacking.as_ref()) {
             Some(Line::Behind(line)) => warn!("{} {line}", self.name),
             Some(Line::CaughtUp(line)) => info!("{} {line}", self.name),
             None => {}
@@ -347,7 +349,7 @@ impl Fetcher {
     }
 
     async fn dial(&mut self) -> Result<Link, FetchError> {
-        self.followers.session.begin_anew();
+        self.followers.session.reset();
         let config = self.peers.config();
         let address = self.peers.address_of(self.identity.leader);
         let (host, port) =
@@ -363,16 +365,16 @@ impl Fetcher {
             ..Options::default()
         };
         let connection = Connection::connect(&host, port, options).await?;
-        let protocol = Protocol::of(&config);
+        let protocol = Protocol::from_config(&config);
         Ok(Link {
-            fetch: version_of::<FetchRequest>(protocol, &connection)?,
-            epochs: version_of::<OffsetForLeaderEpochRequest>(protocol, &connection).ok(),
-            offsets: version_of::<ListOffsetsRequest>(protocol, &connection)?,
+            fetch: request_version::<FetchRequest>(protocol, &connection)?,
+            epochs: request_version::<OffsetForLeaderEpochRequest>(protocol, &connection).ok(),
+            offsets: request_version::<ListOffsetsRequest>(protocol, &connection)?,
             connection,
         })
     }
 
-    async fn ask(
+    async fn query_offsets(
         &mut self,
         asked: Vec<Asked>,
         works: &mut Vec<(TopicPartition, Work)>,
@@ -381,7 +383,8 @@ impl Fetcher {
             return Ok(());
         };
         let (replica, versions) = (self.identity.replica, (link.epochs, link.offsets));
-        let answers = offset_queries::ask(&link.connection, versions, replica, asked).await?;
+        let answers =
+            offset_queries::query_leader(&link.connection, versions, replica, asked).await?;
         let now = Instant::now();
         for (partition, answer) in answers {
             match answer {
@@ -398,7 +401,7 @@ impl Fetcher {
         let Some(link) = &self.link else {
             return Ok(());
         };
-        let version = match self.followers.have_ids() {
+        let version = match self.followers.all_have_topic_ids() {
             true => link.fetch,
             false => link.fetch.min(BY_ID - 1),
         };
@@ -419,26 +422,27 @@ impl Fetcher {
             request.replica_id = self.identity.replica;
         }
         let session = &self.followers.session;
-        session.fill(version, changes, &mut request);
+        session.fill_request(version, changes, &mut request);
         let connection = link.connection.clone();
         let asked = Instant::now();
-        let answer =
-            self.answer(async move { connection.call_with_version(version, &request).await });
+        let answer = self
+            .await_response(async move { connection.call_with_version(version, &request).await });
         let answer = answer.await?;
         self.was_interrupted = false;
         let answered = Instant::now();
         self.rate.count(answered);
         let session = &mut self.followers.session;
-        let continued = session.answered(answer.error_code, answer.session_id);
+        let continued = session.on_response(answer.error_code, answer.session_id);
         continued.map_err(FetchError::Session)?;
         let works = self.read(answer, version);
         self.apply(works).await?;
-        self.behind.fetched(answered - asked, answered.elapsed());
+        self.behind
+            .record_fetch(answered - asked, answered.elapsed());
         Ok(())
     }
 
     /// Waits for an answer, and takes orders meanwhile.
-    async fn answer(
+    async fn await_response(
         &mut self,
         call: impl Future<Output = Result<FetchResponse, CallError>>,
     ) -> Result<FetchResponse, FetchError> {
@@ -449,7 +453,7 @@ impl Fetcher {
                 biased;
                 answer = &mut call => return Ok(answer?),
                 orders = self.orders.recv() => {
-                    let is_more = self.take(orders.ok_or(FetchError::Over)?);
+                    let is_more = self.apply_orders(orders.ok_or(FetchError::Over)?);
                     // every other fetch ends, however many partitions come
                     if is_more && until.is_none() && !self.was_interrupted {
                         until = Some(Instant::now() + PENDING_ANSWER_GRACE);
@@ -467,7 +471,7 @@ impl Fetcher {
         let mut works = Vec::new();
         for topic in answer.responses {
             let name = match version {
-                BY_ID.. => self.followers.topic(&topic.topic_id),
+                BY_ID.. => self.followers.topic_name(&topic.topic_id),
                 _ => Some((*topic.topic).into()),
             };
             let Some(name) = name else { continue };
@@ -493,7 +497,7 @@ impl Fetcher {
     fn count(&self, partition: &TopicPartition, bytes: usize) {
         self.peers.replicated(partition, bytes);
         let throttle = &self.shards.throttles().follower;
-        if throttle.concerns(&partition.topic, partition.partition) {
+        if throttle.applies_to(&partition.topic, partition.partition) {
             throttle.record(bytes);
         }
     }
@@ -508,7 +512,7 @@ impl Fetcher {
         let mut steps = Vec::with_capacity(works.len());
         for (partition, work) in works {
             if let Some(leader_epoch) = self.followers.leader_epoch(&partition) {
-                steps.push((partition.clone(), Step::of(&work)));
+                steps.push((partition.clone(), Step::from_work(&work)));
                 items.push((partition, (leader_epoch, work)));
             }
         }
@@ -526,7 +530,7 @@ impl Fetcher {
         }
         let now = Instant::now();
         for ((partition, step), done) in steps.into_iter().zip(done) {
-            self.followers.done(partition, step, done, now);
+            self.followers.on_step_done(partition, step, done, now);
         }
         Ok(())
     }

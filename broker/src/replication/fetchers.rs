@@ -173,7 +173,7 @@ impl Fetchers {
             let used: std::collections::HashSet<Place> = state
                 .followed
                 .iter()
-                .map(|(partition, following)| state.place(partition, following))
+                .map(|(partition, following)| state.fetcher_for(partition, following))
                 .collect();
             state.fetchers.retain(|place, _| used.contains(place));
         }
@@ -188,7 +188,7 @@ impl Fetchers {
         };
         let fetcher = Fetcher::new(identity, self.peers.clone(), self.shards.clone(), orders);
         // a thread is missing only when the broker has ended
-        if let Some(seat) = self.threads.next() {
+        if let Some(seat) = self.threads.next_slot() {
             seat.spawn(fetcher.run());
         }
         sender
@@ -197,14 +197,14 @@ impl Fetchers {
 
 impl State {
     /// Partitions of a topic are spread evenly.
-    fn place(&self, partition: &TopicPartition, following: &Following) -> Place {
+    fn fetcher_for(&self, partition: &TopicPartition, following: &Following) -> Place {
         let start = crc32c::crc32c(partition.topic.as_bytes()) as usize;
         let number = start.wrapping_add(partition.partition as usize);
         (following.leader, number % self.count.max(1))
     }
 
     fn join(&mut self, partition: TopicPartition, following: Following, orders: &mut Orders) {
-        let place = self.place(&partition, &following);
+        let place = self.fetcher_for(&partition, &following);
         orders.entry(place).or_default().push(Order::Follow {
             partition: partition.clone(),
             topic_id: following.topic_id,
@@ -215,7 +215,7 @@ impl State {
 
     fn leave(&mut self, partition: &TopicPartition, orders: &mut Orders) {
         if let Some(following) = self.followed.remove(partition) {
-            let place = self.place(partition, &following);
+            let place = self.fetcher_for(partition, &following);
             let order = Order::Leave(partition.clone());
             orders.entry(place).or_default().push(order);
         }

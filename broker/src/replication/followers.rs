@@ -16,7 +16,7 @@ use super::apply::{Done, Work};
 use super::fetch_session::{Changes, FetchSession};
 use super::lag_diagnosis::Lacking;
 use super::offset_queries::{Asked, Question};
-use crate::log::{LogError, sound_batches};
+use crate::log::{LogError, valid_batch_prefix};
 use crate::names::TopicPartition;
 use crate::partition::follower::{EpochEnd, Follower, LeaderFeatures, Next};
 use crate::shard::Throttle;
@@ -34,7 +34,7 @@ const NO_ROOM: Duration = Duration::from_secs(1);
 const PERSISTENT_FAILURES: u32 = 5;
 
 /// The pause after `failures` failures, up to `most` (replica.fetch.backoff.ms).
-pub(super) fn pause_after(failures: u32, most: Duration) -> Duration {
+pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
     let grown = FIRST_PAUSE.saturating_mul(1 << failures.saturating_sub(1).min(16));
     grown.min(most)
 }
@@ -55,7 +55,7 @@ struct Followed {
 
 impl Followed {
     /// Committed records that are not here, by the leader's last answer.
-    fn lacks(&self) -> Option<i64> {
+    fn lag(&self) -> Option<i64> {
         let end = self.follower.as_ref()?.log().end;
         (self.seen.0 >= 0).then_some(self.seen.0 - end)
     }
@@ -70,7 +70,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    pub(super) fn of(work: &Work) -> Self {
+    pub(super) fn from_work(work: &Work) -> Self {
         match work {
             Work::Look => Self::Look,
             Work::Append { .. } => Self::Append,
@@ -144,27 +144,27 @@ impl Followers {
     }
 
     pub(super) fn leave(&mut self, partition: &TopicPartition) {
-        self.forget(partition);
+        self.remove_from_session(partition);
         self.partitions.remove(partition);
     }
 
     /// To be called when partitions have come or gone.
-    pub(super) fn topics_changed(&mut self) {
-        let names_were_ids = self.have_ids();
+    pub(super) fn refresh_topic_ids(&mut self) {
+        let names_were_ids = self.all_have_topic_ids();
         self.partitions.shrink_to(self.partitions.len() * 2);
         let all = self.partitions.iter();
         self.topics = all.map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
-        if self.have_ids() != names_were_ids {
-            self.session.begin_anew();
+        if self.all_have_topic_ids() != names_were_ids {
+            self.session.reset();
         }
     }
 
     /// All topics have ids, so that requests may name them so.
-    pub(super) fn have_ids(&self) -> bool {
+    pub(super) fn all_have_topic_ids(&self) -> bool {
         !self.topics.contains_key(&Uuid::ZERO)
     }
 
-    pub(super) fn topic(&self, id: &Uuid) -> Option<Arc<str>> {
+    pub(super) fn topic_name(&self, id: &Uuid) -> Option<Arc<str>> {
         self.topics.get(id).cloned()
     }
 
@@ -173,7 +173,7 @@ impl Followers {
     }
 
     /// The leader is not to send anything of it.
-    fn forget(&mut self, partition: &TopicPartition) {
+    fn remove_from_session(&mut self, partition: &TopicPartition) {
         if let Some(followed) = self.partitions.get_mut(partition) {
             if followed.requested.take().is_some() {
                 self.in_session -= 1;
@@ -185,13 +185,13 @@ impl Followers {
     /// Whether a replica had all that its leader had committed by the last answer.
     fn has_all(&self, partition: &TopicPartition) -> bool {
         let followed = self.partitions.get(partition);
-        let lacks = followed.and_then(Followed::lacks);
+        let lacks = followed.and_then(Followed::lag);
         lacks.is_some_and(|records| records <= 0)
     }
 
     /// Not fetched until then, though nothing has failed.
-    fn hold_back(&mut self, partition: &TopicPartition, until: Instant) {
-        self.forget(partition);
+    fn delay_until(&mut self, partition: &TopicPartition, until: Instant) {
+        self.remove_from_session(partition);
         if let Some(followed) = self.partitions.get_mut(partition) {
             followed.paused = true;
             self.paused.insert((until, partition.clone()));
@@ -200,7 +200,7 @@ impl Followers {
 
     /// Leaves a partition alone for a while; the others continue.
     pub(super) fn pause(&mut self, partition: &TopicPartition, why: &dyn Display, now: Instant) {
-        self.forget(partition);
+        self.remove_from_session(partition);
         let Some(followed) = self.partitions.get_mut(partition) else {
             return;
         };
@@ -211,7 +211,7 @@ impl Followers {
         } else {
             debug!("{} partition {partition}: {why}", self.name);
         }
-        let until = now + pause_after(followed.failures, self.longest_pause);
+        let until = now + backoff_after(followed.failures, self.longest_pause);
         self.paused.insert((until, partition.clone()));
     }
 
@@ -246,7 +246,7 @@ impl Followers {
     }
 
     /// Returns the next work of partitions that cannot fetch yet, if any.
-    pub(super) fn next(&mut self, leader: LeaderFeatures) -> Option<Todo> {
+    pub(super) fn next_work(&mut self, leader: LeaderFeatures) -> Option<Todo> {
         if self.due.is_empty() {
             return None;
         }
@@ -255,7 +255,7 @@ impl Followers {
             let Some(followed) = self.partitions.get(&partition).filter(|f| !f.paused) else {
                 continue;
             };
-            let question = match followed.follower.as_ref().map(|f| f.next(leader)) {
+            let question = match followed.follower.as_ref().map(|f| f.next_action(leader)) {
                 None => {
                     todo.works.push((partition, Work::Look));
                     continue;
@@ -281,7 +281,7 @@ impl Followers {
     }
 
     /// Returns the partitions of the next fetch; `None` if there is nothing to fetch.
-    pub(super) fn changes(
+    pub(super) fn session_changes(
         &mut self,
         leader: LeaderFeatures,
         max_bytes: i32,
@@ -290,28 +290,28 @@ impl Followers {
     ) -> Option<Changes> {
         let mut changes = Changes::default();
         for partition in std::mem::take(&mut self.ready) {
-            let concerned = throttle.concerns(&partition.topic, partition.partition);
+            let concerned = throttle.applies_to(&partition.topic, partition.partition);
             if concerned && throttle.is_exceeded() && !self.has_all(&partition) {
-                self.hold_back(&partition, now + HELD_BACK);
+                self.delay_until(&partition, now + HELD_BACK);
             } else {
-                self.want(&partition, leader, max_bytes, &mut changes);
+                self.add_to_fetch(&partition, leader, max_bytes, &mut changes);
             }
         }
         if self.in_session == 0 {
             return None;
         }
-        let by_id = self.have_ids();
+        let by_id = self.all_have_topic_ids();
         for (partition, topic_id) in std::mem::take(&mut self.forgotten) {
             let back = self.partitions.get(&partition);
             let back = back.filter(|f| !by_id || f.topic_id == topic_id);
             if back.is_none_or(|f| f.requested.is_none()) {
-                changes.forget(&partition.topic, topic_id, partition.partition);
+                changes.forget_partition(&partition.topic, topic_id, partition.partition);
             }
         }
         Some(changes)
     }
 
-    fn want(
+    fn add_to_fetch(
         &mut self,
         partition: &TopicPartition,
         leader: LeaderFeatures,
@@ -322,7 +322,7 @@ impl Followers {
         let Some(followed) = followed.filter(|f| !f.paused) else {
             return;
         };
-        let next = followed.follower.as_ref().map(|f| f.next(leader));
+        let next = followed.follower.as_ref().map(|f| f.next_action(leader));
         let Some(Next::Fetch {
             offset,
             last_epoch,
@@ -345,7 +345,7 @@ impl Followers {
         }
         self.in_session += usize::from(followed.requested.is_none());
         followed.requested = Some(request.clone());
-        changes.want(&partition.topic, followed.topic_id, request);
+        changes.add_partition(&partition.topic, followed.topic_id, request);
     }
 
     /// Applies the leader's answer for one partition.
@@ -358,7 +358,10 @@ impl Followers {
         let followed = self.partitions.get_mut(partition)?;
         // for one that has come back meanwhile nothing is requested yet
         let asked = followed.requested.as_ref()?.fetch_offset;
-        let follower = followed.follower.as_mut().filter(|f| f.awaits(asked))?;
+        let follower = followed
+            .follower
+            .as_mut()
+            .filter(|f| f.expects_offset(asked))?;
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -369,7 +372,7 @@ impl Followers {
                         self.name
                     );
                 }
-                follower.out_of_range();
+                follower.on_out_of_range();
                 self.pause(partition, &"out of range", now);
                 return None;
             }
@@ -379,11 +382,12 @@ impl Followers {
             }
         }
         if data.diverging_epoch.end_offset >= 0 {
-            let end = EpochEnd::of(data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+            let end =
+                EpochEnd::from_wire(data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
             return Some(Work::CutByEpoch(end));
         }
         let fetched = data.records.bytes().cloned().unwrap_or_default();
-        let records = match sound_batches(&fetched) {
+        let records = match valid_batch_prefix(&fetched) {
             Ok(records) if records.is_empty() && !fetched.is_empty() => {
                 let why = "a batch is larger than replica.fetch.max.bytes, and the leader sends a part of it only";
                 self.pause(partition, &why, now);
@@ -410,7 +414,7 @@ impl Followers {
     }
 
     /// Something was done to a log, which ends there then.
-    pub(super) fn done(
+    pub(super) fn on_step_done(
         &mut self,
         partition: TopicPartition,
         step: Step,
@@ -425,7 +429,7 @@ impl Followers {
             Err(LogError::DiskFull { .. }) => {
                 // its log is looked at before anything is fetched for it again
                 followed.follower = None;
-                return self.hold_back(&partition, now + NO_ROOM);
+                return self.delay_until(&partition, now + NO_ROOM);
             }
             Err(error) if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
                 warn!(
@@ -434,7 +438,7 @@ impl Followers {
                 );
                 followed.paused = true;
                 followed.failures = PERSISTENT_FAILURES;
-                return self.forget(&partition);
+                return self.remove_from_session(&partition);
             }
             Err(error) => {
                 // what the log holds is not known any more
@@ -445,10 +449,10 @@ impl Followers {
         };
         match (step, &mut followed.follower) {
             (Step::Append, Some(follower)) => {
-                follower.fetched(done.log);
+                follower.on_fetched(done.log);
                 followed.failures = 0;
             }
-            (Step::Cut, Some(follower)) => follower.cut(done.log, done.compared),
+            (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
             (_, follower) => *follower = Some(Follower::new(followed.leader_epoch, done.log)),
         }
         self.due.push(partition);
@@ -458,20 +462,20 @@ impl Followers {
     pub(super) fn lags(&self) -> impl Iterator<Item = (TopicPartition, i64)> {
         self.partitions.iter().filter_map(|(partition, followed)| {
             followed.follower.as_ref()?;
-            let lacks = followed.lacks().unwrap_or(0);
+            let lacks = followed.lag().unwrap_or(0);
             Some((partition.clone(), lacks.max(0)))
         })
     }
 
     /// Partitions that lack committed records; `None`: there are none.
-    pub(super) fn lacking(&self, throttle: &Throttle) -> Option<Lacking> {
+    pub(super) fn lag_summary(&self, throttle: &Throttle) -> Option<Lacking> {
         let all = self.partitions.iter().filter_map(|(partition, followed)| {
-            let records = followed.lacks().filter(|records| *records > 0)?;
+            let records = followed.lag().filter(|records| *records > 0)?;
             Some((partition.clone(), records))
         });
         let mut lacking: Option<Lacking> = None;
         for worst in all {
-            let is_held_back = throttle.concerns(&worst.0.topic, worst.0.partition);
+            let is_held_back = throttle.applies_to(&worst.0.topic, worst.0.partition);
             let lacking = lacking.get_or_insert_with(|| Lacking {
                 partitions: 0,
                 worst: worst.clone(),
@@ -487,7 +491,7 @@ impl Followers {
     }
 
     /// Partitions that fail again and again.
-    pub(super) fn failing(&self) -> usize {
+    pub(super) fn failing_count(&self) -> usize {
         let all = self.partitions.values();
         all.filter(|followed| followed.failures >= PERSISTENT_FAILURES)
             .count()
@@ -528,11 +532,13 @@ mod tests {
         let mut followers = Followers::new("test".into());
         followers.follow(partition.clone(), Uuid([7; 16]), 5);
         let fetches = |followers: &mut Followers, now| {
-            while followers.next(LEADER).is_some() {}
-            followers.changes(LEADER, 1000, &throttle, now).is_some()
+            while followers.next_work(LEADER).is_some() {}
+            followers
+                .session_changes(LEADER, 1000, &throttle, now)
+                .is_some()
         };
-        followers.next(LEADER);
-        followers.done(partition.clone(), Step::Look, ends_at(0), now);
+        followers.next_work(LEADER);
+        followers.on_step_done(partition.clone(), Step::Look, ends_at(0), now);
         assert!(fetches(&mut followers, now), "nothing was taken before");
 
         let mut batch = BatchBuilder::new(BatchOptions::default());
@@ -548,9 +554,9 @@ mod tests {
             followers.read(&partition, data, now)
         };
         assert!(answer(&mut followers, 9).is_some());
-        followers.done(partition.clone(), Step::Append, ends_at(1), now);
+        followers.on_step_done(partition.clone(), Step::Append, ends_at(1), now);
         assert!(!fetches(&mut followers, now), "8 records are missing");
-        assert_eq!(followers.failing(), 0);
+        assert_eq!(followers.failing_count(), 0);
 
         let later = followers.next_resumes().unwrap();
         followers.resume(later);
@@ -565,7 +571,7 @@ mod tests {
 
         throttle.set_limit(Some(0));
         assert!(answer(&mut followers, 2).is_some());
-        followers.done(partition.clone(), Step::Append, ends_at(2), later);
+        followers.on_step_done(partition.clone(), Step::Append, ends_at(2), later);
         assert!(
             fetches(&mut followers, later),
             "it has all that is committed"

@@ -38,7 +38,7 @@ pub(super) struct Behind {
 
 impl Behind {
     /// Adds the times of one fetch: the wait for the answer, and the write.
-    pub(super) fn fetched(&mut self, waiting: Duration, writing: Duration) {
+    pub(super) fn record_fetch(&mut self, waiting: Duration, writing: Duration) {
         self.waiting += waiting;
         self.writing += writing;
     }
@@ -50,7 +50,7 @@ impl Behind {
 
     /// Returns the lines to log for replicas that have lagged for `longest`
     /// (replica.lag.time.max.ms).
-    pub(super) fn look(
+    pub(super) fn diagnose(
         &mut self,
         now: Instant,
         longest: Duration,
@@ -75,13 +75,13 @@ impl Behind {
             count => format!("{count} partitions lack up to {most} records ({partition})"),
         };
         let seconds = passed.as_secs();
-        let why = self.cause(lacking);
+        let why = self.describe_cause(lacking);
         Some(Line::Behind(format!(
             "has been behind for {seconds} s: {lacks}. {why}"
         )))
     }
 
-    fn cause(&self, lacking: &Lacking) -> String {
+    fn describe_cause(&self, lacking: &Lacking) -> String {
         if lacking.is_held_back {
             return "follower.replication.throttled.rate holds it back".into();
         }
@@ -120,23 +120,23 @@ mod tests {
         let mut behind = Behind::default();
         let begin = Instant::now();
         assert!(behind.is_due(begin));
-        assert_eq!(behind.look(begin, MAX_LAG_TIME, Some(lacking)), None);
+        assert_eq!(behind.diagnose(begin, MAX_LAG_TIME, Some(lacking)), None);
         assert!(!behind.is_due(begin));
-        behind.fetched(Duration::from_secs(waiting), Duration::from_secs(writing));
+        behind.record_fetch(Duration::from_secs(waiting), Duration::from_secs(writing));
         let Some(Line::Behind(line)) =
-            behind.look(begin + MAX_LAG_TIME, MAX_LAG_TIME, Some(lacking))
+            behind.diagnose(begin + MAX_LAG_TIME, MAX_LAG_TIME, Some(lacking))
         else {
             panic!("it is behind");
         };
         let later = begin + 2 * MAX_LAG_TIME;
         assert_eq!(
-            behind.look(later, MAX_LAG_TIME, Some(lacking)),
+            behind.diagnose(later, MAX_LAG_TIME, Some(lacking)),
             None,
             "once"
         );
         let caught_up = Line::CaughtUp("has caught up after 60 s".into());
-        assert_eq!(behind.look(later, MAX_LAG_TIME, None), Some(caught_up));
-        assert_eq!(behind.look(later, MAX_LAG_TIME, None), None);
+        assert_eq!(behind.diagnose(later, MAX_LAG_TIME, None), Some(caught_up));
+        assert_eq!(behind.diagnose(later, MAX_LAG_TIME, None), None);
         line
     }
 
@@ -160,7 +160,7 @@ mod tests {
         for second in 0..100 {
             let now = begin + Duration::from_secs(second);
             let lacking = (second % 20 != 0).then(|| lacking(1, false));
-            assert_eq!(behind.look(now, MAX_LAG_TIME, lacking.as_ref()), None);
+            assert_eq!(behind.diagnose(now, MAX_LAG_TIME, lacking.as_ref()), None);
         }
     }
 }

@@ -14,7 +14,7 @@ impl ReplicaManager {
         let Some(logs) = logs.as_ref() else {
             return Vec::new();
         };
-        let failed = logs.failures().borrow().clone();
+        let failed = logs.watch_failed_dirs().borrow().clone();
         let dirs = logs.paths().into_iter();
         dirs.map(|dir| {
             let gone = failed.contains(&dir);
@@ -30,7 +30,7 @@ impl ReplicaManager {
         let looked = tokio::task::spawn_blocking(move || {
             let sound = dirs.into_iter().filter(|(_, has_failed)| !has_failed);
             let spaces = sound.filter_map(|(dir, _)| {
-                let space = crate::log::file::space(&dir).ok()?;
+                let space = crate::log::file::volume_space(&dir).ok()?;
                 Some((dir, space))
             });
             spaces.collect()

@@ -40,7 +40,7 @@ impl ReplicaManager {
         let unused = all.filter(|one| self.lock().get(&one.partition).is_none());
         let unused = unused.map(|one| (one.partition.clone(), one)).collect();
         let missing = match logs.as_ref() {
-            Some(logs) => logs.without_log(unused).await.unwrap_or_default(),
+            Some(logs) => logs.filter_without_log(unused).await.unwrap_or_default(),
             None => Vec::new(),
         };
         missing.into_iter().map(|(_, one)| one).collect()

@@ -38,7 +38,7 @@ pub(super) struct Asked {
 type Answers = Vec<(TopicPartition, Result<Work, ErrorCode>)>;
 
 /// Asks all of it; versions are those of OffsetForLeaderEpoch and ListOffsets.
-pub(super) async fn ask(
+pub(super) async fn query_leader(
     connection: &Connection,
     (epochs, offsets): (Option<i16>, i16),
     replica: i32,
@@ -58,7 +58,7 @@ pub(super) async fn ask(
 }
 
 /// Partitions by their topics, as requests have them.
-fn by_topic<T>(asked: &[Asked], of: impl Fn(&Asked) -> T) -> BTreeMap<Arc<str>, Vec<T>> {
+fn group_by_topic<T>(asked: &[Asked], of: impl Fn(&Asked) -> T) -> BTreeMap<Arc<str>, Vec<T>> {
     let mut topics: BTreeMap<Arc<str>, Vec<T>> = BTreeMap::new();
     for one in asked {
         let topic = topics.entry(one.partition.topic.clone()).or_default();
@@ -73,7 +73,7 @@ async fn ask_epochs(
     replica_id: i32,
     asked: &[Asked],
 ) -> Result<Answers, CallError> {
-    let topics = by_topic(asked, |one| OffsetForLeaderPartition {
+    let topics = group_by_topic(asked, |one| OffsetForLeaderPartition {
         partition: one.partition.partition,
         current_leader_epoch: one.leader_epoch,
         leader_epoch: match one.question {
@@ -99,7 +99,7 @@ async fn ask_epochs(
     for topic in answer.topics {
         for end in topic.partitions {
             let work = match end.error_code {
-                ErrorCode::NONE => Ok(Work::CutByEpoch(EpochEnd::of(
+                ErrorCode::NONE => Ok(Work::CutByEpoch(EpochEnd::from_wire(
                     end.leader_epoch,
                     end.end_offset,
                 ))),
@@ -108,7 +108,7 @@ async fn ask_epochs(
             answers.push((TopicPartition::new(&topic.topic, end.partition), work));
         }
     }
-    Ok(complete(asked, answers))
+    Ok(fill_missing_answers(asked, answers))
 }
 
 async fn ask_bounds(
@@ -131,7 +131,7 @@ async fn ask_bounds(
         };
         Some((partition, work))
     });
-    Ok(complete(asked, answers.collect()))
+    Ok(fill_missing_answers(asked, answers.collect()))
 }
 
 async fn list_offsets(
@@ -141,7 +141,7 @@ async fn list_offsets(
     asked: &[Asked],
     timestamp: i64,
 ) -> Result<BTreeMap<TopicPartition, ListOffsetsPartitionResponse>, CallError> {
-    let topics = by_topic(asked, |one| ListOffsetsPartition {
+    let topics = group_by_topic(asked, |one| ListOffsetsPartition {
         partition_index: one.partition.partition,
         current_leader_epoch: one.leader_epoch,
         timestamp,
@@ -170,7 +170,7 @@ async fn list_offsets(
 }
 
 /// A partition that is missing in the leader's answer is asked for again.
-fn complete(asked: &[Asked], mut answers: Answers) -> Answers {
+fn fill_missing_answers(asked: &[Asked], mut answers: Answers) -> Answers {
     let answered: HashSet<TopicPartition> = answers.iter().map(|(p, _)| p.clone()).collect();
     let missing = asked
         .iter()

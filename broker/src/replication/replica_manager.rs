@@ -72,7 +72,7 @@ impl ReplicaManager {
     }
 
     /// Sets the listeners for changes of leadership. Called once, before requests are served.
-    pub fn listen(&self, listeners: Vec<Box<dyn LeadershipListener>>) {
+    pub fn set_listeners(&self, listeners: Vec<Box<dyn LeadershipListener>>) {
         let _ = self.listeners.set(listeners);
     }
 
@@ -109,26 +109,26 @@ impl ReplicaManager {
     }
 
     /// Partitions that this broker leads.
-    pub fn led(&self) -> usize {
+    pub fn leader_count(&self) -> usize {
         self.lock().hosted().filter(|(_, one)| one.leads).count()
     }
 
-    pub(crate) fn hosts(&self, partition: &TopicPartition) -> bool {
+    pub(crate) fn is_hosted(&self, partition: &TopicPartition) -> bool {
         self.lock().get(partition).is_some()
     }
 
     /// Partitions that this broker hosts.
-    pub fn hosted(&self) -> Vec<TopicPartition> {
+    pub fn hosted_partitions(&self) -> Vec<TopicPartition> {
         self.lock().hosted().map(|(name, _)| name.clone()).collect()
     }
 
     /// Partitions here that are being reassigned, led here or not.
-    pub(crate) fn reassigned(&self) -> Arc<Reassigned> {
+    pub(crate) fn reassigning_partitions(&self) -> Arc<Reassigned> {
         self.lock().reassigned().clone()
     }
 
     /// Partitions that are being reassigned and led here.
-    pub fn led_and_reassigned(&self) -> usize {
+    pub fn reassigning_leader_count(&self) -> usize {
         let fence = self.lock();
         let all = fence.reassigned().keys();
         let led = all.filter(|partition| fence.get(partition).is_some_and(|one| one.leads));
@@ -146,7 +146,7 @@ impl ReplicaManager {
 
     /// Takes the roles that the controller assigns, but for the partitions whose logs are `lost`: those count as on a failed
     /// disk.
-    pub async fn leader_and_isr(
+    pub async fn apply_leader_and_isr(
         &self,
         request: &LeaderAndIsrRequest,
         lost: &HashSet<TopicPartition>,
@@ -164,14 +164,14 @@ impl ReplicaManager {
                 ..LeaderAndIsrResponse::default()
             };
         }
-        let all = Assigned::all(request);
+        let all = Assigned::from_request(request);
         let errors = all.iter().map(|assigned| LeaderAndIsrPartitionError {
             topic_name: Str::from(&*assigned.partition.topic),
             partition_index: assigned.partition.partition,
             ..LeaderAndIsrPartitionError::default()
         });
         let mut errors: Vec<_> = errors.collect();
-        let codes = self.assign(all, lost, config).await;
+        let codes = self.assign_roles(all, lost, config).await;
         for (error, code) in errors.iter_mut().zip(codes) {
             error.error_code = code;
         }
@@ -195,12 +195,14 @@ impl ReplicaManager {
     pub(crate) async fn assign_recovered(&self, config: &ConfigOf<'_>) {
         let _changing = self.changing.lock().await;
         let recovery = self.shards.recovery();
-        let due = self.lock().take_due(|partition| !recovery.has(partition));
+        let due = self
+            .lock()
+            .take_due(|partition| !recovery.is_pending(partition));
         if due.is_empty() {
             return;
         }
         let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
-        self.assign(due, &HashSet::new(), config).await;
+        self.assign_roles(due, &HashSet::new(), config).await;
         // changes of configurations have passed them by meanwhile
         let configs = partitions.into_iter().map(|partition| {
             let config = config(&partition.topic);
@@ -216,7 +218,7 @@ impl ReplicaManager {
     }
 
     /// An error code for each.
-    async fn assign(
+    async fn assign_roles(
         &self,
         all: Vec<Assigned>,
         lost: &HashSet<TopicPartition>,
@@ -246,14 +248,14 @@ impl ReplicaManager {
                 Err(code) => codes[at] = code,
             }
         }
-        taken.retain(|(_, assigned)| !self.lock().only_names_topic(assigned));
+        taken.retain(|(_, assigned)| !self.lock().only_adds_topic_id(assigned));
         let items = taken.iter();
         let items = items.map(|(_, one)| (one.partition.clone(), one.state.clone()));
         let id = self.id;
         let became = self
             .shards
             .run_on_each(items.collect(), move |partition, state| {
-                take_role(partition, id, &state)
+                apply_role(partition, id, &state)
             });
         let Ok(became) = became.await else {
             taken
@@ -264,7 +266,7 @@ impl ReplicaManager {
         let mut following = Vec::new();
         for ((at, assigned), became) in taken.into_iter().zip(became) {
             match became {
-                Ok(led) => following.push(self.has_become(assigned, led)),
+                Ok(led) => following.push(self.record_role(assigned, led)),
                 Err(e) => {
                     error!("{} cannot take its role: {e}", assigned.partition);
                     codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
@@ -274,7 +276,7 @@ impl ReplicaManager {
                             .lock()
                             .get(&assigned.partition)
                             .is_some_and(|one| one.leads);
-                        let _ = self.has_become(assigned, led);
+                        let _ = self.record_role(assigned, led);
                     }
                 }
             }
@@ -330,7 +332,7 @@ impl ReplicaManager {
                 return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
             }
         }
-        if self.shards.recovery().has(partition) {
+        if self.shards.recovery().is_pending(partition) {
             return Ok(false);
         }
         let config = config(&partition.topic);
@@ -346,8 +348,8 @@ impl ReplicaManager {
     }
 
     /// A partition has its role; `led`: it was led here before. Gives whom it follows.
-    fn has_become(&self, assigned: Assigned, led: bool) -> (TopicPartition, Following) {
-        self.lock().has_become(&assigned);
+    fn record_role(&self, assigned: Assigned, led: bool) -> (TopicPartition, Following) {
+        self.lock().record_role(&assigned);
         let Assigned {
             partition,
             topic_id,
@@ -382,7 +384,7 @@ impl ReplicaManager {
                 ..StopReplicaResponse::default()
             };
         }
-        let stopped = Stopped::all(request);
+        let stopped = Stopped::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
         let deleted = stopped.iter().any(|one| one.delete);
         if let Some(logs) = self.logs.read().await.as_ref().filter(|_| deleted) {
@@ -419,14 +421,14 @@ impl ReplicaManager {
                 listener.leadership_lost(&partition.topic, partition.partition, known.leader_epoch);
             }
         }
-        self.lock().has_stopped(stopped);
+        self.lock().record_stopped(stopped);
         if !delete {
             let nobody = Assignment {
                 leader: -1,
                 leader_epoch: known.map_or(*leader_epoch, |known| known.leader_epoch),
                 ..Assignment::default()
             };
-            let stopped = self.shards.with(partition.clone(), move |hosted| {
+            let stopped = self.shards.run_on(partition.clone(), move |hosted| {
                 hosted.become_follower(&nobody);
                 Ok(())
             });
@@ -455,7 +457,11 @@ impl ReplicaManager {
 }
 
 /// On the shard's thread. Whether the partition was led here before, without a break if it is led on.
-pub fn take_role(partition: &mut Partition, id: i32, state: &Assignment) -> Result<bool, LogError> {
+pub fn apply_role(
+    partition: &mut Partition,
+    id: i32,
+    state: &Assignment,
+) -> Result<bool, LogError> {
     let led = matches!(partition.role(), Role::Leader(_));
     // the controller replaces a leader on a failed disk: requests that wait there go to the new leader
     if let Err(error) = partition.log.check_usable() {
@@ -518,8 +524,8 @@ mod tests {
         let (old, new) = (assigned(1), assigned(2));
         let lost = HashSet::new();
         let answers = tokio::join!(
-            replicas.leader_and_isr(&old, &lost, &config),
-            replicas.leader_and_isr(&new, &lost, &config),
+            replicas.apply_leader_and_isr(&old, &lost, &config),
+            replicas.apply_leader_and_isr(&new, &lost, &config),
         );
         let [first, second] = [answers.0, answers.1].map(|answer| {
             let errors = answer.topics.into_iter().flat_map(|t| t.partition_errors);
@@ -530,7 +536,7 @@ mod tests {
         assert_eq!(first, [ErrorCode::NONE]);
         // an equal leader epoch is nothing new
         assert_eq!(second, [ErrorCode::STALE_CONTROLLER_EPOCH]);
-        assert_eq!(replicas.led(), 50);
+        assert_eq!(replicas.leader_count(), 50);
     }
 
     #[tokio::test]
@@ -544,7 +550,7 @@ mod tests {
         assert_eq!(replicas.missing_logs(&request).await.len(), 50);
         let lost = HashSet::from([TopicPartition::new("t", 8)]);
         replicas
-            .leader_and_isr(&request, &lost, &|_: &str| LogConfig::default())
+            .apply_leader_and_isr(&request, &lost, &|_: &str| LogConfig::default())
             .await;
         std::fs::remove_dir_all(dir.path().join("t-7")).unwrap();
         let missing = replicas.missing_logs(&request).await;

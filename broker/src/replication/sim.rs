@@ -69,18 +69,18 @@ impl SimFetcher {
         }
     }
 
-    fn at(&self, now_ms: u64) -> Instant {
+    fn instant_at(&self, now_ms: u64) -> Instant {
         self.zero + Duration::from_millis(now_ms)
     }
 
     pub fn follow(&mut self, partition: TopicPartition, leader_epoch: i32) {
         self.followers.follow(partition, Uuid::ZERO, leader_epoch);
-        self.followers.topics_changed();
+        self.followers.refresh_topic_ids();
     }
 
     pub fn leave(&mut self, partition: &TopicPartition) {
         self.followers.leave(partition);
-        self.followers.topics_changed();
+        self.followers.refresh_topic_ids();
     }
 
     pub fn is_empty(&self) -> bool {
@@ -94,29 +94,29 @@ impl SimFetcher {
     }
 
     /// The connection is gone: the next one begins a new session.
-    pub fn disconnected(&mut self) {
-        self.followers.session.begin_anew();
+    pub fn on_disconnected(&mut self) {
+        self.followers.session.reset();
     }
 
     /// Does what can be done here; what is to be sent then. Nothing: all partitions are left alone for now.
-    pub fn next(&mut self, shard: &mut SimShard, now_ms: u64) -> Vec<Request> {
-        self.followers.resume(self.at(now_ms));
+    pub fn next_requests(&mut self, shard: &mut SimShard, now_ms: u64) -> Vec<Request> {
+        self.followers.resume(self.instant_at(now_ms));
         if self.followers.is_empty() {
             return Vec::new();
         }
         self.followers.begin_session();
-        while let Some(todo) = self.followers.next(self.leader) {
+        while let Some(todo) = self.followers.next_work(self.leader) {
             self.apply(todo.works, shard, now_ms);
             if !todo.asked.is_empty() {
                 let mut asked: Vec<_> = todo.asked;
                 asked.sort_by(|a, b| a.partition.cmp(&b.partition));
-                return asked.into_iter().map(question).collect();
+                return asked.into_iter().map(to_request).collect();
             }
         }
-        let now = self.at(now_ms);
+        let now = self.instant_at(now_ms);
         let changes = self
             .followers
-            .changes(self.leader, MAX_BYTES, &self.throttle, now);
+            .session_changes(self.leader, MAX_BYTES, &self.throttle, now);
         let Some(changes) = changes else {
             return Vec::new();
         };
@@ -128,17 +128,19 @@ impl SimFetcher {
             replica_id: self.replica,
             ..FetchRequest::default()
         };
-        self.followers.session.fill(version, changes, &mut request);
+        self.followers
+            .session
+            .fill_request(version, changes, &mut request);
         for topic in &mut request.topics {
             topic.partitions.sort_by_key(|p| p.partition);
         }
         vec![Request::Fetch(request)]
     }
 
-    pub fn fetched(&mut self, answer: FetchResponse, shard: &mut SimShard, now_ms: u64) {
+    pub fn on_fetch_response(&mut self, answer: FetchResponse, shard: &mut SimShard, now_ms: u64) {
         let session = &mut self.followers.session;
         if session
-            .answered(answer.error_code, answer.session_id)
+            .on_response(answer.error_code, answer.session_id)
             .is_err()
         {
             return;
@@ -147,7 +149,7 @@ impl SimFetcher {
         for topic in answer.responses {
             for data in topic.partitions {
                 let partition = TopicPartition::new(&topic.topic, data.partition_index);
-                let now = self.at(now_ms);
+                let now = self.instant_at(now_ms);
                 if let Some(work) = self.followers.read(&partition, data, now) {
                     works.push((partition, work));
                 }
@@ -157,7 +159,7 @@ impl SimFetcher {
     }
 
     /// The leader has answered a question.
-    pub fn answered(
+    pub fn on_offset_answer(
         &mut self,
         partition: TopicPartition,
         answer: Result<LeaderAnswer, ErrorCode>,
@@ -166,11 +168,11 @@ impl SimFetcher {
     ) {
         let work = match answer {
             Ok(LeaderAnswer::EndOfEpoch { epoch, end }) => {
-                Work::CutByEpoch(EpochEnd::of(epoch, end))
+                Work::CutByEpoch(EpochEnd::from_wire(epoch, end))
             }
             Ok(LeaderAnswer::Bounds { start, end }) => Work::CutToBounds { start, end },
             Err(code) => {
-                let now = self.at(now_ms);
+                let now = self.instant_at(now_ms);
                 return self
                     .followers
                     .pause(&partition, &format_args!("{code:?}"), now);
@@ -181,27 +183,27 @@ impl SimFetcher {
 
     fn apply(&mut self, mut works: Vec<(TopicPartition, Work)>, shard: &mut SimShard, now_ms: u64) {
         works.sort_by(|a, b| a.0.cmp(&b.0));
-        let now = self.at(now_ms);
+        let now = self.instant_at(now_ms);
         for (partition, work) in works {
             let Some(epoch) = self.followers.leader_epoch(&partition) else {
                 continue;
             };
-            let step = Step::of(&work);
+            let step = Step::from_work(&work);
             let time = i64::try_from(now_ms).unwrap_or(i64::MAX);
             let syncs = shard.syncs_first();
-            let done = shard.with(&partition, move |hosted| {
+            let done = shard.run_on(&partition, move |hosted| {
                 let done = apply(hosted, epoch, work, time)?;
                 if syncs {
                     hosted.log.flush(time)?;
                 }
                 Ok(done)
             });
-            self.followers.done(partition, step, done, now);
+            self.followers.on_step_done(partition, step, done, now);
         }
     }
 }
 
-fn question(asked: Asked) -> Request {
+fn to_request(asked: Asked) -> Request {
     match asked.question {
         Question::EndOfEpoch(epoch) => {
             Request::EndOfEpoch(asked.partition, asked.leader_epoch, epoch)

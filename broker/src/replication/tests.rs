@@ -180,7 +180,7 @@ async fn follow(
         ..Default::default()
     };
     let answer = replicas
-        .leader_and_isr(&request, &HashSet::new(), &|_: &str| LogConfig::default())
+        .apply_leader_and_isr(&request, &HashSet::new(), &|_: &str| LogConfig::default())
         .await;
     let errors = &answer.topics[0].partition_errors;
     assert!(errors.iter().all(|one| one.error_code == ErrorCode::NONE));
@@ -257,7 +257,7 @@ async fn fetches_are_as_configured_and_one_partition_holds_up_no_other() {
     }
     assert_eq!(seen, [(0, 3, 4), (1, 0, -1)]);
     let partition = TopicPartition::new("t", 0);
-    let offsets = replicas.shards().with(partition, |p| Ok(p.log.offsets()));
+    let offsets = replicas.shards().run_on(partition, |p| Ok(p.log.offsets()));
     let offsets = offsets.await.unwrap().unwrap();
     assert_eq!((offsets.log_end, offsets.high_watermark), (3, 2));
 

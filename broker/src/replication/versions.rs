@@ -18,7 +18,7 @@ use crate::config::KafkaConfig;
 pub(crate) struct Protocol([u16; 4]);
 
 /// The protocol of `0.MAJOR.MINOR-IV` and of `MAJOR.MINOR-IV`.
-const fn old(major: u16, minor: u16, iv: u16) -> Protocol {
+const fn zero_dot(major: u16, minor: u16, iv: u16) -> Protocol {
     Protocol([0, major, minor, iv])
 }
 const fn new(major: u16, minor: u16, iv: u16) -> Protocol {
@@ -29,7 +29,7 @@ impl Protocol {
     const NEWEST: Self = Self([u16::MAX; 4]);
 
     /// Of inter.broker.protocol.version; the newest where that is not set.
-    pub(crate) fn of(config: &KafkaConfig) -> Self {
+    pub(crate) fn from_config(config: &KafkaConfig) -> Self {
         let set = config.settings.text("inter.broker.protocol.version");
         set.and_then(|(text, _)| Self::parse(text))
             .unwrap_or(Self::NEWEST)
@@ -54,7 +54,7 @@ impl Protocol {
         self >= new(2, 7, 2)
     }
 
-    fn highest(self, since: &[(Self, i16)]) -> i16 {
+    fn highest_version(self, since: &[(Self, i16)]) -> i16 {
         let known = since.iter().take_while(|(protocol, _)| *protocol <= self);
         known.last().map_or(0, |(_, version)| *version)
     }
@@ -67,11 +67,11 @@ pub(crate) trait BetweenBrokers: Request {
 
 impl BetweenBrokers for FetchRequest {
     const SINCE: &'static [(Protocol, i16)] = &[
-        (old(9, 0, 0), 1),
-        (old(10, 0, 0), 2),
-        (old(10, 1, 1), 3),
-        (old(11, 0, 0), 4),
-        (old(11, 0, 1), 5),
+        (zero_dot(9, 0, 0), 1),
+        (zero_dot(10, 0, 0), 2),
+        (zero_dot(10, 1, 1), 3),
+        (zero_dot(11, 0, 0), 4),
+        (zero_dot(11, 0, 1), 5),
         (new(1, 1, 0), 7),
         (new(2, 0, 1), 8),
         (new(2, 1, 2), 10),
@@ -97,8 +97,8 @@ impl BetweenBrokers for OffsetForLeaderEpochRequest {
 impl BetweenBrokers for ListOffsetsRequest {
     const SINCE: &'static [(Protocol, i16)] = &[
         // the only answer of version 0 is a list of segments
-        (old(8, 0, 0), 1),
-        (old(11, 0, 0), 2),
+        (zero_dot(8, 0, 0), 1),
+        (zero_dot(11, 0, 0), 2),
         (new(2, 0, 1), 3),
         (new(2, 1, 1), 4),
         (new(2, 2, 1), 5),
@@ -114,13 +114,13 @@ impl BetweenBrokers for WriteTxnMarkersRequest {
 }
 
 /// The version in which a broker is asked.
-pub(crate) fn version_of<R: BetweenBrokers>(
+pub(crate) fn request_version<R: BetweenBrokers>(
     protocol: Protocol,
     connection: &Connection,
 ) -> Result<i16, CallError> {
     Ok(connection
         .version_of::<R>()?
-        .min(protocol.highest(R::SINCE)))
+        .min(protocol.highest_version(R::SINCE)))
 }
 
 #[cfg(test)]
@@ -129,11 +129,15 @@ mod tests {
 
     #[test]
     fn versions_as_java_chooses_them() {
-        let fetch = |text| Protocol::parse(text).unwrap().highest(FetchRequest::SINCE);
+        let fetch = |text| {
+            Protocol::parse(text)
+                .unwrap()
+                .highest_version(FetchRequest::SINCE)
+        };
         let found = ["0.8.2", "0.10.1-IV0", "0.10.1", "1.0", "2.7-IV0", "2.7"].map(fetch);
         assert_eq!(found, [0, 2, 3, 5, 11, 12]);
         assert_eq!(["2.7.0", "3.0", "3.9-IV0"].map(fetch), [12, 12, 17]);
-        assert_eq!(Protocol::NEWEST.highest(FetchRequest::SINCE), 17);
+        assert_eq!(Protocol::NEWEST.highest_version(FetchRequest::SINCE), 17);
     }
 
     #[test]

@@ -43,7 +43,7 @@ impl AccessControl {
     }
 
     /// True when a line about this cause is due.
-    pub fn logs(&self, cause: impl Hash, now_ms: u64) -> bool {
+    pub fn should_log(&self, cause: impl Hash, now_ms: u64) -> bool {
         let refusals = self.refusals.lock();
         let mut refusals = refusals.unwrap_or_else(PoisonError::into_inner);
         refusals.is_due(cause, now_ms)
@@ -60,7 +60,7 @@ impl AccessControl {
         for (resource, _) in known {
             acls.set(resource, former.acls.get(resource).to_vec());
         }
-        Ok(self.replace(acls, found))
+        Ok(self.store_acls(acls, found))
     }
 
     /// Reads the ACLs of resources that have changed. Returns the paths of those that cannot be read.
@@ -71,11 +71,11 @@ impl AccessControl {
     ) -> Result<Vec<String>, Error> {
         let _order = self.order.lock().await;
         let found = acls::read_each(client, changed.into_iter().collect()).await?;
-        Ok(self.replace(self.authorizer.load().acls.clone(), found))
+        Ok(self.store_acls(self.authorizer.load().acls.clone(), found))
     }
 
     /// Changes the ACLs of a resource in ZooKeeper and here.
-    pub(crate) async fn change(
+    pub(crate) async fn update_acls(
         &self,
         client: &ZkClient,
         resource: &Resource,
@@ -87,11 +87,11 @@ impl AccessControl {
             info!("Updated ACLs for {resource}");
         }
         let found = vec![(resource.clone(), Some(entries))];
-        self.replace(self.authorizer.load().acls.clone(), found);
+        self.store_acls(self.authorizer.load().acls.clone(), found);
         Ok(())
     }
 
-    fn replace(&self, mut acls: Acls, found: Vec<Found>) -> Vec<String> {
+    fn store_acls(&self, mut acls: Acls, found: Vec<Found>) -> Vec<String> {
         let mut unreadable = Vec::new();
         for (resource, entries) in found {
             match entries {

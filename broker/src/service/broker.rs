@@ -101,11 +101,11 @@ impl Broker {
     ) -> Self {
         let slots = config.max_incremental_fetch_session_cache_slots;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        limit_replication(&shards, &config);
+        set_replication_quotas(&shards, &config);
         Self {
             fetch_sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0), random),
             conversions: Conversions::default(),
-            quotas: quotas(&config),
+            quotas: initial_quotas(&config),
             access: config.access.as_ref().map(AccessControl::new),
             scram_users: Mutex::default(),
             tokens: config.token_rules().map(TokenStore::new),
@@ -140,7 +140,7 @@ impl Broker {
     }
 
     /// A broker without ZooKeeper, for tests of what lies in front of it.
-    pub fn detached(id: i32, config: KafkaConfig, shards: Shards) -> Self {
+    pub fn without_zookeeper(id: i32, config: KafkaConfig, shards: Shards) -> Self {
         let (membership, _) = mpsc::channel(1);
         let this = Self::new(id, "test".into(), config, (shards, None), membership);
         this.registered.open();
@@ -149,14 +149,14 @@ impl Broker {
     }
 
     /// Marks this broker as registered, with metadata from a controller.
-    pub(crate) fn joined(&self) {
+    pub(crate) fn mark_joined(&self) {
         self.has_joined.store(true, Ordering::Release);
-        self.look_for_cluster();
+        self.update_cluster_known();
     }
 
     /// A controller first sends the brokers, and the topics a moment later: an image counts only from
-    /// [`Self::joined`] on.
-    fn look_for_cluster(&self) {
+    /// [`Self::mark_joined`] on.
+    fn update_cluster_known(&self) {
         let known = self.has_joined.load(Ordering::Acquire)
             && self.metadata.load().nodes.contains_key(&self.id);
         if known && !self.cluster_known.is_open() {
@@ -179,10 +179,10 @@ impl Broker {
     }
 
     pub(crate) fn set_config(&self, config: KafkaConfig) {
-        limit_replication(&self.shards, &config);
-        let cleaner = CleanerSettings::of(&config);
-        if cleaner != CleanerSettings::of(&self.config()) {
-            if let Err(e) = self.shards.compact(cleaner) {
+        set_replication_quotas(&self.shards, &config);
+        let cleaner = CleanerSettings::from_config(&config);
+        if cleaner != CleanerSettings::from_config(&self.config()) {
+            if let Err(e) = self.shards.configure_cleaner(cleaner) {
                 warn!("threads of log.cleaner.threads cannot be started: {e}");
             }
         }
@@ -194,7 +194,7 @@ impl Broker {
     }
 
     /// Changes whenever dynamic changes have replaced the configuration.
-    pub(crate) fn reconfigured(&self) -> watch::Receiver<()> {
+    pub(crate) fn watch_config(&self) -> watch::Receiver<()> {
         self.reconfigured.subscribe()
     }
 
@@ -224,13 +224,13 @@ impl Broker {
     pub(crate) fn set_all_topic_overrides(&self, all: BTreeMap<String, TopicOverrides>) {
         for (topic, overrides) in &all {
             warn_of_unreadable(topic, overrides);
-            self.throttle(topic, overrides);
+            self.set_throttled_replicas(topic, overrides);
         }
         self.topic_overrides.store(Arc::new(all));
     }
 
     /// Which replicas of a topic are held back here where replication takes more than it may.
-    fn throttle(&self, topic: &str, overrides: &TopicOverrides) {
+    fn set_throttled_replicas(&self, topic: &str, overrides: &TopicOverrides) {
         let throttles = self.shards.throttles();
         for (throttle, key) in [
             (&throttles.leader, "leader.replication.throttled.replicas"),
@@ -245,7 +245,7 @@ impl Broker {
     }
 
     pub fn set_topic_overrides(&self, topic: &str, overrides: TopicOverrides) {
-        self.throttle(topic, &overrides);
+        self.set_throttled_replicas(topic, &overrides);
         let before = self.topic_overrides.rcu(|all| {
             let mut all = BTreeMap::clone(all);
             if overrides.is_empty() {
@@ -269,7 +269,7 @@ impl Broker {
     }
 
     pub fn log_config(&self, topic: &str) -> LogConfig {
-        LogConfig::of(
+        LogConfig::from_topic(
             &self.topic_config(topic),
             self.config().producer_id_expiration_ms.into(),
         )
@@ -301,7 +301,7 @@ impl Broker {
         0
     }
 
-    pub(crate) async fn leader_and_isr(
+    pub(crate) async fn apply_leader_and_isr(
         &self,
         request: &LeaderAndIsrRequest,
     ) -> LeaderAndIsrResponse {
@@ -314,7 +314,7 @@ impl Broker {
         let lost = self.lost_logs(&missing).await;
         let response = self
             .replicas
-            .leader_and_isr(request, &lost, &|topic| self.log_config(topic))
+            .apply_leader_and_isr(request, &lost, &|topic| self.log_config(topic))
             .await;
         self.report_missing_logs(&missing, &lost);
         response
@@ -322,7 +322,7 @@ impl Broker {
 
     /// Serves partitions as their logs get ready, until all are.
     pub(crate) async fn serve_recovered(&self) {
-        let mut left = self.shards.recovery().left();
+        let mut left = self.shards.recovery().watch_remaining();
         loop {
             let is_last = *left.borrow_and_update() == 0;
             let config = |topic: &str| self.log_config(topic);
@@ -357,7 +357,8 @@ impl Broker {
         }
         let before = self.metadata.load_full();
         let deleted = self.metadata.update(request);
-        for event in super::metadata_report::changes(self.id, &before, &self.metadata.load()) {
+        for event in super::metadata_report::change_events(self.id, &before, &self.metadata.load())
+        {
             service_common::history::record(event);
         }
         let live = self.metadata.load().nodes.keys().copied().collect();
@@ -375,15 +376,15 @@ impl Broker {
         if let Some(groups) = self.groups.get().filter(|_| !deleted.is_empty()) {
             let gone = deleted.iter().map(|(t, p)| TopicPartition::new(t, *p));
             let gone = gone.collect();
-            groups.ask(|coordinator, now| coordinator.partitions_deleted(now, &gone));
+            groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
         }
-        self.look_for_cluster();
+        self.update_cluster_known();
         UpdateMetadataResponse::default()
     }
 }
 
 /// Nobody's but those of the file, at first.
-fn quotas(config: &KafkaConfig) -> Quotas {
+fn initial_quotas(config: &KafkaConfig) -> Quotas {
     let windows = Windows {
         clients: Window::new(config.quota_window_num, config.quota_window_size_seconds),
         controller: Window::new(
@@ -400,7 +401,7 @@ fn quotas(config: &KafkaConfig) -> Quotas {
 }
 
 /// Sets the replication quotas of this broker's dynamic configuration.
-fn limit_replication(shards: &Shards, config: &KafkaConfig) {
+fn set_replication_quotas(shards: &Shards, config: &KafkaConfig) {
     let throttles = shards.throttles();
     let all = [&throttles.leader, &throttles.follower, &throttles.log_dirs];
     for (throttle, key) in all.into_iter().zip(REPLICATION_RATES) {
@@ -412,7 +413,7 @@ impl Peers for Broker {
     fn address_of(&self, broker: i32) -> Option<(String, u16)> {
         let image = self.metadata.load();
         let point = image.nodes.get(&broker)?;
-        let point = point.on(&self.config().inter_broker_listener)?;
+        let point = point.end_point(&self.config().inter_broker_listener)?;
         Some((point.host.to_string(), u16::try_from(point.port).ok()?))
     }
 
@@ -427,7 +428,7 @@ impl Peers for Broker {
     fn replicated(&self, partition: &TopicPartition, bytes: usize) {
         let all = self.metrics.topics.all();
         all.replication_bytes_in.add(bytes as u64);
-        let reassigned = self.replicas.reassigned();
+        let reassigned = self.replicas.reassigning_partitions();
         let adding = reassigned.get(partition);
         if adding.is_some_and(|adding| adding.contains(&self.id)) {
             all.reassignment_bytes_in.add(bytes as u64);

@@ -35,13 +35,17 @@ impl Connections {
         Self { purpose, open }
     }
 
-    pub(crate) async fn to(&self, broker: &Broker, id: i32) -> Result<Connection, Unreachable> {
+    pub(crate) async fn get_or_connect(
+        &self,
+        broker: &Broker,
+        id: i32,
+    ) -> Result<Connection, Unreachable> {
         if let Some(known) = self.lock().get(&id).filter(|known| !known.is_closed()) {
             return Ok(known.clone());
         }
         let (host, port) = broker.address_of(id).ok_or(Unreachable::NoAddress)?;
         let config = broker.config();
-        let timeouts = Timeouts::of(&config);
+        let timeouts = Timeouts::from_config(&config);
         let client_id = format!("broker-{}-{}", broker.id, self.purpose);
         let options = Options {
             client_id: client_id.as_str().into(),

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::error;
 
 use super::Broker;
-use crate::controller::channel::{Channel, Item, assigned, removed};
+use crate::controller::channel::{Channel, Item, deletion_results, leader_and_isr_results};
 use crate::controller::{
     BrokerTransport, ControlRequest, Event, LiveBroker, Neighbours, Rules, Timeouts, new_topic_id,
 };
@@ -42,18 +42,20 @@ impl Channels {
     }
 
     /// Number of queued requests for each broker.
-    pub(crate) fn waiting(&self) -> Vec<(i32, usize)> {
+    pub(crate) fn queued_counts(&self) -> Vec<(i32, usize)> {
         let channels = self.channels.iter();
-        let mut waiting: Vec<_> = channels.map(|(id, one)| (*id, one.waiting())).collect();
+        let mut waiting: Vec<_> = channels
+            .map(|(id, one)| (*id, one.queued_count()))
+            .collect();
         waiting.sort_unstable();
         waiting
     }
 
     /// Resolves once this broker itself has taken all that it has been sent until now.
-    pub(crate) fn own_broker_reached(&self) -> oneshot::Receiver<()> {
+    pub(crate) fn own_queue_drained(&self) -> oneshot::Receiver<()> {
         let (reached, when) = oneshot::channel();
         if let Some(channel) = self.channels.get(&self.broker.id) {
-            channel.mark(reached);
+            channel.enqueue_marker(reached);
         }
         when
     }
@@ -72,7 +74,7 @@ impl BrokerTransport for Channels {
         }
         let config = self.broker.config();
         let listener = &config.inter_broker_listener;
-        let timeouts = Timeouts::of(&config);
+        let timeouts = Timeouts::from_config(&config);
         match Channel::open(broker, listener, timeouts, &self.neighbours, events) {
             Some(channel) => drop(self.channels.insert(broker.id, channel)),
             None => error!(
@@ -108,8 +110,8 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
     while let Some(item) = queue.recv().await {
         let event = match item {
             Item::Request(ControlRequest::LeaderAndIsr(request)) => {
-                let answer = broker.leader_and_isr(&request).await;
-                let results = assigned(&request, answer);
+                let answer = broker.apply_leader_and_isr(&request).await;
+                let results = leader_and_isr_results(&request, answer);
                 Event::Assigned {
                     broker: id,
                     results,
@@ -121,7 +123,7 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
             }
             Item::Request(ControlRequest::StopReplica(request)) => {
                 let answer = broker.replicas.stop_replicas(&request).await;
-                let results = removed(&request, answer);
+                let results = deletion_results(&request, answer);
                 Event::Stopped {
                     broker: id,
                     results,
@@ -136,7 +138,7 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
     }
 }
 
-pub(crate) fn rules(broker: &Arc<Broker>, epoch: i32) -> Rules {
+pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: i32) -> Rules {
     let config = broker.config();
     let (topics, logs) = (broker.clone(), broker.clone());
     Rules {

@@ -32,7 +32,7 @@ pub fn attach_transactions(broker: &Arc<Broker>) -> Loader<TransactionCoordinato
     let config = broker.config();
     let (queue, inbox) = mpsc::unbounded_channel();
     let weak = Arc::downgrade(broker);
-    let markers = Box::new(move |markers| txn_markers::route(&weak, &queue, markers));
+    let markers = Box::new(move |markers| txn_markers::route_markers(&weak, &queue, markers));
     let transactions = txn::driver::start(&config, broker.shards().clone(), markers);
     let _ = broker.transactions.set(transactions.clone());
     tokio::spawn(txn_markers::send(Arc::downgrade(broker), inbox));

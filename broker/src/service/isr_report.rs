@@ -21,7 +21,7 @@ pub(crate) struct IsrReport {
 }
 
 impl IsrReport {
-    pub(crate) fn left(&mut self, partition: &TopicPartition, all: &[Lagging]) {
+    pub(crate) fn record_left(&mut self, partition: &TopicPartition, all: &[Lagging]) {
         for lagging in all {
             let without = self.without.entry(lagging.replica).or_default();
             if without.insert(partition.clone()) {
@@ -32,7 +32,7 @@ impl IsrReport {
     }
 
     /// Takes replicas that left at this leader's request. The controller records those that it takes out itself.
-    pub(crate) fn removed(&mut self, partition: &TopicPartition, all: &[Lagging]) {
+    pub(crate) fn record_removed(&mut self, partition: &TopicPartition, all: &[Lagging]) {
         for lagging in all {
             let removed = self.removed.entry((lagging.replica, is_silent(lagging)));
             let (partitions, worst) = removed.or_insert((Partitions::default(), *lagging));
@@ -41,11 +41,11 @@ impl IsrReport {
                 *worst = *lagging;
             }
         }
-        self.left(partition, all);
+        self.record_left(partition, all);
     }
 
     /// A replica is in sync. Counts if it was not.
-    pub(crate) fn joined(&mut self, partition: &TopicPartition, broker: i32) {
+    pub(crate) fn record_joined(&mut self, partition: &TopicPartition, broker: i32) {
         let added = self.added.entry(broker).or_default();
         added.add(&partition.topic, partition.partition);
         let Some(without) = self.without.get_mut(&broker) else {
@@ -69,7 +69,7 @@ impl IsrReport {
         let removed = removed.map(|((broker, _), (partitions, worst))| {
             let sentence = format!(
                 "Broker {broker} left the ISR of {partitions}: {}",
-                why_removed(&worst)
+                removal_reason(&worst)
             );
             (sentence, partitions)
         });
@@ -89,7 +89,9 @@ impl IsrReport {
     /// Of those who left, and of those who are back.
     pub(crate) fn take_lines(&mut self) -> (Vec<String>, Vec<String>) {
         let left = std::mem::take(&mut self.left).into_iter();
-        let left = left.map(|(broker, all)| of_left(broker, &all)).collect();
+        let left = left
+            .map(|(broker, all)| shrink_line(broker, &all))
+            .collect();
         let mut lines = Vec::new();
         for (broker, count) in std::mem::take(&mut self.back) {
             let rest = self.without.get(&broker).map_or(0, BTreeSet::len);
@@ -97,7 +99,7 @@ impl IsrReport {
                 0 => String::new(),
                 rest => format!(", {rest} to go"),
             };
-            let partitions = plural(count);
+            let partitions = partition_count_text(count);
             lines.push(format!(
                 "broker {broker} has caught up: back in sync in {partitions}{rest}"
             ));
@@ -107,7 +109,7 @@ impl IsrReport {
     }
 }
 
-fn plural(count: usize) -> String {
+fn partition_count_text(count: usize) -> String {
     match count {
         1 => "1 partition".into(),
         count => format!("{count} partitions"),
@@ -119,7 +121,7 @@ fn is_silent(lagging: &Lagging) -> bool {
     lagging.silent_ms >= lagging.behind_ms / 2
 }
 
-fn why_removed(worst: &Lagging) -> String {
+fn removal_reason(worst: &Lagging) -> String {
     let time = |ms: i64| match seconds(ms) {
         Some(_) => format!("for {}", text::format_duration(ms.unsigned_abs())),
         None => "since this broker became the leader".to_owned(),
@@ -140,7 +142,7 @@ fn why_removed(worst: &Lagging) -> String {
     }
 }
 
-fn of_left(broker: i32, all: &[(TopicPartition, Lagging)]) -> String {
+fn shrink_line(broker: i32, all: &[(TopicPartition, Lagging)]) -> String {
     let is_silent = all.iter().all(|(_, lagging)| is_silent(lagging));
     let worst = all.iter().max_by_key(|(_, lagging)| lagging.records);
     let Some((partition, worst)) = worst else {
@@ -148,7 +150,7 @@ fn of_left(broker: i32, all: &[(TopicPartition, Lagging)]) -> String {
     };
     let (what, whom) = match all.len() {
         1 => (partition.to_string(), "goes"),
-        count => (plural(count), "go"),
+        count => (partition_count_text(count), "go"),
     };
     let lacks = worst.records.filter(|records| *records > 0);
     let lacks = lacks.map_or_else(String::new, |records| {
@@ -201,7 +203,7 @@ mod tests {
         let mut report = IsrReport::default();
         let partitions: Vec<_> = (0..50).map(|n| TopicPartition::new("t", n)).collect();
         for (n, partition) in (0..).zip(&partitions) {
-            report.left(partition, &[lagging(Some(n), 30_000)]);
+            report.record_left(partition, &[lagging(Some(n), 30_000)]);
         }
         assert_eq!(
             report.take_lines().0,
@@ -211,16 +213,16 @@ mod tests {
             ]
         );
         for partition in &partitions[..49] {
-            report.joined(partition, 3);
+            report.record_joined(partition, 3);
         }
         let back = "broker 3 has caught up: back in sync in ";
         assert_eq!(
             report.take_lines().1,
             [format!("{back}49 partitions, 1 to go")]
         );
-        report.joined(&partitions[49], 3);
+        report.record_joined(&partitions[49], 3);
         assert_eq!(report.take_lines().1, [format!("{back}1 partition")]);
-        report.joined(&partitions[0], 3);
+        report.record_joined(&partitions[0], 3);
         assert!(report.is_empty(), "a new partition changes nothing");
     }
 
@@ -231,7 +233,7 @@ mod tests {
             behind_ms: 20,
             ..lagging(Some(0), 20)
         };
-        report.left(&TopicPartition::new("t", 0), &[stopped]);
+        report.record_left(&TopicPartition::new("t", 0), &[stopped]);
         let line = report.take_lines().0.remove(0);
         let begin = "broker 3 does not fetch any more: t-0 goes on without it. It has stopped";
         assert!(line.starts_with(begin), "{line}");
@@ -240,7 +242,7 @@ mod tests {
     #[test]
     fn one_that_is_slow_is_not_taken_for_stopped() {
         let mut report = IsrReport::default();
-        report.removed(&TopicPartition::new("t", 0), &[lagging(Some(1200), 5)]);
+        report.record_removed(&TopicPartition::new("t", 0), &[lagging(Some(1200), 5)]);
         assert_eq!(
             report.take_events()[0].sentence(),
             "Broker 3 left the ISR of t-0: it fetched, but had not caught up for 30 s, and was up to 1200 records behind. \

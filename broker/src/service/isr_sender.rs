@@ -105,13 +105,13 @@ impl IsrSender {
             for one in events.drain(..) {
                 match one {
                     IsrEvent::Wanted(one) => wanted.push(one),
-                    IsrEvent::Left(partition, gone) => self.report.left(&partition, &gone),
+                    IsrEvent::Left(partition, gone) => self.report.record_left(&partition, &gone),
                 }
             }
             if wanted.is_empty() {
                 continue;
             }
-            match self.ask(&wanted).await {
+            match self.submit_changes(&wanted).await {
                 Ok(answers) => {
                     is_failing = false;
                     wanted = self.apply_answers(wanted, answers).await;
@@ -165,9 +165,12 @@ impl IsrSender {
                 proposal,
             } = one;
             let isr = proposal.isr.clone();
-            let answered = self.broker.shards().with(partition.clone(), move |hosted| {
-                Ok(hosted.isr_answered(&proposal, answer))
-            });
+            let answered = self
+                .broker
+                .shards()
+                .run_on(partition.clone(), move |hosted| {
+                    Ok(hosted.on_isr_answer(&proposal, answer))
+                });
             // a partition that is gone wants nothing
             let Ok(Ok(outcome)) = answered.await else {
                 continue;
@@ -177,11 +180,11 @@ impl IsrSender {
                     match change {
                         ChangeKind::Join(replica) => {
                             meters.expands.add(1);
-                            self.report.joined(&partition, replica);
+                            self.report.record_joined(&partition, replica);
                         }
                         ChangeKind::Leave(gone) => {
                             meters.shrinks.add(1);
-                            self.report.removed(&partition, &gone);
+                            self.report.record_removed(&partition, &gone);
                         }
                     }
                     debug!(target: LOGGER, "[{partition}] ISR updated to {isr:?}");
@@ -200,13 +203,16 @@ impl IsrSender {
         again
     }
 
-    async fn ask(&mut self, wanted: &[RequestedIsrChange]) -> Result<Answers, Unanswered> {
+    async fn submit_changes(
+        &mut self,
+        wanted: &[RequestedIsrChange],
+    ) -> Result<Answers, Unanswered> {
         if self.broker.is_controller() {
-            return self.ask_here(wanted).await;
+            return self.submit_locally(wanted).await;
         }
         let config = Arc::clone(&self.broker.config());
-        if Protocol::of(&config).has_alter_partition() {
-            match self.ask_controller(wanted).await {
+        if Protocol::from_config(&config).has_alter_partition() {
+            match self.submit_to_controller(wanted).await {
                 Err(Unanswered::Call(CallError::Unsupported { .. })) => {}
                 done => return done,
             }
@@ -215,7 +221,7 @@ impl IsrSender {
     }
 
     /// The controller in this broker, which needs no connection.
-    async fn ask_here(&self, wanted: &[RequestedIsrChange]) -> Result<Answers, Unanswered> {
+    async fn submit_locally(&self, wanted: &[RequestedIsrChange]) -> Result<Answers, Unanswered> {
         let proposals = wanted.iter().map(|one| SubmittedIsrChange {
             tp: one.partition.clone(),
             leader_epoch: one.proposal.leader_epoch,
@@ -235,15 +241,15 @@ impl IsrSender {
         let answers = answered.await.map_err(|_| Unanswered::NoController)?;
         let answers = answers.map_err(Unanswered::Refused)?.into_iter();
         Ok(answers
-            .map(|answer| answer.map(|(state, version)| confirmed(state, version)))
+            .map(|answer| answer.map(|(state, version)| to_confirmed(state, version)))
             .collect())
     }
 
-    async fn ask_controller(
+    async fn submit_to_controller(
         &mut self,
         wanted: &[RequestedIsrChange],
     ) -> Result<Answers, Unanswered> {
-        let connection = self.connection().await?;
+        let connection = self.controller_connection().await?;
         let image = self.broker.metadata.load_full();
         let mut version = connection.version_of::<AlterPartitionRequest>()?;
         let has_id = |one: &RequestedIsrChange| !image.topic_id(&one.partition.topic).is_zero();
@@ -253,22 +259,23 @@ impl IsrSender {
         let request = AlterPartitionRequest {
             broker_id: self.broker.id,
             broker_epoch: self.broker.epoch(),
-            topics: topics(wanted, version, &image),
+            topics: request_topics(wanted, version, &image),
             ..AlterPartitionRequest::default()
         };
         let response = connection.call_with_version(version, &request).await?;
         if response.error_code != ErrorCode::NONE {
             return Err(Unanswered::Refused(response.error_code));
         }
-        Ok(answers(wanted, version, &image, response))
+        Ok(match_answers(wanted, version, &image, response))
     }
 
     /// To the controller of this moment.
-    async fn connection(&mut self) -> Result<Connection, Unanswered> {
+    async fn controller_connection(&mut self) -> Result<Connection, Unanswered> {
         let config = Arc::clone(&self.broker.config());
         let image = self.broker.metadata.load_full();
         let node = image.controller_id.and_then(|id| image.nodes.get(&id));
-        let point = node.and_then(|node| Some((node.id, node.on(&config.inter_broker_listener)?)));
+        let point =
+            node.and_then(|node| Some((node.id, node.end_point(&config.inter_broker_listener)?)));
         let (id, point) = point.ok_or(Unanswered::NoController)?;
         let port = u16::try_from(point.port).map_err(|_| Unanswered::NoController)?;
         let address = format!("{}:{port}", point.host);
@@ -277,7 +284,7 @@ impl IsrSender {
                 return Ok(connection.clone());
             }
         }
-        let timeouts = Timeouts::of(&config);
+        let timeouts = Timeouts::from_config(&config);
         let options = Options {
             client_id: self.broker.id.to_string().as_str().into(),
             connect_timeout: timeouts.connect,
@@ -331,7 +338,7 @@ async fn write_one(
             return Ok(Err(ErrorCode::FENCED_LEADER_EPOCH));
         }
         if now.isr == proposal.isr {
-            return Ok(Ok(confirmed(now, stat.version)));
+            return Ok(Ok(to_confirmed(now, stat.version)));
         }
         if stat.version != proposal.partition_epoch {
             return Ok(Err(ErrorCode::INVALID_UPDATE_VERSION));
@@ -343,7 +350,7 @@ async fn write_one(
         };
         let data = next.encode();
         match client.set_data(&path, Some(&data), stat.version).await {
-            Ok(stat) => return Ok(Ok(confirmed(next, stat.version))),
+            Ok(stat) => return Ok(Ok(to_confirmed(next, stat.version))),
             Err(e) if e.is_connection_loss() => tokio::time::sleep(RETRY_BACKOFF).await,
             Err(e) if e.code() == Some(proto::zk::ErrorCode::BadVersion) => {}
             Err(e) => return Err(e.into()),
@@ -351,7 +358,7 @@ async fn write_one(
     }
 }
 
-fn confirmed(state: LeaderAndIsr, version: i32) -> Confirmed {
+fn to_confirmed(state: LeaderAndIsr, version: i32) -> Confirmed {
     Confirmed {
         leader_epoch: state.leader_epoch,
         partition_epoch: version,
@@ -360,7 +367,7 @@ fn confirmed(state: LeaderAndIsr, version: i32) -> Confirmed {
 }
 
 /// From version 2 on topics have ids alone.
-fn topics(
+fn request_topics(
     wanted: &[RequestedIsrChange],
     version: i16,
     image: &ClusterImage,
@@ -400,7 +407,7 @@ fn topics(
 }
 
 /// In the order of the questions; what was not answered is asked again.
-fn answers(
+fn match_answers(
     wanted: &[RequestedIsrChange],
     version: i16,
     image: &ClusterImage,

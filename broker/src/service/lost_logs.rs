@@ -70,14 +70,14 @@ impl Broker {
                  get a leader when one of these is back. Only if the records of the others are lost for good: restart with \
                  lost.partitions.start.empty=true",
                 lost_now.len(),
-                names(lost_now.iter())
+                join_names(lost_now.iter())
             );
         }
         let begun = missing
             .iter()
             .filter(|one| !one.is_new && !lost.contains(&one.partition));
         // what may lie on a disk that has failed does not begin
-        let begun = begun.filter(|one| self.replicas.hosts(&one.partition));
+        let begun = begun.filter(|one| self.replicas.is_hosted(&one.partition));
         let begun: Vec<_> = begun.map(|one| &one.partition).collect();
         if !begun.is_empty() {
             warn!(
@@ -86,14 +86,14 @@ impl Broker {
                  disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
                  written, and put that right",
                 begun.len(),
-                names(begun.iter().copied())
+                join_names(begun.iter().copied())
             );
         }
     }
 }
 
 /// For example `t-0, t-1, ...`.
-fn names<'a>(all: impl ExactSizeIterator<Item = &'a TopicPartition>) -> String {
+fn join_names<'a>(all: impl ExactSizeIterator<Item = &'a TopicPartition>) -> String {
     let more = if all.len() > MAX_NAMED { ", ..." } else { "" };
     let mut names: Vec<_> = all.map(ToString::to_string).collect();
     names.sort();

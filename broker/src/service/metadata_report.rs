@@ -28,7 +28,7 @@ pub(crate) fn broker_name(image: &ClusterImage, id: i32) -> String {
 }
 
 /// Returns the changes that brokers other than `me` have decided.
-pub(super) fn changes(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec<Event> {
+pub(super) fn change_events(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec<Event> {
     let Some(controller) = now.controller_id else {
         return Vec::new();
     };
@@ -44,7 +44,7 @@ pub(super) fn changes(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec
         let what = format!("Broker {controller} is the controller in epoch {epoch}{former}");
         events.push(ask(controller, Kind::Controller, what));
     }
-    for ((decider, change), partitions) in by_decider(me, controller, before, now) {
+    for ((decider, change), partitions) in changes_by_decider(me, controller, before, now) {
         let (kind, what) = match change {
             Change::Leader { to: ..0, .. } => {
                 (Kind::Leader, format!("No broker leads {partitions}"))
@@ -71,7 +71,7 @@ pub(super) fn changes(me: i32, before: &ClusterImage, now: &ClusterImage) -> Vec
     events
 }
 
-fn by_decider(
+fn changes_by_decider(
     me: i32,
     controller: i32,
     before: &ClusterImage,

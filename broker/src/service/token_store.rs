@@ -50,7 +50,7 @@ impl TokenStore {
         self.known().values().cloned().collect()
     }
 
-    pub(crate) fn by_hmac(&self, hmac: &[u8]) -> Option<Arc<StoredToken>> {
+    pub(crate) fn find_by_hmac(&self, hmac: &[u8]) -> Option<Arc<StoredToken>> {
         let known = self.known();
         known
             .values()

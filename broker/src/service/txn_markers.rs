@@ -15,9 +15,9 @@ use tracing::debug;
 use super::connections::Unreachable;
 use super::write_markers::try_append_marker;
 use super::{Broker, write_markers};
-use crate::replication::versions::{Protocol, version_of};
+use crate::replication::versions::{Protocol, request_version};
 use crate::txn::effect::{Marked, Markers, Results};
-use crate::txn::markers::{by_leader, request, results_of};
+use crate::txn::markers::{build_request, group_by_leader, results_of};
 
 /// The logger of markers, for its level in logging.yaml.
 const LOGGER: &str = "broker::txn::markers";
@@ -32,14 +32,14 @@ type Queue = mpsc::UnboundedSender<Markers>;
 
 /// Hands the markers of partitions that are led here straight to their shards, and queues the others. Runs under the
 /// coordinator's lock.
-pub(super) fn route(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
+pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
     let partitions = std::mem::take(&mut markers.partitions);
     let (strong, shared) = (broker.upgrade(), Arc::new(markers.clone()));
     for partition in partitions {
         let (broker, all, at) = (broker.clone(), shared.clone(), partition.clone());
         let done = Box::new(move |code| {
             if let Some(broker) = broker.upgrade() {
-                report(&broker, &all, vec![(at, Marked::Answered(code))]);
+                notify_coordinator(&broker, &all, vec![(at, Marked::Answered(code))]);
             }
         });
         let append = |broker: &Arc<Broker>| try_append_marker(broker, &markers, &partition, done);
@@ -62,9 +62,9 @@ pub(super) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceive
         };
         // a broker that has just started knows no partitions, and none of them is deleted
         strong.cluster_known.wait().await;
-        let (leaders, failed) = by_leader(&strong.metadata.load(), &markers);
+        let (leaders, failed) = group_by_leader(&strong.metadata.load(), &markers);
         if !failed.is_empty() {
-            report(&strong, &markers, failed);
+            notify_coordinator(&strong, &markers, failed);
         }
         for (leader, markers) in leaders {
             let begin = || {
@@ -78,9 +78,9 @@ pub(super) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceive
     }
 }
 
-fn report(broker: &Broker, markers: &Markers, results: Results) {
+fn notify_coordinator(broker: &Broker, markers: &Markers, results: Results) {
     if let Some(transactions) = broker.transactions.get() {
-        transactions.ask(|machine, now| machine.marked(now, markers, results));
+        transactions.with_machine(|machine, now| machine.on_markers_written(now, markers, results));
     }
 }
 
@@ -97,10 +97,10 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
             return;
         };
         tokio::spawn(async move {
-            let request = request(&all);
+            let request = build_request(&all);
             let answers = match leader == broker.id {
                 true => Some(write_markers(&broker, &request.markers).await),
-                false => ask(&broker, leader, &request).await,
+                false => send_request(&broker, leader, &request).await,
             };
             report_results(&broker, &all, answers);
             drop(place);
@@ -108,15 +108,18 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
     }
 }
 
-async fn ask(
+async fn send_request(
     broker: &Broker,
     leader: i32,
     request: &WriteTxnMarkersRequest,
 ) -> Option<Vec<WritableTxnMarkerResult>> {
-    let protocol = Protocol::of(&broker.config());
+    let protocol = Protocol::from_config(&broker.config());
     let answered = async {
-        let connection = broker.txn_connections.to(broker, leader).await?;
-        let version = version_of::<WriteTxnMarkersRequest>(protocol, &connection)?;
+        let connection = broker
+            .txn_connections
+            .get_or_connect(broker, leader)
+            .await?;
+        let version = request_version::<WriteTxnMarkersRequest>(protocol, &connection)?;
         Ok::<_, Unreachable>(connection.call_with_version(version, request).await?)
     };
     match answered.await {
@@ -131,6 +134,6 @@ async fn ask(
 /// Reports the result of each marker to the coordinator.
 fn report_results(broker: &Broker, all: &[Markers], answers: Option<Vec<WritableTxnMarkerResult>>) {
     for (markers, results) in all.iter().zip(results_of(all, answers)) {
-        report(broker, markers, results);
+        notify_coordinator(broker, markers, results);
     }
 }

@@ -35,7 +35,7 @@ pub(crate) async fn verify(
     knows_abortable: bool,
 ) -> Vec<ErrorCode> {
     let begun = Instant::now();
-    let answer = ask(broker, transactional_id, producer, partitions).await;
+    let answer = ask_coordinator(broker, transactional_id, producer, partitions).await;
     let codes = answer.unwrap_or_else(|code| vec![code; partitions.len()]);
     let meters = &broker.metrics.verification;
     meters.times.record(begun.elapsed());
@@ -49,7 +49,7 @@ pub(crate) async fn verify(
     codes.collect()
 }
 
-async fn ask(
+async fn ask_coordinator(
     broker: &Broker,
     transactional_id: &str,
     producer: Producer,
@@ -71,19 +71,23 @@ async fn ask(
         .get()
         .filter(|_| coordinator == broker.id)
     {
-        return transactions
-            .ask(|machine, _| machine.verify_partitions(transactional_id, producer, partitions));
+        return transactions.with_machine(|machine, _| {
+            machine.verify_partitions(transactional_id, producer, partitions)
+        });
     }
-    let connection = broker.txn_connections.to(broker, coordinator).await;
-    let connection = connection.map_err(|why| unanswered(coordinator, &why))?;
+    let connection = broker
+        .txn_connections
+        .get_or_connect(broker, coordinator)
+        .await;
+    let connection = connection.map_err(|why| report_no_answer(coordinator, &why))?;
     let version = connection.version_of::<AddPartitionsToTxnRequest>();
-    let version = version.map_err(|why| unanswered(coordinator, &why))?;
+    let version = version.map_err(|why| report_no_answer(coordinator, &why))?;
     if version < OF_BROKERS {
         return Ok(vec![ErrorCode::NONE; partitions.len()]);
     }
-    let request = request(transactional_id, producer, partitions);
+    let request = verify_request(transactional_id, producer, partitions);
     let answer = connection.call_with_version(version, &request).await;
-    let answer = answer.map_err(|why| unanswered(coordinator, &why))?;
+    let answer = answer.map_err(|why| report_no_answer(coordinator, &why))?;
     if answer.error_code != ErrorCode::NONE {
         return Err(answer.error_code);
     }
@@ -102,7 +106,7 @@ async fn ask(
     Ok(codes.collect())
 }
 
-fn unanswered(coordinator: i32, why: &dyn std::fmt::Display) -> ErrorCode {
+fn report_no_answer(coordinator: i32, why: &dyn std::fmt::Display) -> ErrorCode {
     warn!(
         target: LOGGER,
         "broker {coordinator} does not say whether a transaction is open: {why}"
@@ -110,7 +114,7 @@ fn unanswered(coordinator: i32, why: &dyn std::fmt::Display) -> ErrorCode {
     ErrorCode::NETWORK_EXCEPTION
 }
 
-fn request(
+fn verify_request(
     transactional_id: &str,
     producer: Producer,
     partitions: &[TopicPartition],

@@ -19,11 +19,11 @@ pub async fn answer(broker: &Broker, question: &Question) -> Answer {
     let image = broker.metadata.load_full();
     match question {
         Question::Recent => {}
-        Question::Controller => answer.add_note(&controller(&image)),
-        Question::Group(group) => answer.add_note(&coordinator(broker, &image, group)),
+        Question::Controller => answer.add_note(&describe_controller(&image)),
+        Question::Group(group) => answer.add_note(&describe_coordinator(broker, &image, group)),
         Question::Topic(topic, partition) => {
             describe_topic(broker, &image, (topic, *partition), &mut answer).await;
-            answer.add_note(&controller(&image));
+            answer.add_note(&describe_controller(&image));
         }
         Question::Session(_) | Question::Znode(_) | Question::Leader => {
             answer.add_note("ZooKeeper's servers record this: ask one with zkWhy.sh.");
@@ -32,7 +32,7 @@ pub async fn answer(broker: &Broker, question: &Question) -> Answer {
     answer
 }
 
-fn controller(image: &ClusterImage) -> String {
+fn describe_controller(image: &ClusterImage) -> String {
     match image.controller_id {
         Some(id) => format!(
             "The controller is {}. It records why leaders move and why deletions wait.",
@@ -42,9 +42,10 @@ fn controller(image: &ClusterImage) -> String {
     }
 }
 
-fn coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> String {
+fn describe_coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> String {
     let groups = broker.groups.get();
-    let partition = groups.and_then(|groups| groups.ask(|machine, _| machine.partition_for(group)));
+    let partition =
+        groups.and_then(|groups| groups.with_machine(|machine, _| machine.partition_for(group)));
     let state = partition.and_then(|partition| image.partition(OFFSETS_TOPIC, partition));
     let group = text::format_name(group);
     match state
@@ -88,7 +89,7 @@ async fn describe_topic(
         ));
         let kept = broker
             .shards()
-            .with(tp, |hosted| hosted.log.explain_kept(now_ms()));
+            .run_on(tp, |hosted| hosted.log.explain_kept(now_ms()));
         // Only a broker with a replica knows its segments.
         if let Ok(Ok(kept)) = kept.await {
             answer.add_note(&format!("On broker {}, {kept}", broker.id));

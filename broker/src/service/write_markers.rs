@@ -58,7 +58,7 @@ pub(crate) async fn write_markers(
                     _ if !is_known => {}
                     (Err(_), _) => error_code = ErrorCode::UNKNOWN_SERVER_ERROR,
                     (_, Some(groups)) if &*topic.name == OFFSETS_TOPIC => {
-                        let ended = groups.call(|machine, now, token| {
+                        let ended = groups.submit_request(|machine, now, token| {
                             machine.end_transaction(now, token, partition_index, producer, marker);
                         });
                         of_groups.push(((m, t, p), ended));
@@ -99,16 +99,16 @@ pub(crate) async fn write_markers(
         // without an answer the broker is shutting down
         let code = appended.get(i).map(code_of);
         let code = code.unwrap_or(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        fill(place, for_coordinators(code));
+        fill(place, coordinator_safe_code(code));
     }
     for (place, ended) in of_groups {
         let code = match ended.await {
             Ok(Reply::Ended(code)) => code,
             _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
-        fill(place, for_coordinators(code));
+        fill(place, coordinator_safe_code(code));
     }
-    by_producer(results)
+    group_by_producer(results)
 }
 
 /// Queues one marker at the shard of a partition that this broker leads. `done` is called on that shard's thread once the
@@ -151,7 +151,7 @@ fn commit_timeout(broker: &Broker) -> Duration {
 
 /// Java's coordinators throw at a code that they do not expect, and the transaction stays pending for ever. They send the
 /// marker again after this one (`TransactionMarkerRequestCompletionHandler`).
-fn for_coordinators(code: ErrorCode) -> ErrorCode {
+fn coordinator_safe_code(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NONE
         | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -168,7 +168,7 @@ fn for_coordinators(code: ErrorCode) -> ErrorCode {
 
 /// Java's coordinators keep the last result of a producer id, so all of its partitions are in one. The last code of a
 /// partition counts.
-fn by_producer(results: Vec<WritableTxnMarkerResult>) -> Vec<WritableTxnMarkerResult> {
+fn group_by_producer(results: Vec<WritableTxnMarkerResult>) -> Vec<WritableTxnMarkerResult> {
     let mut producers: IndexMap<i64, IndexMap<Str, IndexMap<i32, ErrorCode>>> = IndexMap::new();
     for result in results {
         let topics = producers.entry(result.producer_id).or_default();
@@ -205,7 +205,7 @@ async fn append(broker: &Broker, items: Vec<AppendItem>) -> Vec<Appended> {
     let shards = broker.shards();
     let pending = match shards.submit_append(items, Origin::Coordinator, within) {
         Ok(Submitted::Queued(pending)) => Ok(pending),
-        Ok(Submitted::Full(full)) => full.enter(shards).await,
+        Ok(Submitted::Full(full)) => full.wait_and_submit(shards).await,
         Err(gone) => Err(gone),
     };
     match pending {
@@ -252,7 +252,7 @@ mod tests {
     #[test]
     fn producer_id_has_one_result_with_all_partitions() {
         let (none, moved) = (ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        let results = by_producer(vec![
+        let results = group_by_producer(vec![
             result(7, "t", &[(0, none)]),
             result(8, "t", &[(0, none)]),
             result(7, "t", &[(1, moved)]),
@@ -271,12 +271,12 @@ mod tests {
             ErrorCode::NOT_COORDINATOR,
         ] {
             assert_eq!(
-                for_coordinators(code),
+                coordinator_safe_code(code),
                 ErrorCode::NOT_LEADER_OR_FOLLOWER,
                 "{code}"
             );
         }
         let fenced = ErrorCode::TRANSACTION_COORDINATOR_FENCED;
-        assert_eq!(for_coordinators(fenced), fenced);
+        assert_eq!(coordinator_safe_code(fenced), fenced);
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::command::{AppendItem, AppendReply, Appended};
 use super::commit_wait::WaitingRequest;
-use super::worker::{Worker, after, not_here};
+use super::worker::{Worker, finish_operation, not_here_error};
 use crate::clock::now_ms;
 use crate::log::{AppendInfo, LogError, Offsets};
 
@@ -34,7 +34,7 @@ struct Taken {
 
 impl Worker {
     /// Has the logs check and number records.
-    pub(super) fn take(
+    pub(super) fn stage_appends(
         &mut self,
         mut items: Vec<AppendItem>,
         origin: Origin,
@@ -45,13 +45,13 @@ impl Worker {
         let mut results = Vec::with_capacity(items.len());
         for item in &mut items {
             let Some(partition) = self.partitions.get_mut(&item.partition) else {
-                results.push((Err(not_here(&item.partition)), Duration::ZERO));
+                results.push((Err(not_here_error(&item.partition)), Duration::ZERO));
                 continue;
             };
             let checked = item.checked.as_ref().map(|checked| checked.took);
             let begun = (checked.is_none() && may_be_converted(&item.records)).then(Instant::now);
             let needs_all = commit_within.is_some();
-            let result = partition.take(item, origin, needs_all, now, &mut self.scratch);
+            let result = partition.stage_append(item, origin, needs_all, now, &mut self.scratch);
             let took = checked.or_else(|| Some(begun?.elapsed()));
             results.push((result, took.unwrap_or_default()));
             self.unwritten.bytes += item.records.len();
@@ -65,12 +65,12 @@ impl Worker {
         });
         let StagedAppends { appends, bytes } = &self.unwritten;
         if *bytes >= ENOUGH_BYTES || appends.len() >= ENOUGH_APPENDS {
-            self.write_out();
+            self.write_staged();
         }
     }
 
     /// Writes what was taken, and answers, or has it wait for other replicas.
-    pub(super) fn write_out(&mut self) {
+    pub(super) fn write_staged(&mut self) {
         if self.unwritten.appends.is_empty() {
             return;
         }
@@ -82,7 +82,7 @@ impl Worker {
             let each = taken.items.into_iter().zip(taken.results).enumerate();
             let done = each.map(|(at, (item, (result, took)))| {
                 let place = waiter.map(|waiter| (waiter, at));
-                self.written(&item, result, took, place, now)
+                self.finish_append(&item, result, took, place, now)
             });
             // the records' memory is free before the connection gets the result
             let done: Vec<Appended> = done.collect();
@@ -100,7 +100,7 @@ impl Worker {
     }
 
     /// The first of a log has all of it written.
-    fn written(
+    fn finish_append(
         &mut self,
         item: &AppendItem,
         result: Result<AppendInfo, LogError>,
@@ -117,9 +117,9 @@ impl Worker {
                 waited: Duration::ZERO,
             };
         };
-        let result = result.and_then(|info| partition.write_out(now).map(|()| info));
-        let appended = partition.appended(result, took, place);
-        after(
+        let result = result.and_then(|info| partition.write_staged(now).map(|()| info));
+        let appended = partition.append_result(result, took, place);
+        finish_operation(
             partition,
             &self.flusher,
             &self.own,

@@ -26,20 +26,20 @@ pub struct BootNotes {
 }
 
 /// Without an id every boot is another one.
-fn this_boot() -> String {
+fn current_boot_id() -> String {
     let boot = std::fs::read_to_string(BOOT_ID).unwrap_or_default();
     boot.trim().to_owned()
 }
 
 /// Whether the machine has not ended since the logs of this directory were last known whole.
-pub(super) fn runs_since(dir: &Path) -> io::Result<bool> {
-    let boot = this_boot();
+pub(super) fn is_same_boot(dir: &Path) -> io::Result<bool> {
+    let boot = current_boot_id();
     Ok(!boot.is_empty() && checkpoint::read_boot(dir)?.is_some_and(|noted| noted == boot))
 }
 
 /// Takes the note of a directory that has failed away. A disk that accepts no writes keeps the note and blocks the thread
 /// that touches it, so the caller does not wait.
-pub(super) fn forget(dir: PathBuf) {
+pub(super) fn remove_boot_note(dir: PathBuf) {
     let thread = std::thread::Builder::new().name("log-boot-note".into());
     let begun = thread.spawn(move || {
         if let Err(error) = checkpoint::forget_boot(&dir) {
@@ -52,10 +52,10 @@ pub(super) fn forget(dir: PathBuf) {
 impl BootNotes {
     /// To be called before the logs are loaded, which takes the marks of a clean shutdown away.
     pub fn read(dirs: &LogDirs) -> io::Result<Self> {
-        let boot = this_boot();
+        let boot = current_boot_id();
         let (mut due, mut may_lack_records) = (Vec::new(), false);
         for dir in dirs.paths() {
-            if !runs_since(dir)? {
+            if !is_same_boot(dir)? {
                 may_lack_records |= !checkpoint::was_clean_shutdown(dir);
                 due.push(dir.to_owned());
             }
@@ -69,12 +69,12 @@ impl BootNotes {
     }
 
     /// Directories that fail get no note.
-    pub fn leave_out(&mut self, failed: watch::Receiver<BTreeSet<PathBuf>>) {
+    pub fn set_failed_dirs(&mut self, failed: watch::Receiver<BTreeSet<PathBuf>>) {
         self.failed = failed;
     }
 
     /// Ignores the notes, because the directories belonged to another broker or to none.
-    pub fn distrust(&mut self) {
+    pub fn assume_lost_records(&mut self) {
         self.may_lack_records = true;
     }
 

@@ -57,7 +57,7 @@ impl Default for CleanerSettings {
 }
 
 impl CleanerSettings {
-    pub fn of(config: &KafkaConfig) -> Self {
+    pub fn from_config(config: &KafkaConfig) -> Self {
         Self {
             enabled: config.log_cleaner_enable,
             threads: usize::try_from(config.log_cleaner_threads).unwrap_or(1),
@@ -72,7 +72,7 @@ impl CleanerSettings {
     }
 
     /// One thread's share.
-    fn means(&self) -> CleanerBuffers {
+    fn buffers_per_thread(&self) -> CleanerBuffers {
         let threads = self.threads.max(1);
         CleanerBuffers {
             // as much as Java's threads can use
@@ -142,7 +142,7 @@ impl Cleaner {
     }
 
     /// Whether this thread should continue.
-    fn wants(state: &State, thread: usize) -> bool {
+    fn should_run(state: &State, thread: usize) -> bool {
         !state.is_over && thread < state.settings.threads
     }
 
@@ -153,9 +153,9 @@ impl Cleaner {
     }
 
     /// Counts what was read or written, and waits where that is more than is allowed.
-    fn pace(&self, thread: usize, bytes: usize) -> Result<(), CleanError> {
+    fn throttle_io(&self, thread: usize, bytes: usize) -> Result<(), CleanError> {
         let mut state = self.lock();
-        if !Self::wants(&state, thread) {
+        if !Self::should_run(&state, thread) {
             return Err(CleanError::GivenUp);
         }
         state.io_bytes += bytes as u64;
@@ -189,7 +189,7 @@ impl Cleaner {
 
 impl Shards {
     /// Logs are compacted by these settings from now on.
-    pub fn compact(&self, settings: CleanerSettings) -> io::Result<()> {
+    pub fn configure_cleaner(&self, settings: CleanerSettings) -> io::Result<()> {
         let cleaner = self.cleaner();
         let mut state = cleaner.lock();
         state.settings = settings;
@@ -211,7 +211,7 @@ impl Shards {
                 let _ = rustix::process::nice(NICE);
                 while let Some(shards) = shards.upgrade() {
                     let thread = Thread { number, shards };
-                    if !thread.work() {
+                    if !thread.clean_next() {
                         break;
                     }
                 }
@@ -222,7 +222,7 @@ impl Shards {
         Ok(())
     }
 
-    pub fn cleaner_figures(&self) -> CleanerFigures {
+    pub fn cleaner_metrics(&self) -> CleanerFigures {
         let state = self.cleaner().lock();
         let wanted = match state.settings.enabled {
             true => state.settings.threads,
@@ -258,13 +258,13 @@ impl Thread {
     }
 
     /// Compacts the dirtiest log, or waits a while. False when this thread is to end.
-    fn work(self) -> bool {
-        let next = self.next();
+    fn clean_next(self) -> bool {
+        let next = self.next_log();
         let went_well = next.as_ref().is_some_and(|partition| {
             // one log must not end the compaction of all others
             let cleaned = catch_unwind(AssertUnwindSafe(|| self.clean(partition)));
             let cleaned = cleaned.unwrap_or_else(|_| {
-                self.set_aside(
+                self.mark_uncleanable(
                     partition,
                     None,
                     "a fault of this program, which is logged above",
@@ -278,7 +278,7 @@ impl Thread {
         drop(self.shards);
         let cleaner = &context.cleaner;
         let mut state = cleaner.lock();
-        if !Cleaner::wants(&state, self.number) {
+        if !Cleaner::should_run(&state, self.number) {
             state.running.remove(&self.number);
             state.last.remove(&self.number);
             return false;
@@ -291,11 +291,11 @@ impl Thread {
     }
 
     /// The next log to be compacted.
-    fn next(&self) -> Option<TopicPartition> {
+    fn next_log(&self) -> Option<TopicPartition> {
         if let Some(next) = self.take_next() {
             return Some(next);
         }
-        self.look_around();
+        self.find_dirty_logs();
         self.take_next()
     }
 
@@ -306,7 +306,7 @@ impl Thread {
     }
 
     /// Looks for logs that are worth it.
-    fn look_around(&self) {
+    fn find_dirty_logs(&self) {
         let (reply, answers) = mpsc::channel();
         for shard in self.shards.senders() {
             let reply = reply.clone();
@@ -318,7 +318,7 @@ impl Thread {
         let mut found = Vec::new();
         for (partition, survey) in &logs {
             // an unreadable log is reported when it is compacted, or has just been deleted
-            if let Ok(dirt) = DirtyRange::of(survey, now, &mut FromFiles(survey)) {
+            if let Ok(dirt) = DirtyRange::from_summary(survey, now, &mut FromFiles(survey)) {
                 found.push((partition, survey, dirt));
             }
         }
@@ -344,10 +344,10 @@ impl Thread {
 
     /// Whether that went well, or was not needed any more.
     fn clean(&self, partition: &TopicPartition) -> bool {
-        let asked = self.shards.ask(partition, |hosted| {
+        let asked = self.shards.blocking_run_on(partition, |hosted| {
             let log = &hosted.log;
             log.check_usable()?;
-            Ok((log.survey(), log.last_of_producers()))
+            Ok((log.summary(), log.last_of_producers()))
         });
         // it has gone, or its directory has
         let Ok((survey, producers)) = asked else {
@@ -356,8 +356,8 @@ impl Thread {
         let begun = Instant::now();
         let mut done_to = 0;
         let now_ms = now_ms();
-        let cleaned =
-            DirtyRange::of(&survey, now_ms, &mut FromFiles(&survey)).map_err(CleanError::Io);
+        let cleaned = DirtyRange::from_summary(&survey, now_ms, &mut FromFiles(&survey))
+            .map_err(CleanError::Io);
         let cleaned = cleaned.and_then(|dirt| {
             if !survey.config.compact || !dirt.is_due(survey.config.min_cleanable_ratio) {
                 return Ok(None);
@@ -368,7 +368,7 @@ impl Thread {
                 producers,
                 now_ms,
             };
-            let means = self.cleaner().lock().settings.means();
+            let means = self.cleaner().lock().settings.buffers_per_thread();
             let mut around = Around {
                 thread: self,
                 partition,
@@ -383,12 +383,12 @@ impl Thread {
         match cleaned {
             Ok(None) => true,
             Ok(Some((first, end, stats))) => {
-                self.report(partition, (first, end), stats, begun.elapsed());
+                self.log_stats(partition, (first, end), stats, begun.elapsed());
                 true
             }
             Err(why) => {
                 remove_unfinished(&survey.dir);
-                self.failed(partition, &survey, done_to, why);
+                self.on_failure(partition, &survey, done_to, why);
                 false
             }
         }
@@ -403,14 +403,14 @@ impl Thread {
     ) -> Result<(), CleanError> {
         file::sync_dir(&survey.dir)?;
         let survey = survey.clone();
-        let told = self.shards.ask(partition, move |hosted| {
-            hosted.log.cleaned(&survey, end);
+        let told = self.shards.blocking_run_on(partition, move |hosted| {
+            hosted.log.record_cleaned(&survey, end);
             Ok(())
         });
         told.map_err(|_| CleanError::GivenUp)
     }
 
-    fn report(
+    fn log_stats(
         &self,
         partition: &TopicPartition,
         (first, end): (i64, i64),
@@ -439,7 +439,7 @@ impl Thread {
     }
 
     /// `done_to`: the segments below have been replaced.
-    fn failed(
+    fn on_failure(
         &self,
         partition: &TopicPartition,
         survey: &LogSummary,
@@ -450,8 +450,8 @@ impl Thread {
             return;
         }
         let before = survey.clone();
-        let asked = self.shards.ask(partition, move |hosted| {
-            Ok(hosted.log.is_as(&before, done_to))
+        let asked = self.shards.blocking_run_on(partition, move |hosted| {
+            Ok(hosted.log.matches_summary(&before, done_to))
         });
         if !matches!(asked, Ok(true)) {
             // files that were read have gone meanwhile, by retention or a truncation
@@ -461,11 +461,11 @@ impl Thread {
             CleanError::Io(e) if file::is_full(&e) => {
                 tracing::warn!("{partition} cannot be compacted until there is room: {e}");
             }
-            why => self.set_aside(partition, Some(survey), &why.to_string()),
+            why => self.mark_uncleanable(partition, Some(survey), &why.to_string()),
         }
     }
 
-    fn set_aside(&self, partition: &TopicPartition, survey: Option<&LogSummary>, why: &str) {
+    fn mark_uncleanable(&self, partition: &TopicPartition, survey: Option<&LogSummary>, why: &str) {
         tracing::warn!(
             "{partition} cannot be compacted, and keeps all its records until the next start of this broker: {why}"
         );
@@ -499,14 +499,17 @@ impl CleanerHost for Around<'_> {
             return Ok(());
         }
         let bytes = std::mem::take(&mut self.unpaced);
-        self.thread.cleaner().pace(self.thread.number, bytes)
+        self.thread.cleaner().throttle_io(self.thread.number, bytes)
     }
 
     fn hand_over(&mut self, cleaned: Cleaned) -> Result<(), CleanError> {
         let (survey, end) = (self.survey.clone(), cleaned.end);
-        let taken = self.thread.shards.ask(self.partition, move |hosted| {
-            hosted.log.take_cleaned(&survey, cleaned)
-        });
+        let taken = self
+            .thread
+            .shards
+            .blocking_run_on(self.partition, move |hosted| {
+                hosted.log.install_cleaned(&survey, cleaned)
+            });
         match taken {
             Ok(true) => {
                 *self.done_to = end;
@@ -528,13 +531,19 @@ mod tests {
         cleaner.lock().settings.bytes_per_second = 1e7;
         let begun = Instant::now();
         for _ in 0..10 {
-            cleaner.pace(0, 100_000).unwrap();
+            cleaner.throttle_io(0, 100_000).unwrap();
         }
         assert!(begun.elapsed() >= Duration::from_millis(90));
         assert_eq!(cleaner.lock().io_bytes, 1_000_000);
         // there is one thread, and then none
-        assert!(matches!(cleaner.pace(1, 1), Err(CleanError::GivenUp)));
+        assert!(matches!(
+            cleaner.throttle_io(1, 1),
+            Err(CleanError::GivenUp)
+        ));
         cleaner.close();
-        assert!(matches!(cleaner.pace(0, 1), Err(CleanError::GivenUp)));
+        assert!(matches!(
+            cleaner.throttle_io(0, 1),
+            Err(CleanError::GivenUp)
+        ));
     }
 }

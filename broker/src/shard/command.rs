@@ -95,7 +95,7 @@ impl AppendReply {
 
 impl Appended {
     /// The duration and bytes of an append that rewrote its records. The rewrite takes nearly all of that time.
-    pub fn conversion(&self) -> Option<(Duration, usize)> {
+    pub fn conversion_cost(&self) -> Option<(Duration, usize)> {
         let bytes = self.result.as_ref().ok()?.converted?;
         Some((self.took, bytes))
     }
@@ -216,14 +216,14 @@ impl Tries {
     /// The attempt that waits for the disk.
     pub(super) const LAST: Self = Self(Self::MAX_COLD_RETRIES);
 
-    pub(super) fn disk(self) -> Disk {
+    pub(super) fn disk_access(self) -> Disk {
         match self.0 {
             Self::MAX_COLD_RETRIES.. => Disk::Wait,
             _ => Disk::Never,
         }
     }
 
-    pub(super) fn again(self) -> Self {
+    pub(super) fn incremented(self) -> Self {
         Self(self.0 + 1)
     }
 }

@@ -48,7 +48,7 @@ struct Counted(Arc<ShardContext>, usize);
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.uncommitted.ended(self.1);
+        self.0.uncommitted.end_wait(self.1);
     }
 }
 
@@ -59,7 +59,7 @@ impl WaitingRequest {
         context: &Arc<ShardContext>,
     ) -> Self {
         let open = done.iter().filter(|append| append.is_open()).count();
-        context.uncommitted.begins(open);
+        context.uncommitted.begin_wait(open);
         Self {
             done,
             open,
@@ -70,7 +70,7 @@ impl WaitingRequest {
     }
 
     /// Ends the wait of one append. Returns whether it was the last.
-    fn decided(&mut self, item: usize, uncommitted: Option<ErrorCode>) -> bool {
+    fn resolve_item(&mut self, item: usize, uncommitted: Option<ErrorCode>) -> bool {
         self.done[item].uncommitted = uncommitted;
         self.open -= 1;
         self.open == 0
@@ -91,7 +91,7 @@ impl WaitingRequest {
 impl Partition {
     /// The answer to an append. With a place to wait in, it is [`ErrorCode::REQUEST_TIMED_OUT`] until
     /// [`Self::next_committed`] gives another result.
-    pub(super) fn appended(
+    pub(super) fn append_result(
         &mut self,
         result: Result<AppendInfo, LogError>,
         took: Duration,
@@ -111,8 +111,8 @@ impl Partition {
     }
 
     fn wait_for_commit(&mut self, end: i64, (waiter, item): (u64, usize)) -> Option<ErrorCode> {
-        if self.log.high_watermark() >= end || mutants::is(Mutant::AcknowledgeAtOnce) {
-            return self.shortage_after_append();
+        if self.log.high_watermark() >= end || mutants::is_active(Mutant::AcknowledgeAtOnce) {
+            return self.min_isr_error();
         }
         let epoch = self.leader().map_or(-1, Leader::epoch);
         let append = Uncommitted {
@@ -128,10 +128,10 @@ impl Partition {
     }
 
     /// The ISR may have become too small since the append was taken.
-    fn shortage_after_append(&self) -> Option<ErrorCode> {
+    fn min_isr_error(&self) -> Option<ErrorCode> {
         let leader = self.leader().ok()?;
         let least = self.log.config().min_insync_replicas;
-        let is_short = leader.isr().most() < least.min(leader.replicas());
+        let is_short = leader.isr().maximal_size() < least.min(leader.replica_count());
         is_short.then_some(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND)
     }
 
@@ -144,7 +144,7 @@ impl Partition {
                 if first.end > self.log.high_watermark() {
                     return None;
                 }
-                self.shortage_after_append()
+                self.min_isr_error()
             }
             _ => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
@@ -173,12 +173,16 @@ impl WaitingAppends {
     }
 
     /// Moves the requests to `finished` whose last append in this partition is committed, or never will be.
-    pub(super) fn decide(&mut self, partition: &mut Partition, finished: &mut Vec<FinishedAppend>) {
+    pub(super) fn resolve_committed(
+        &mut self,
+        partition: &mut Partition,
+        finished: &mut Vec<FinishedAppend>,
+    ) {
         while let Some((append, uncommitted)) = partition.next_committed() {
             let Entry::Occupied(mut waiter) = self.requests.entry(append.waiter) else {
                 continue;
             };
-            if waiter.get_mut().0.decided(append.item, uncommitted) {
+            if waiter.get_mut().0.resolve_item(append.item, uncommitted) {
                 let (request, due) = waiter.remove();
                 self.deadlines.remove(&(due, append.waiter));
                 finished.push(request.finish());
@@ -187,7 +191,7 @@ impl WaitingAppends {
     }
 
     /// Answers all requests with what is known of them.
-    pub(super) fn dismiss_all(&mut self) {
+    pub(super) fn answer_all(&mut self) {
         self.deadlines.clear();
         let requests = self.requests.drain();
         requests.for_each(|(_, (request, _))| request.reply());

@@ -18,7 +18,7 @@ use crate::metrics::WaitMeter;
 use crate::names::TopicPartition;
 use crate::partition::isr::{IsrChange, Lagging};
 
-/// A leader of ours wants another ISR. The answer goes to [`super::Partition::isr_answered`].
+/// A leader of ours wants another ISR. The answer goes to [`super::Partition::on_isr_answer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestedIsrChange {
     pub partition: TopicPartition,
@@ -118,7 +118,7 @@ impl ShardContext {
         self.clock.uptime_ms() as i64
     }
 
-    pub(super) fn propose(&self, partition: &TopicPartition, proposal: Option<IsrChange>) {
+    pub(super) fn send_isr_change(&self, partition: &TopicPartition, proposal: Option<IsrChange>) {
         if let Some(proposal) = proposal {
             let partition = partition.clone();
             // without a sender (a broker in a test) the ISR stays as it is
@@ -129,7 +129,7 @@ impl ShardContext {
         }
     }
 
-    pub(super) fn have_left(&self, partition: &TopicPartition, gone: Vec<Lagging>) {
+    pub(super) fn report_left_isr(&self, partition: &TopicPartition, gone: Vec<Lagging>) {
         if !gone.is_empty() {
             let _ = self.events.send(IsrEvent::Left(partition.clone(), gone));
         }

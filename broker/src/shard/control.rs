@@ -42,7 +42,7 @@ pub(super) enum Event {
 }
 
 /// Asks all shards and puts their answers together.
-pub(super) fn ask(
+pub(super) fn query_shards(
     shards: &Shards,
     command: impl Fn(mpsc::Sender<Vec<Checkpointed>>) -> Command,
 ) -> Vec<Checkpointed> {
@@ -55,9 +55,9 @@ pub(super) fn ask(
 }
 
 /// All logs, with those that are not ready yet. A log that becomes ready meanwhile is in the shards' answers.
-pub(super) fn collect(shards: &Shards) -> Vec<Checkpointed> {
-    let unready = shards.recovery().known();
-    let mut logs = ask(shards, |reply| Command::Collect { reply });
+pub(super) fn collect_checkpoints(shards: &Shards) -> Vec<Checkpointed> {
+    let unready = shards.recovery().checkpoints();
+    let mut logs = query_shards(shards, |reply| Command::Collect { reply });
     if !unready.is_empty() {
         let ready: HashSet<_> = logs.iter().map(|log| log.partition.clone()).collect();
         let unready = unready.into_iter();
@@ -142,14 +142,14 @@ impl Timer {
     }
 
     /// Delays the next run by `pause`.
-    fn rest(&mut self, now: Instant, pause: Duration) {
+    fn postpone(&mut self, now: Instant, pause: Duration) {
         self.due = self.due.map(|due| due.max(now + pause));
     }
 }
 
 /// Has the shards look at their followers, from a thread that touches no disk and waits for no shard: a look that is late shows
 /// that this broker or that shard stood still. Ends with the shards.
-pub(super) fn watch_followers(shards: &Shards, lag_max: Duration) -> std::io::Result<()> {
+pub(super) fn spawn_follower_checks(shards: &Shards, lag_max: Duration) -> std::io::Result<()> {
     // Java looks each half of it, so that one leaves after up to half as long again
     let every = (lag_max / 8).max(Duration::from_millis(1));
     let senders: Vec<_> = shards.senders().iter().map(|s| s.downgrade()).collect();
@@ -171,7 +171,7 @@ pub(super) fn watch_followers(shards: &Shards, lag_max: Duration) -> std::io::Re
 }
 
 /// The control thread: timers, checkpoints, directories that have failed.
-pub(super) fn control(
+pub(super) fn run_control_loop(
     inbox: &mpsc::Receiver<Event>,
     dirs: &Dirs,
     shards: &Shards,
@@ -187,7 +187,7 @@ pub(super) fn control(
     let mut marks = again(settings.high_watermark_checkpoint_interval);
     let mut producers = again(settings.producer_expiration_check_interval);
     let mut crowd = again(Duration::from_secs(30));
-    let mut room = match space.is_on() {
+    let mut room = match space.is_enabled() {
         true => Timer::new(Duration::ZERO, space::LOOK_EVERY),
         false => again(Duration::MAX),
     };
@@ -201,7 +201,7 @@ pub(super) fn control(
         let next = timers
             .iter()
             .filter_map(|t| t.due)
-            .chain(removals.next())
+            .chain(removals.next_deadline())
             .min();
         let wait = next.map_or(Duration::from_secs(60), |due| {
             due.saturating_duration_since(Instant::now())
@@ -231,9 +231,9 @@ pub(super) fn control(
                     true => Duration::ZERO,
                     false => settings.file_delete_delay,
                 };
-                removals.plan(now + delay, Removal::Dir(dir));
+                removals.schedule(now + delay, Removal::Dir(dir));
             }
-            Ok(Event::RemoveCopy(dir)) => removals.plan(now, Removal::Dir(dir)),
+            Ok(Event::RemoveCopy(dir)) => removals.schedule(now, Removal::Dir(dir)),
             Ok(Event::RemoveFiles(files)) => {
                 for file in files {
                     let delay = match space.is_full(file.path()) {
@@ -242,23 +242,23 @@ pub(super) fn control(
                     };
                     // A time that no clock reaches: left to the next start.
                     if let Some(at) = now.checked_add(delay) {
-                        removals.plan(at, Removal::File(file));
+                        removals.schedule(at, Removal::File(file));
                     }
                 }
             }
             Ok(Event::DirFailed(dir)) => fail_dir(&dir, dirs, shards),
-            Ok(Event::NoRoom(dir)) => has_filled |= space.ran_out(&dir),
+            Ok(Event::NoRoom(dir)) => has_filled |= space.mark_full(&dir),
             Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => return,
             Err(mpsc::RecvTimeoutError::Timeout) => {}
         }
         if room.is_due(now) {
-            has_filled |= space.look(dirs, now);
+            has_filled |= space.check_dirs(dirs, now);
             if space.is_any_full() {
                 send_to_all(shards, || Command::TryRoom);
             }
         }
         if has_filled {
-            removals.hurry();
+            removals.make_all_due();
         }
         let rested = |at: Instant| now.duration_since(at) >= space::RETAIN_EVERY;
         let is_urgent = space.is_any_full() && retained.is_none_or(rested);
@@ -296,17 +296,17 @@ pub(super) fn control(
             names.extend([checkpoint::HIGH_WATERMARK, checkpoint::ALONE]);
         }
         if !names.is_empty() {
-            let logs = collect(shards);
+            let logs = collect_checkpoints(shards);
             if names.contains(&checkpoint::RECOVERY_POINT) {
-                fail_removed(&logs, dirs, shards);
+                fail_removed_logs(&logs, dirs, shards);
             }
             let mut bytes = 0;
             for dir in dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir)) {
                 match write_checkpoints(dir, &logs, &names, &mut written) {
                     Ok(more) => bytes += more,
                     // what is older is found again in the logs
-                    Err(e) if space.is_on() && file::is_full(&e) => {
-                        space.ran_out(dir);
+                    Err(e) if space.is_enabled() && file::is_full(&e) => {
+                        space.mark_full(dir);
                         shards.context().note_commit();
                     }
                     Err(e) => {
@@ -318,7 +318,7 @@ pub(super) fn control(
             }
             let pause = Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
             for timer in [&mut recovery, &mut starts, &mut marks] {
-                timer.rest(now, pause);
+                timer.postpone(now, pause);
             }
         }
         if let Some(done) = waits {
@@ -338,12 +338,12 @@ pub(super) fn control(
 
 /// Fails the directory of a partition whose folder was removed: its writes would be lost when this process ends. Java meets
 /// that at the next new segment, and gives the log directory up too.
-fn fail_removed(logs: &[Checkpointed], dirs: &Dirs, shards: &Shards) {
+fn fail_removed_logs(logs: &[Checkpointed], dirs: &Dirs, shards: &Shards) {
     let is_gone = |dir: &Path| matches!(dir.try_exists(), Ok(false));
     for log in logs.iter().filter(|log| is_gone(&log.dir)) {
         // a log that is deleted leaves its shard before its folder is renamed, and one that moves has another folder there
         let looked = move |hosted: &mut Partition| Ok(is_gone(hosted.log.dir()));
-        if !matches!(shards.ask(&log.partition, looked), Ok(true)) {
+        if !matches!(shards.blocking_run_on(&log.partition, looked), Ok(true)) {
             continue;
         }
         let Some(dir) = log.dir.parent().filter(|dir| !dirs.has_failed(dir)) else {
@@ -359,7 +359,7 @@ fn fail_removed(logs: &[Checkpointed], dirs: &Dirs, shards: &Shards) {
 
 /// Nothing more is written there until the next start (Java: `LogManager.handleLogDirFailure`).
 pub(super) fn fail_dir(dir: &Path, dirs: &Dirs, shards: &Shards) {
-    if dirs.fail(dir) {
+    if dirs.mark_failed(dir) {
         tracing::warn!(
             "Stopping serving logs in dir {}: none of them takes further appends",
             dir.display()
@@ -385,7 +385,7 @@ mod tests {
         assert!(once.is_due(start + every));
         assert_eq!(once.due, None);
         let due = timer.due.unwrap();
-        timer.rest(due, Duration::from_secs(20));
+        timer.postpone(due, Duration::from_secs(20));
         assert!(!timer.is_due(due + every) && timer.is_due(due + 4 * every));
         assert_eq!(Timer::new(Duration::MAX, Duration::MAX).due, None);
     }

@@ -25,7 +25,7 @@ const OUTDATED_COPY_OF: &str = "outdated.copy.of";
 pub enum StartError {
     #[error("log.dirs: {0}")]
     Io(#[from] io::Error),
-    #[error("log directory {dir} cannot be used: {error}: {}", remedy(.error))]
+    #[error("log directory {dir} cannot be used: {error}: {}", advice_for(.error))]
     Unusable { dir: String, error: io::Error },
     #[error(
         "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process{by} is using this directory: stop it, or give this broker log.dirs of its own."
@@ -42,7 +42,7 @@ pub enum StartError {
 }
 
 /// Advice for a directory that cannot be used.
-pub(super) fn remedy(error: &io::Error) -> &'static str {
+pub(super) fn advice_for(error: &io::Error) -> &'static str {
     // EMFILE has no kind, and comes with the file's name around it
     if error.to_string().contains("(os error 24)") {
         return "raise the limit of open files (ulimit -n, LimitNOFILE= of a systemd unit): a partition needs one or more";
@@ -102,7 +102,7 @@ impl MetaProperties {
         Ok(meta)
     }
 
-    fn text(&self) -> String {
+    fn to_text(&self) -> String {
         let mut lines = vec!["version=0".to_owned()];
         lines.extend(
             self.cluster_id
@@ -203,7 +203,7 @@ impl LogDirs {
     }
 
     /// As the configuration has it, from the root on: so it is shown to operators, as by Java.
-    pub fn name_of(&self, dir: &Path) -> PathBuf {
+    pub fn configured_path(&self, dir: &Path) -> PathBuf {
         let known = self.names.iter().find(|(real, _)| real == dir);
         known.map_or_else(|| dir.to_owned(), |(_, name)| name.clone())
     }
@@ -217,10 +217,10 @@ impl LogDirs {
 
     /// The cluster that these directories belong to; they must agree.
     pub fn cluster_id(&self) -> Result<Option<String>, StartError> {
-        self.agreed("cluster.id", |_, meta| meta.cluster_id.clone())
+        self.common_value("cluster.id", |_, meta| meta.cluster_id.clone())
     }
 
-    fn agreed<T: PartialEq + std::fmt::Display>(
+    fn common_value<T: PartialEq + std::fmt::Display>(
         &self,
         key: &str,
         get: impl Fn(&Path, &MetaProperties) -> Option<T>,
@@ -257,7 +257,7 @@ impl LogDirs {
     /// if known. Data of the broker `former` counts as this one's. The id in a directory without partitions means
     /// nothing: a start that was refused may have left it.
     pub fn check_broker_id(&self, configured: i32, former: i32) -> Result<Option<i32>, StartError> {
-        let stored = self.agreed("broker.id", |path, meta| {
+        let stored = self.common_value("broker.id", |path, meta| {
             let stored = meta.broker_id?;
             match configured >= 0 && stored != configured {
                 true if !has_partitions(path) => None,
@@ -289,7 +289,7 @@ impl LogDirs {
             meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
             let mark = (OUTDATED_COPY_OF.to_owned(), broker_id.to_string());
             meta.other.push(mark);
-            file::write_atomically(&path.join(META), meta.text().as_bytes())?;
+            file::write_atomically(&path.join(META), meta.to_text().as_bytes())?;
         }
         Ok(())
     }
@@ -343,7 +343,7 @@ impl LogDirs {
     }
 
     /// Whether all directories of the configuration can be used.
-    pub fn are_complete(&self) -> bool {
+    pub fn are_all_online(&self) -> bool {
         self.offline.is_empty()
     }
 
@@ -362,7 +362,7 @@ impl LogDirs {
             meta.cluster_id = Some(cluster_id.to_owned());
             meta.broker_id = Some(broker_id);
             meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
-            (path.join(META), meta.text())
+            (path.join(META), meta.to_text())
         });
         IdNotes {
             notes: notes.collect(),

@@ -19,7 +19,7 @@ impl Shards {
         for (partition, item) in items {
             let (reply, answer) = oneshot::channel();
             let work = work.clone();
-            let shard = self.index_of(&partition);
+            let shard = self.shard_index(&partition);
             let run = Command::Run {
                 partition,
                 work: Box::new(move |hosted| {

@@ -5,7 +5,7 @@
 use super::command::{Command, ReadItem, Tries};
 use super::partition::Partition;
 use super::subscription::{Found, PendingShard, StandingRead};
-use super::worker::{Worker, not_here};
+use super::worker::{Worker, not_here_error};
 use crate::log::{Isolation, LogError, ReadPlan};
 
 /// The standing reads of one partition.
@@ -72,7 +72,7 @@ impl Partition {
             let leader = self.leader();
             leader.is_ok_and(|leader| leader.is_in_sync_at(broker, item.offset))
         };
-        item.offset >= self.bound(item.isolation)
+        item.offset >= self.visible_end(item.isolation)
             && plan.diverging.is_none()
             && item.near.is_none()
             && item.follower.is_none_or(|fetch| is_in_sync(fetch.broker))
@@ -92,18 +92,18 @@ impl Worker {
         for mut read in reads.drain(..) {
             let Some(partition) = self.partitions.get_mut(&read.item.partition) else {
                 let found = Found {
-                    result: Err(not_here(&read.item.partition)),
+                    result: Err(not_here_error(&read.item.partition)),
                     is_idle: false,
                 };
                 read.deliver(found, &mut self.ready_fetches);
                 continue;
             };
-            let result = partition.read(&mut read.item, tries.disk());
+            let result = partition.read(&mut read.item, tries.disk_access());
             // the position of a follower may have committed records
-            if partition.concerns_waiters() {
+            if partition.should_wake_waiters() {
                 self.to_wake.push(partition.name.clone());
             }
-            if let Some(range) = result.as_ref().err().and_then(LogError::cold) {
+            if let Some(range) = result.as_ref().err().and_then(LogError::not_cached) {
                 cold.push(range.clone());
                 again.push(read);
                 continue;
@@ -120,7 +120,7 @@ impl Worker {
         let again = Command::Subscribe {
             reads: again,
             pending,
-            tries: tries.again(),
+            tries: tries.incremented(),
         };
         self.load_first(cold, again);
     }
@@ -131,7 +131,7 @@ impl Worker {
         while let Some(partition) = self.to_wake.pop() {
             if let Some(hosted) = self.partitions.get_mut(&partition) {
                 self.waiting_appends
-                    .decide(hosted, &mut self.finished_appends);
+                    .resolve_committed(hosted, &mut self.finished_appends);
                 hosted.take_concerned_reads(&mut reads);
                 self.repeat_reads(&mut reads);
             }

@@ -48,11 +48,11 @@ pub(super) fn start(
     let helpers = if syncs_first { MAX_CONCURRENT_SYNCS } else { 0 };
     let thread = std::thread::Builder::new()
         .name("log-flush".into())
-        .spawn(move || work(inbox, helpers))?;
+        .spawn(move || run_flusher(inbox, helpers))?;
     Ok((tasks, thread))
 }
 
-fn work(inbox: mpsc::Receiver<DiskTask>, helpers: usize) {
+fn run_flusher(inbox: mpsc::Receiver<DiskTask>, helpers: usize) {
     let (urgent, waiting) = mpsc::channel::<FlushTask>();
     let waiting = Mutex::new(waiting);
     let next = || {

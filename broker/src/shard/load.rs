@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::boot;
 use super::command::{Checkpointed, Command};
 use super::control::Event;
-use super::dirs::{DirKind, StartError, delete_name, parse_dir, remedy};
+use super::dirs::{DirKind, StartError, advice_for, delete_name, parse_dir};
 use super::manager::Dirs;
 use super::moves::REPLACED_BY;
 use super::settings::LogManagerSettings;
@@ -21,7 +21,7 @@ use crate::log::checkpoint::{self, Offsets};
 use crate::log::{LoadOptions, Log, LogConfig, LogError, Observer, Offsets as LogOffsets, file};
 use crate::names::TopicPartition;
 
-fn since(start: Instant) -> u128 {
+fn millis_since(start: Instant) -> u128 {
     start.elapsed().as_millis()
 }
 
@@ -46,7 +46,7 @@ impl Job {
     }
 
     /// Reads the checkpoints of the directory.
-    pub(super) fn known(&self) -> std::io::Result<Checkpointed> {
+    pub(super) fn read_checkpointed(&self) -> std::io::Result<Checkpointed> {
         Ok(Checkpointed {
             partition: self.partition.clone(),
             dir: self.dir.clone(),
@@ -96,14 +96,14 @@ fn find_jobs(
     let mut jobs: Vec<Job> = Vec::new();
     let mut interrupted = Vec::new();
     for dir in dirs.log_dirs.paths() {
-        match jobs_of(dir, events, &mut interrupted) {
+        match jobs_for_dir(dir, events, &mut interrupted) {
             Ok(found) => {
                 found.iter().for_each(|job| dirs.count(&job.dir, 1));
                 jobs.extend(found);
             }
             Err(error) => {
                 let text = format!("Error while loading log dir {}: {error}", dir.display());
-                leave_out(dirs, dir, text)?;
+                take_dir_offline(dirs, dir, text)?;
             }
         }
     }
@@ -178,23 +178,23 @@ fn refuse_duplicates<'a>(jobs: &'a [Job]) -> Result<(), StartError> {
 }
 
 /// A directory's disk has failed: the others are served, if there are any.
-fn leave_out(dirs: &Dirs, dir: &Path, text: String) -> Result<(), StartError> {
+fn take_dir_offline(dirs: &Dirs, dir: &Path, text: String) -> Result<(), StartError> {
     tracing::error!("{text}");
-    dirs.fail(dir);
+    dirs.mark_failed(dir);
     if dirs.log_dirs.paths().all(|dir| dirs.has_failed(dir)) {
         return Err(StartError::Load(text));
     }
     Ok(())
 }
 
-fn jobs_of(
+fn jobs_for_dir(
     dir: &Path,
     events: &mpsc::Sender<Event>,
     interrupted: &mut Vec<Interrupted>,
 ) -> std::io::Result<Vec<Job>> {
     let mut jobs = Vec::new();
     let clean = checkpoint::take_clean_shutdown(dir)?;
-    let whole = boot::runs_since(dir)?;
+    let whole = boot::is_same_boot(dir)?;
     let recovery = read_checkpoint(
         dir,
         checkpoint::RECOVERY_POINT,
@@ -281,7 +281,7 @@ impl Progress {
         Self { total, told }
     }
 
-    fn tells(&self, took: Duration, done: usize) -> bool {
+    fn should_log(&self, took: Duration, done: usize) -> bool {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         let tells = self.total <= Self::REPORTED_LOG_COUNT
             || took >= Self::REPORTED_LOAD_TIME
@@ -305,7 +305,7 @@ pub(super) fn load_all(
 ) -> Result<(Vec<Job>, Vec<Interrupted>), StartError> {
     let start = Instant::now();
     let (found, interrupted) = find_jobs(dirs, events)?;
-    let (jobs, later) = divide(found, settings.checked_before);
+    let (jobs, later) = split_deferred(found, settings.checked_before);
     let finished = AtomicUsize::new(0);
     let progress = Progress::new(jobs.len());
     let refused: Mutex<Option<StartError>> = Mutex::new(None);
@@ -323,9 +323,9 @@ pub(super) fn load_all(
             let loaded = load_one(job, dirs, shards, config(&job.partition.topic), &|_| true);
             let done = finished.fetch_add(1, Ordering::Relaxed) + 1;
             match loaded {
-                Ok(description) if progress.tells(began.elapsed(), done) => tracing::info!(
+                Ok(description) if progress.should_log(began.elapsed(), done) => tracing::info!(
                     "Completed load of {description} in {}ms ({done}/{} completed)",
-                    since(began),
+                    millis_since(began),
                     jobs.len()
                 ),
                 Ok(_) => {}
@@ -334,7 +334,7 @@ pub(super) fn load_all(
                     if !is_disk {
                         tracing::error!("Error while loading log dir {text}");
                         refuse(StartError::Load(text));
-                    } else if let Err(none_left) = leave_out(dirs, log_dir, text) {
+                    } else if let Err(none_left) = take_dir_offline(dirs, log_dir, text) {
                         refuse(none_left);
                     }
                 }
@@ -362,13 +362,13 @@ pub(super) fn load_all(
             let _ = sender.blocking_send(Command::FailDir(dir.to_owned()));
         }
     }
-    tracing::info!("Loaded {} logs in {}ms", jobs.len(), since(start));
+    tracing::info!("Loaded {} logs in {}ms", jobs.len(), millis_since(start));
     Ok((later, interrupted))
 }
 
 /// Divides the logs into those that the start loads and those that it leaves for later. In both, those of one directory
 /// stay next to each other.
-fn divide(mut jobs: Vec<Job>, limit: u64) -> (Vec<Job>, Vec<Job>) {
+fn split_deferred(mut jobs: Vec<Job>, limit: u64) -> (Vec<Job>, Vec<Job>) {
     let (mut now, mut later) = (Vec::with_capacity(jobs.len()), Vec::new());
     while let Some(first) = jobs.first() {
         let log_dir = first.log_dir();
@@ -387,7 +387,7 @@ fn divide(mut jobs: Vec<Job>, limit: u64) -> (Vec<Job>, Vec<Job>) {
 pub(super) fn describe(job: &Job, error: &LogError) -> (String, bool) {
     let text = format!("{}: {error}", job.dir.display());
     match error {
-        LogError::Io(source) => (format!("{text}: {}", remedy(source)), true),
+        LogError::Io(source) => (format!("{text}: {}", advice_for(source)), true),
         _ => (text, false),
     }
 }
@@ -428,7 +428,7 @@ pub(super) fn load_one(
         log: Box::new(log),
         high_watermark: job.high_watermark,
     };
-    let _ = shards.senders()[shards.index_of(&job.partition)].blocking_send(command);
+    let _ = shards.senders()[shards.shard_index(&job.partition)].blocking_send(command);
     Ok(description)
 }
 

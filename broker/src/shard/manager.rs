@@ -13,7 +13,10 @@ use tokio::sync::{oneshot, watch};
 use super::boot;
 use super::command::{Checkpointed, Command};
 use super::context::ShardContext;
-use super::control::{Event, Written, ask, collect, control, watch_followers, write_checkpoints};
+use super::control::{
+    Event, Written, collect_checkpoints, query_shards, run_control_loop, spawn_follower_checks,
+    write_checkpoints,
+};
 use super::dirs::{LogDirs, StartError, delete_name};
 use super::flusher;
 use super::load::load_all;
@@ -118,7 +121,7 @@ impl LogManager {
         ));
         let full = context.full.clone();
         if let Some(broker) = settings.broker_id {
-            full.tolerate(broker);
+            full.enable(broker);
         }
         let threads = Threads::start(THREADS, settings.io_threads.clamp(1, cores))?;
         let mut senders = Vec::new();
@@ -127,7 +130,7 @@ impl LogManager {
             let (own, events) = (sender.downgrade(), events.clone());
             let (times, context) = (flush_times.clone(), context.clone());
             let worker = Worker::new(flushes.clone(), own, events, times, context);
-            if let Some(seat) = threads.seat(i) {
+            if let Some(seat) = threads.slot_at(i) {
                 worker.start(commands, seat);
             }
             senders.push(sender);
@@ -156,10 +159,12 @@ impl LogManager {
             let thread = std::thread::Builder::new().name("log-control".into());
             let removals = Removals::start()?;
             let space = SpaceWatch::new(settings.min_free_bytes, full);
-            thread.spawn(move || control(&inbox, &dirs, &shards, &settings, (removals, space)))?
+            thread.spawn(move || {
+                run_control_loop(&inbox, &dirs, &shards, &settings, (removals, space))
+            })?
         };
-        watch_followers(&shards, settings.replica_lag_max)?;
-        shards.compact(settings.cleaner)?;
+        spawn_follower_checks(&shards, settings.replica_lag_max)?;
+        shards.configure_cleaner(settings.cleaner)?;
         for (partition, copy) in interrupted {
             let source = dirs.dir_of(&partition.to_string());
             let to = copy.parent().filter(|to| !dirs.has_failed(to));
@@ -192,7 +197,7 @@ impl LogManager {
     }
 
     /// The directories that have failed, as that changes.
-    pub fn failures(&self) -> watch::Receiver<BTreeSet<PathBuf>> {
+    pub fn watch_failed_dirs(&self) -> watch::Receiver<BTreeSet<PathBuf>> {
         self.dirs.failed.subscribe()
     }
 
@@ -206,7 +211,7 @@ impl LogManager {
     /// All log directories with what lies in them.
     pub async fn describe(&self) -> Result<Vec<LogDir>, ShardGone> {
         let (dirs, shards, moves) = (self.dirs.clone(), self.shards.clone(), self.moves.clone());
-        blocking(move || dirs.describe(&collect(&shards), &moves)).await
+        run_blocking(move || dirs.describe(&collect_checkpoints(&shards), &moves)).await
     }
 
     /// Moves a partition's log to the directory that an operator names, while it serves. `exists`: where there is no
@@ -227,15 +232,15 @@ impl LogManager {
         match self.dirs.dir_of(&name) {
             None => {
                 if exists {
-                    self.dirs.prefer(name, &to);
+                    self.dirs.set_preferred_dir(name, &to);
                 }
                 Err(MoveRefused::NoLog)
             }
             Some(source) => {
                 let (moves, partition) = (self.moves.clone(), partition.clone());
-                let begun = blocking(move || {
+                let begun = run_blocking(move || {
                     if source.parent() == Some(&to) {
-                        moves.call_off(&partition);
+                        moves.cancel(&partition);
                         return Ok(());
                     }
                     moves.begin(&partition, &to).map_err(|error| {
@@ -251,7 +256,7 @@ impl LogManager {
     /// Moves that were begun or called off are not forgotten by a power cut from now on.
     pub async fn sync_moves(&self) {
         let dirs = self.dirs.clone();
-        if let Ok(Err(error)) = blocking(move || dirs.sync()).await {
+        if let Ok(Err(error)) = run_blocking(move || dirs.sync()).await {
             tracing::warn!("{error}: a power cut may forget which logs move");
         }
     }
@@ -275,7 +280,10 @@ impl LogManager {
         let prepared = {
             let (dirs, events) = (self.dirs.clone(), self.events.clone());
             let (name, topic_id) = (partition.to_string(), topic_id.map(str::to_owned));
-            blocking(move || dirs.prepare(&name, topic_id.as_deref(), is_new, &events)).await?
+            run_blocking(move || {
+                dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new, &events)
+            })
+            .await?
         };
         let dir = match prepared {
             Ok(dir) => dir,
@@ -291,7 +299,7 @@ impl LogManager {
             whole: false,
             now_ms: now_ms(),
         };
-        let shard = self.shards.index_of(&partition);
+        let shard = self.shards.shard_index(&partition);
         self.shards
             .send(
                 shard,
@@ -307,7 +315,7 @@ impl LogManager {
     }
 
     /// Returns the partitions out of these that have no log here.
-    pub async fn without_log<T: Send + 'static>(
+    pub async fn filter_without_log<T: Send + 'static>(
         &self,
         mut partitions: Vec<(TopicPartition, T)>,
     ) -> Result<Vec<(TopicPartition, T)>, ShardGone> {
@@ -323,7 +331,7 @@ impl LogManager {
             partitions.retain(|(partition, _)| dirs.dir_of(&partition.to_string()).is_none());
             partitions
         };
-        blocking(look).await
+        run_blocking(look).await
     }
 
     /// Whether the start has opened this log, for a topic with this id: then [`Self::create`] has nothing to do. Says so
@@ -344,7 +352,7 @@ impl LogManager {
         partition: &TopicPartition,
     ) -> Result<Option<String>, ShardGone> {
         let (dirs, partition) = (self.dirs.clone(), partition.clone());
-        blocking(move || dirs.stored_topic_id(&partition)).await
+        run_blocking(move || dirs.stored_topic_id(&partition)).await
     }
 
     /// Takes a partition's log away: its directory is renamed at once and removed after
@@ -353,11 +361,11 @@ impl LogManager {
         &self,
         partition: TopicPartition,
     ) -> Result<Result<bool, LogError>, ShardGone> {
-        self.moves.call_off(&partition);
-        self.shards.recovery().call_off(&partition).await;
+        self.moves.cancel(&partition);
+        self.shards.recovery().cancel(&partition).await;
         self.dirs.loaded().remove(&partition);
         let (reply, answer) = oneshot::channel();
-        let shard = self.shards.index_of(&partition);
+        let shard = self.shards.shard_index(&partition);
         self.shards
             .send(
                 shard,
@@ -399,7 +407,7 @@ impl LogManager {
             let _ = events.send(Event::RemoveDir(to));
             Ok(true)
         };
-        blocking(away).await
+        run_blocking(away).await
     }
 
     /// Takes logs that were deleted out of the checkpoints, which know them by their names: after a crash others of
@@ -421,8 +429,8 @@ impl LogManager {
         if let Some(control) = self.control.take() {
             let _ = control.join();
         }
-        let mut logs = ask(&self.shards, |reply| Command::Close { reply });
-        logs.extend(self.shards.recovery().known());
+        let mut logs = query_shards(&self.shards, |reply| Command::Close { reply });
+        logs.extend(self.shards.recovery().checkpoints());
         self.shards.threads().join();
         if let Some(flusher) = self.flusher.take() {
             let _ = flusher.join();
@@ -464,7 +472,7 @@ impl LogManager {
 }
 
 /// Waits for the disk on a thread that may: the threads of connections and of the session with ZooKeeper continue.
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ShardGone> {
     let work = tokio::task::spawn_blocking(work);
@@ -473,7 +481,7 @@ async fn blocking<T: Send + 'static>(
 
 impl Dirs {
     /// The directory of a partition, made where it is not there.
-    fn prepare(
+    fn ensure_partition_dir(
         &self,
         name: &str,
         topic_id: Option<&str>,
@@ -535,9 +543,9 @@ impl Dirs {
                 }
             });
             LogDir {
-                name: self.log_dirs.name_of(dir),
+                name: self.log_dirs.configured_path(dir),
                 has_failed,
-                space: file::space(dir).ok(),
+                space: file::volume_space(dir).ok(),
                 logs: match has_failed {
                     true => Vec::new(),
                     false => here.chain(coming).collect(),
@@ -548,7 +556,7 @@ impl Dirs {
     }
 
     /// A log that is to be made will be made there. Beyond this number it comes where there are the fewest.
-    fn prefer(&self, partition: String, dir: &Path) {
+    fn set_preferred_dir(&self, partition: String, dir: &Path) {
         const MAX_LISTED_PARTITIONS: usize = 10_000;
         let mut preferred = self.preferred();
         if preferred.len() < MAX_LISTED_PARTITIONS {
@@ -585,7 +593,7 @@ impl Dirs {
         let preferred = self.preferred().remove(name);
         let preferred = preferred.filter(|dir| !self.has_failed(dir));
         let mut preferred = preferred.inspect(|dir| self.count(&dir.join(name), 1));
-        while let Some(parent) = preferred.take().or_else(|| self.take_emptiest()) {
+        while let Some(parent) = preferred.take().or_else(|| self.pick_emptiest_dir()) {
             let dir = parent.join(name);
             let made = file::create_dir(&dir);
             if made.is_err() {
@@ -607,7 +615,7 @@ impl Dirs {
                 Err(e) => {
                     tracing::error!("Error while creating log for {name}: {e}");
                     // The control thread takes its logs out of use.
-                    self.leave_out(&parent);
+                    self.exclude_dir(&parent);
                     let _ = events.send(Event::DirFailed(parent));
                 }
             }
@@ -622,11 +630,11 @@ impl Dirs {
     }
 
     /// A directory has failed; whether that is new.
-    pub(super) fn fail(&self, dir: &Path) -> bool {
+    pub(super) fn mark_failed(&self, dir: &Path) -> bool {
         let fails = |failed: &mut BTreeSet<PathBuf>| failed.insert(dir.to_owned());
         let is_new = self.failed.send_if_modified(fails);
         if is_new {
-            boot::forget(dir.to_owned());
+            boot::remove_boot_note(dir.to_owned());
         }
         is_new
     }
@@ -640,16 +648,16 @@ impl Dirs {
     }
 
     /// Where the next partition goes. It is counted there at once, for others are made at the same time.
-    fn take_emptiest(&self) -> Option<PathBuf> {
+    fn pick_emptiest_dir(&self) -> Option<PathBuf> {
         let mut counts = self.counts();
         let usable = counts.iter_mut().filter(|(dir, _)| !self.has_failed(dir));
-        let (dir, count) = usable.min_by_key(|(dir, count)| (self.full.has(dir), **count))?;
+        let (dir, count) = usable.min_by_key(|(dir, count)| (self.full.contains(dir), **count))?;
         *count += 1;
         Some(dir.clone())
     }
 
     /// Nothing new is made there.
-    fn leave_out(&self, dir: &Path) {
+    fn exclude_dir(&self, dir: &Path) {
         self.counts().remove(dir);
     }
 

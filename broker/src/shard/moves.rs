@@ -22,11 +22,11 @@ use super::dirs::{delete_name, future_name};
 use super::manager::Dirs;
 use super::partition::Partition;
 use super::shards::Shards;
-use super::worker::not_here;
+use super::worker::not_here_error;
 use crate::clock::now_ms;
 use crate::log::{
     Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, checkpoint, file,
-    sound_batches,
+    valid_batch_prefix,
 };
 use crate::names::TopicPartition;
 use crate::partition::follower::{EpochEnd, cut_by_epoch};
@@ -144,24 +144,26 @@ impl Moves {
             },
         };
         if let Some(former) = state.moves.insert(partition.clone(), entry) {
-            self.0.discard(&former);
+            self.0.discard_copy(&former);
         }
         self.0.changed.notify_all();
         state.threads.retain(|thread| !thread.is_finished());
         if state.copying < self.0.most_threads {
             let shared = self.0.clone();
             let thread = std::thread::Builder::new().name("log-move".into());
-            state.threads.push(thread.spawn(move || shared.work())?);
+            state
+                .threads
+                .push(thread.spawn(move || shared.run_moves())?);
             state.copying += 1;
         }
         Ok(())
     }
 
     /// The partition stays where it is, or goes altogether.
-    pub(super) fn call_off(&self, partition: &TopicPartition) {
+    pub(super) fn cancel(&self, partition: &TopicPartition) {
         let removed = self.0.lock().moves.remove(partition);
         if let Some(entry) = removed {
-            self.0.discard(&entry);
+            self.0.discard_copy(&entry);
             self.0.changed.notify_all();
         }
     }
@@ -192,11 +194,11 @@ impl Shared {
     }
 
     /// Moves one log after the other until there are none.
-    fn work(&self) {
-        while let Some((id, moving, folder)) = self.next() {
+    fn run_moves(&self) {
+        while let Some((id, moving, folder)) = self.next_move() {
             let Moving { partition, to, .. } = &moving;
             let place = to.display();
-            match self.carry_out(id, partition, to, &folder) {
+            match self.run_move(id, partition, to, &folder) {
                 Ok(()) => tracing::info!("Log of {partition} has moved to {place}"),
                 Err(MoveError::Log(error)) => tracing::error!(
                     "Log of {partition} cannot be moved to {place} and stays where it is: {error}"
@@ -211,7 +213,7 @@ impl Shared {
     }
 
     /// A start that finds the copy's folder would begin the move again.
-    fn discard(&self, entry: &Entry) {
+    fn discard_copy(&self, entry: &Entry) {
         let to = entry
             .folder
             .with_file_name(delete_name(&entry.moving.partition));
@@ -223,7 +225,7 @@ impl Shared {
         }
     }
 
-    fn next(&self) -> Option<(u64, Moving, PathBuf)> {
+    fn next_move(&self) -> Option<(u64, Moving, PathBuf)> {
         let mut state = self.lock();
         let waits = |entry: &&mut Entry| !entry.is_begun;
         let next = match state.is_over {
@@ -262,7 +264,12 @@ impl Shared {
         self.check_wanted(&state, id, partition)
     }
 
-    fn progress(&self, id: u64, partition: &TopicPartition, copy: &Log) -> Result<(), MoveError> {
+    fn record_progress(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        copy: &Log,
+    ) -> Result<(), MoveError> {
         let mut state = self.lock();
         self.check_wanted(&state, id, partition)?;
         if let Some(entry) = state.moves.get_mut(partition) {
@@ -271,7 +278,7 @@ impl Shared {
         Ok(())
     }
 
-    fn carry_out(
+    fn run_move(
         &self,
         id: u64,
         partition: &TopicPartition,
@@ -313,21 +320,21 @@ impl Shared {
         let (copy, cleaned_to) = self.begin_copy(id, partition, folder)?;
         let mut copy = Box::new(copy);
         loop {
-            self.progress(id, partition, &copy)?;
-            if self.shards.throttles().log_dirs.is_exceeded() || self.dirs.full.has(to) {
+            self.record_progress(id, partition, &copy)?;
+            if self.shards.throttles().log_dirs.is_exceeded() || self.dirs.full.contains(to) {
                 self.pause(id, partition)?;
                 continue;
             }
             match self.read(partition, &copy) {
                 Ok(plan) if plan.diverging.is_none() && plan.len == 0 => {
                     let place = to.join(partition.to_string());
-                    match self.replace(partition, copy, cleaned_to, &place)? {
+                    match self.swap_in_copy(partition, copy, cleaned_to, &place)? {
                         Replaced::Done(old) => return Ok(old),
                         Replaced::NotYet(back) => copy = back,
                     }
                 }
                 Ok(plan) => {
-                    let copied = follow(&mut copy, &plan)?;
+                    let copied = apply_to_copy(&mut copy, &plan)?;
                     self.shards.throttles().log_dirs.record(copied);
                 }
                 // it was deleted from the log's start, or cut to less than the copy has
@@ -349,7 +356,7 @@ impl Shared {
         folder: &Path,
     ) -> Result<(Log, Option<i64>), MoveError> {
         let (start, cleaned_to, config, source) = loop {
-            let asked = self.shards.ask(partition, |hosted| {
+            let asked = self.shards.blocking_run_on(partition, |hosted| {
                 let log = &hosted.log;
                 let (config, dir) = (log.config().clone(), log.dir().to_owned());
                 Ok((log.log_start(), log.cleaned_to(), config, dir))
@@ -365,7 +372,7 @@ impl Shared {
         if let Ok(Some(topic_id)) = checkpoint::read_partition_metadata(&source)? {
             checkpoint::write_partition_metadata(folder, &topic_id)?;
         }
-        let mut copy = Log::load(folder, empty(partition, config))?;
+        let mut copy = Log::load(folder, empty_log_options(partition, config))?;
         copy.truncate_fully(start, now_ms())?;
         Ok((copy, cleaned_to))
     }
@@ -391,12 +398,14 @@ impl Shared {
             reply,
             tries: Tries::default(),
         };
-        self.shards.tell(partition, command)?;
+        self.shards.blocking_send(partition, command)?;
         let mut answers = answer.blocking_recv().unwrap_or_default();
-        answers.pop().unwrap_or_else(|| Err(not_here(partition)))
+        answers
+            .pop()
+            .unwrap_or_else(|| Err(not_here_error(partition)))
     }
 
-    fn replace(
+    fn swap_in_copy(
         &self,
         partition: &TopicPartition,
         mut copy: Box<Log>,
@@ -406,12 +415,12 @@ impl Shared {
         copy.flush(now_ms())?;
         let source = self
             .shards
-            .ask(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
+            .blocking_run_on(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
         let text = to.display().to_string();
         file::write_atomically(&source.join(REPLACED_BY), text.as_bytes())?;
         let place = to.to_owned();
-        let replaced = self.shards.ask(partition, move |hosted| {
-            replace(hosted, copy, cleaned_to, &place)
+        let replaced = self.shards.blocking_run_on(partition, move |hosted| {
+            swap_on_shard(hosted, copy, cleaned_to, &place)
         })?;
         if matches!(replaced, Replaced::Done(_)) {
             self.dirs.count(to, 1);
@@ -433,7 +442,7 @@ impl Shared {
     }
 }
 
-fn empty(partition: &TopicPartition, config: LogConfig) -> LoadOptions {
+fn empty_log_options(partition: &TopicPartition, config: LogConfig) -> LoadOptions {
     LoadOptions {
         name: partition.to_string(),
         config,
@@ -446,9 +455,9 @@ fn empty(partition: &TopicPartition, config: LogConfig) -> LoadOptions {
 }
 
 /// Does to a copy what its log has had: more records, or a cut. Gives the bytes that were copied.
-fn follow(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
+fn apply_to_copy(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
     if let Some(end) = plan.diverging {
-        let end = EpochEnd::of(end.epoch, end.end_offset);
+        let end = EpochEnd::from_wire(end.epoch, end.end_offset);
         let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
         let cut = cut_by_epoch(end, own_end, copy.log_end(), copy.log_start());
         copy.truncate_to(cut.offset, now_ms())?;
@@ -459,7 +468,7 @@ fn follow(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
     };
     let mut bytes = vec![0; plan.len];
     source.read_exact_at(&mut bytes, plan.position)?;
-    let records = sound_batches(&Bytes::from(bytes))?;
+    let records = valid_batch_prefix(&Bytes::from(bytes))?;
     copy.append_as_follower(&records, now_ms())?;
     Ok(records.len())
 }
@@ -472,7 +481,7 @@ enum Replaced {
 
 /// On the shard's thread: the copy gets its final name and the partition, if it has everything. The few records of the
 /// last moment are copied here. Up to `cleaned_to` the log was compacted before it was copied.
-fn replace(
+fn swap_on_shard(
     hosted: &mut Partition,
     mut copy: Box<Log>,
     cleaned_to: Option<i64>,
@@ -488,7 +497,7 @@ fn replace(
             true,
             Disk::Never,
         ) {
-            Ok(plan) => follow(&mut copy, &plan)?,
+            Ok(plan) => apply_to_copy(&mut copy, &plan)?,
             Err(_) => return Ok(Replaced::NotYet(copy)),
         };
     }
@@ -499,7 +508,7 @@ fn replace(
     // a log that was cut meanwhile is compacted to less
     copy.set_cleaned_to(cleaned_to.min(log.cleaned_to()));
     file::rename_dir(copy.dir(), to)?;
-    copy.moved_to(to);
+    copy.set_dir(to);
     let old = std::mem::replace(log, *copy);
     Ok(Replaced::Done(Box::new(old)))
 }
@@ -508,7 +517,7 @@ fn replace(
 fn has_diverged(log: &Log, copy: &Log) -> Result<bool, LogError> {
     match copy.latest_epoch() {
         Some(epoch) if copy.log_start() < copy.log_end() => {
-            Ok(log.diverges(epoch, copy.log_end())?.is_some())
+            Ok(log.find_divergence(epoch, copy.log_end())?.is_some())
         }
         _ => Ok(false),
     }

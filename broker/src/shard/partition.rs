@@ -102,7 +102,7 @@ impl Partition {
                     self.log.start_epoch(epoch)?;
                 }
                 let gone = leader.update_assignment(assigned, end, now_ms);
-                self.context.have_left(&self.name, gone);
+                self.context.report_left_isr(&self.name, gone);
             }
             role => {
                 // recorded without any record in the log: followers may know later epochs than this log has
@@ -111,9 +111,9 @@ impl Partition {
             }
         }
         if assigned.isr == [assigned.leader] && assigned.replicas.len() > 1 {
-            self.log.stand_alone(epoch)?;
+            self.log.mark_sole_isr(epoch)?;
         }
-        self.changed();
+        self.mark_changed();
         self.raise_high_watermark();
         Ok(())
     }
@@ -130,17 +130,17 @@ impl Partition {
     pub fn become_follower(&mut self, assigned: &Assignment) {
         let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
         self.role = Role::Follower { leader, epoch };
-        self.changed(); // waiting requests must go elsewhere
+        self.mark_changed(); // waiting requests must go elsewhere
     }
 
     /// The log moves out.
     pub(super) fn clear_role(&mut self) {
         self.role = Role::Unknown;
-        self.changed();
+        self.mark_changed();
     }
 
     /// Marks everything as changed, so that all waiting requests are checked.
-    pub(super) fn changed(&mut self) {
+    pub(super) fn mark_changed(&mut self) {
         (self.newly_committed, self.grown) = (true, true);
         self.context.note_commit();
     }
@@ -148,11 +148,15 @@ impl Partition {
     pub(super) fn leader(&self) -> Result<&Leader, LogError> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
-            _ => Err(self.log.check_usable().err().unwrap_or(self.not_here())),
+            _ => Err(self
+                .log
+                .check_usable()
+                .err()
+                .unwrap_or(self.not_here_error())),
         }
     }
 
-    fn not_here(&self) -> LogError {
+    fn not_here_error(&self) -> LogError {
         LogError::NotHere {
             partition: self.name.to_string(),
         }
@@ -163,10 +167,10 @@ impl Partition {
         let Role::Leader(leader) = &self.role else {
             return;
         };
-        let mut to = self.own_end();
+        let mut to = self.local_end_offset();
         if leader.has_followers() {
             let live = self.context.live.load();
-            to = leader.high_watermark(to, &moment(&self.context, &live));
+            to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
         }
         if to > self.log.high_watermark() {
             self.context.note_commit();
@@ -175,9 +179,9 @@ impl Partition {
         }
     }
 
-    /// Checks and numbers records; they are in the log and readers see them after [`Self::write_out`].
+    /// Checks and numbers records; they are in the log and readers see them after [`Self::write_staged`].
     /// `needs_all`: the producer waits for all that are in sync, so there have to be enough.
-    pub(super) fn take(
+    pub(super) fn stage_append(
         &mut self,
         item: &mut AppendItem,
         origin: Origin,
@@ -189,10 +193,10 @@ impl Partition {
         let epoch = leader.epoch();
         match item.provided {
             AppendCondition::LedSince(since) if since < leader.since() => {
-                return Err(self.not_here());
+                return Err(self.not_here_error());
             }
             AppendCondition::InTransaction(producer_id, then) => {
-                let now = self.log.standing(producer_id);
+                let now = self.log.txn_status(producer_id);
                 if now != ProducerTxnStatus::InTransaction && now != then {
                     return Err(LogError::InvalidTxnState(format!(
                         "Record of producer {producer_id} was not part of an ongoing transaction in {}",
@@ -221,15 +225,15 @@ impl Partition {
         }
     }
 
-    pub(super) fn write_out(&mut self, now_ms: i64) -> Result<(), LogError> {
-        self.log.write_out(now_ms)?;
+    pub(super) fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.log.write_staged(now_ms)?;
         self.grown = true;
         self.raise_high_watermark();
         Ok(())
     }
 
     fn check_in_sync(&mut self) -> Result<(), LogError> {
-        let Some(shortage) = self.in_sync().filter(|s| s.in_sync < s.least) else {
+        let Some(shortage) = self.isr_status().filter(|s| s.in_sync < s.least) else {
             return Ok(());
         };
         let InSync {
@@ -262,9 +266,9 @@ impl Partition {
     }
 
     /// `None` where this broker does not lead.
-    pub fn in_sync(&self) -> Option<InSync> {
+    pub fn isr_status(&self) -> Option<InSync> {
         let leader = self.leader().ok()?;
-        let replicas = leader.replicas();
+        let replicas = leader.replica_count();
         Some(InSync {
             replicas,
             in_sync: leader.isr().committed().len(),
@@ -273,7 +277,7 @@ impl Partition {
     }
 
     /// Whether a request waits for what has changed.
-    pub(super) fn concerns_waiters(&mut self) -> bool {
+    pub(super) fn should_wake_waiters(&mut self) -> bool {
         let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
             || self.grown && self.reads.has_followers();
         if !waits {
@@ -302,7 +306,7 @@ impl Partition {
     fn record_idle_followers(&mut self) {
         if let Role::Leader(leader) = &mut self.role {
             for (replica, offset, fetched_ms) in self.reads.idle_followers() {
-                leader.fetched_while_idle(replica, offset, fetched_ms);
+                leader.record_idle_fetch(replica, offset, fetched_ms);
             }
         }
     }
@@ -318,7 +322,7 @@ impl Partition {
         now_ms: i64,
     ) -> Result<i64, LogError> {
         let Role::Follower { epoch, .. } = self.role else {
-            return Err(self.not_here());
+            return Err(self.not_here_error());
         };
         self.check_epoch(leader_epoch, epoch)?;
         let end = self.log.append_as_follower(records, now_ms)?;
@@ -382,7 +386,7 @@ impl Partition {
     pub(super) fn read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
         self.check_reader(item.leader_epoch, item.any_replica)?;
         if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
-            let nearest = leader.nearest(near, item.offset);
+            let nearest = leader.preferred_read_replica(near, item.offset);
             if nearest.is_some() {
                 return Ok(ReadPlan {
                     nearest,
@@ -390,12 +394,12 @@ impl Partition {
                 });
             }
         }
-        if mutants::is(Mutant::CountDiverging) && item.follower.is_some() {
+        if mutants::is_active(Mutant::CountDiverging) && item.follower.is_some() {
             self.record_follower(item)?;
         }
-        let forgets = mutants::is(Mutant::ForgetReadersEpoch) && item.follower.is_none();
+        let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
         if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
-            let diverging = self.log.diverges(epoch, item.offset)?;
+            let diverging = self.log.find_divergence(epoch, item.offset)?;
             if diverging.is_some() {
                 // this follower has other records than this log: its position is of no use
                 return Ok(ReadPlan {
@@ -407,7 +411,7 @@ impl Partition {
         if let Some(fetch) = item.follower {
             self.record_follower(item)?;
             let is_there = (self.log.log_start()..=self.log.log_end()).contains(&item.offset);
-            if is_there && self.holds_back(fetch.broker) {
+            if is_there && self.is_throttled(fetch.broker) {
                 return Ok(self.log.empty_plan(item.isolation));
             }
         }
@@ -422,12 +426,12 @@ impl Partition {
 
     /// Whether a follower gets nothing for now, as replication takes more than it may. One in sync always gets what
     /// there is: it would leave the ISR.
-    fn holds_back(&self, broker: i32) -> bool {
+    fn is_throttled(&self, broker: i32) -> bool {
         let throttle = &self.context.throttles.leader;
         let Role::Leader(leader) = &self.role else {
             return false;
         };
-        throttle.concerns(&self.name.topic, self.name.partition)
+        throttle.applies_to(&self.name.topic, self.name.partition)
             && !leader.isr().committed().contains(&broker)
             && throttle.is_exceeded()
     }
@@ -447,8 +451,8 @@ impl Partition {
             return Ok(());
         };
         let live = self.context.live.load();
-        let moment = moment(&self.context, &live);
-        if let Err(stranger) = leader.fetched(&position, end, moment.now_ms) {
+        let moment = lag_inputs(&self.context, &live);
+        if let Err(stranger) = leader.record_fetch(&position, end, moment.now_ms) {
             return Err(LogError::NotAReplica {
                 partition: self.name.to_string(),
                 broker: position.replica,
@@ -457,7 +461,7 @@ impl Partition {
             });
         }
         let joins = leader.propose_expand(position.replica, self.log.high_watermark(), &moment);
-        self.context.propose(&self.name, joins);
+        self.context.send_isr_change(&self.name, joins);
         self.raise_high_watermark();
         Ok(())
     }
@@ -472,17 +476,17 @@ impl Partition {
             return false;
         }
         let live = self.context.live.load();
-        let moment = moment(&self.context, &live);
+        let moment = lag_inputs(&self.context, &live);
         leader.discount_pause(pause_ms, moment.now_ms);
         let leave = leader.propose_shrink(self.log.log_end(), &moment);
-        self.context.propose(&self.name, leave);
+        self.context.send_isr_change(&self.name, leave);
         // one that was about to join may have held it back
         self.raise_high_watermark();
         true
     }
 
     /// The controller's answer to a proposal of this partition.
-    pub fn isr_answered(
+    pub fn on_isr_answer(
         &mut self,
         proposal: &IsrChange,
         answer: Result<Confirmed, ErrorCode>,
@@ -491,13 +495,13 @@ impl Partition {
         let Role::Leader(leader) = &mut self.role else {
             return IsrChangeResult::Late;
         };
-        let outcome = leader.isr_answered(proposal, answer, now_ms);
+        let outcome = leader.on_isr_answer(proposal, answer, now_ms);
         self.raise_high_watermark();
         outcome
     }
 
     /// Where readers with this isolation see the end.
-    pub(super) fn bound(&self, isolation: Isolation) -> i64 {
+    pub(super) fn visible_end(&self, isolation: Isolation) -> i64 {
         match isolation {
             Isolation::LogEnd => self.log.log_end(),
             Isolation::HighWatermark => self.log.high_watermark(),
@@ -515,14 +519,16 @@ impl Partition {
     ) -> Result<OffsetsFound, LogError> {
         self.check_leader(reader_epoch)?;
         let (found, isolation) = match query {
-            OffsetQuery::Earliest => return Ok(OffsetsFound::One(Some(self.log.earliest()))),
+            OffsetQuery::Earliest => {
+                return Ok(OffsetsFound::One(Some(self.log.earliest_offset())));
+            }
             OffsetQuery::Latest(isolation) => {
                 self.check_settled(isolation)?;
-                return Ok(OffsetsFound::One(Some(self.log.latest(isolation))));
+                return Ok(OffsetsFound::One(Some(self.log.latest_offset(isolation))));
             }
             OffsetQuery::Before { timestamp, max } => {
                 let found = self.log.offsets_before(timestamp, max, now_ms)?;
-                return Ok(OffsetsFound::Many(self.below_high_watermark(found, max)));
+                return Ok(OffsetsFound::Many(self.cap_at_high_watermark(found, max)));
             }
             OffsetQuery::MaxTimestamp(isolation) => {
                 (self.log.max_timestamp(scratch, disk), isolation)
@@ -532,12 +538,12 @@ impl Partition {
                 (found, isolation)
             }
         };
-        let bound = self.bound(isolation);
+        let bound = self.visible_end(isolation);
         // a deferred search cannot check this afterwards
         if matches!(found, Err(LogError::DeferredSearch(_))) {
             self.check_settled(isolation)?;
         }
-        let found = found.map_err(|e| e.below(bound))?;
+        let found = found.map_err(|e| e.with_search_bound(bound))?;
         let found = found.filter(|found| found.offset < bound);
         if found.is_none() {
             self.check_settled(isolation)?;
@@ -546,7 +552,7 @@ impl Partition {
     }
 
     /// Consumers must not be sent past what they may read.
-    fn below_high_watermark(&self, mut found: Vec<i64>, max: usize) -> Vec<i64> {
+    fn cap_at_high_watermark(&self, mut found: Vec<i64>, max: usize) -> Vec<i64> {
         let high_watermark = self.log.high_watermark();
         if found.iter().any(|o| *o > high_watermark) {
             found.retain(|o| *o < high_watermark);
@@ -569,7 +575,7 @@ impl Partition {
     }
 }
 
-fn moment<'a>(context: &ShardContext, live: &'a [i32]) -> LagInputs<'a> {
+fn lag_inputs<'a>(context: &ShardContext, live: &'a [i32]) -> LagInputs<'a> {
     LagInputs {
         now_ms: context.now_ms(),
         max_lag_ms: context.max_lag_ms,

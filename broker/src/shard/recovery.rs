@@ -72,7 +72,7 @@ impl Recovery {
     }
 
     /// Whether this partition's log is not ready.
-    pub fn has(&self, partition: &TopicPartition) -> bool {
+    pub fn is_pending(&self, partition: &TopicPartition) -> bool {
         self.lock().logs.contains_key(partition)
     }
 
@@ -81,12 +81,12 @@ impl Recovery {
     }
 
     /// Watches the number of logs that are not recovered yet.
-    pub fn left(&self) -> watch::Receiver<usize> {
+    pub fn watch_remaining(&self) -> watch::Receiver<usize> {
         self.left.subscribe()
     }
 
     /// Number of unrecovered logs in each log directory that has some.
-    pub fn left_by_dir(&self) -> BTreeMap<PathBuf, usize> {
+    pub fn remaining_by_dir(&self) -> BTreeMap<PathBuf, usize> {
         let mut left = BTreeMap::new();
         for log in self.lock().logs.values() {
             let dir = log.known.dir.parent().unwrap_or(&log.known.dir);
@@ -97,16 +97,19 @@ impl Recovery {
 
     /// Returns when this partition's log is ready, or gone.
     pub async fn wait_for(&self, partition: &TopicPartition) {
-        let _ = self.left().wait_for(|_| !self.has(partition)).await;
+        let _ = self
+            .watch_remaining()
+            .wait_for(|_| !self.is_pending(partition))
+            .await;
     }
 
     /// Returns when no log is left.
     pub async fn finish(&self) {
-        let _ = self.left().wait_for(|left| *left == 0).await;
+        let _ = self.watch_remaining().wait_for(|left| *left == 0).await;
     }
 
     /// For the checkpoints.
-    pub(super) fn known(&self) -> Vec<Checkpointed> {
+    pub(super) fn checkpoints(&self) -> Vec<Checkpointed> {
         let state = self.lock();
         state.logs.values().map(|log| log.known.clone()).collect()
     }
@@ -137,7 +140,7 @@ impl Recovery {
     }
 
     /// Counts `bytes` more of a log as checked. Returns whether its recovery should continue.
-    fn advance(&self, partition: &TopicPartition, bytes: u64) -> bool {
+    fn record_progress(&self, partition: &TopicPartition, bytes: u64) -> bool {
         let mut state = self.lock();
         let Some(log) = state.logs.get_mut(partition) else {
             return false;
@@ -168,7 +171,7 @@ impl Recovery {
     }
 
     /// Cancels the recovery of a partition that is to be deleted. Returns when no thread touches its folder any longer.
-    pub(super) async fn call_off(&self, partition: &TopicPartition) {
+    pub(super) async fn cancel(&self, partition: &TopicPartition) {
         let unwanted = self.lock().logs.get_mut(partition).map(|log| {
             log.is_unwanted = true;
             log.is_begun
@@ -210,7 +213,7 @@ pub(super) fn recover(
     let recovery = shards.recovery();
     let mut by_dir: BTreeMap<PathBuf, VecDeque<(Job, LogConfig)>> = BTreeMap::new();
     for (job, config) in jobs {
-        recovery.add(job.known()?, job.to_check);
+        recovery.add(job.read_checkpointed()?, job.to_check);
         let queue = by_dir.entry(job.log_dir().to_owned()).or_default();
         queue.push_back((job, config));
     }
@@ -232,14 +235,14 @@ pub(super) fn recover(
         for _ in 0..count {
             let (queue, dirs, shards) = (queue.clone(), dirs.clone(), shards.clone());
             let thread = std::thread::Builder::new().name("log-recovery".into());
-            let handle = thread.spawn(move || work(&queue, &dirs, &shards))?;
+            let handle = thread.spawn(move || run_queue(&queue, &dirs, &shards))?;
             recovery.lock().threads.push(handle);
         }
     }
     Ok(())
 }
 
-fn work(queue: &Queue, dirs: &Dirs, shards: &Shards) {
+fn run_queue(queue: &Queue, dirs: &Dirs, shards: &Shards) {
     let next = || {
         let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
         queue.pop_front()
@@ -259,18 +262,18 @@ fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bo
         return true;
     }
     let began = Instant::now();
-    let observer = |bytes| recovery.advance(&job.partition, bytes);
+    let observer = |bytes| recovery.record_progress(&job.partition, bytes);
     match load_one(job, dirs, shards, config, &observer) {
         Ok(description) => {
             let took = began.elapsed().as_millis();
             tracing::info!("Completed load of {description} in {took}ms");
             if dirs.has_failed(log_dir) {
-                let shard = &shards.senders()[shards.index_of(&job.partition)];
+                let shard = &shards.senders()[shards.shard_index(&job.partition)];
                 let _ = shard.blocking_send(Command::FailDir(log_dir.to_owned()));
             }
         }
         Err(_) if recovery.is_over() => return false,
-        Err(_) if !recovery.advance(&job.partition, 0) => {}
+        Err(_) if !recovery.record_progress(&job.partition, 0) => {}
         Err(error) => {
             tracing::error!("Error while loading log dir {}", describe(job, &error).0);
             fail_dir(log_dir, dirs, shards);
@@ -305,13 +308,13 @@ mod tests {
     async fn deletion_waits_for_a_running_recovery() {
         let recovery = Recovery::default();
         let [begun, queued] = [0, 1].map(|partition| add(&recovery, partition));
-        assert!(recovery.begin(&begun) && recovery.advance(&begun, 1000));
-        recovery.call_off(&queued).await;
-        assert!(!recovery.has(&queued) && !recovery.begin(&queued));
-        let mut deletion = Box::pin(recovery.call_off(&begun));
+        assert!(recovery.begin(&begun) && recovery.record_progress(&begun, 1000));
+        recovery.cancel(&queued).await;
+        assert!(!recovery.is_pending(&queued) && !recovery.begin(&queued));
+        let mut deletion = Box::pin(recovery.cancel(&begun));
         let polled = std::future::poll_fn(|cx| std::task::Poll::Ready(deletion.as_mut().poll(cx)));
         assert!(polled.await.is_pending());
-        assert!(!recovery.advance(&begun, 1000), "it is to end");
+        assert!(!recovery.record_progress(&begun, 1000), "it is to end");
         recovery.remove(&begun);
         deletion.await;
         recovery.finish().await;
@@ -323,9 +326,9 @@ mod tests {
         let [begun, queued] = [0, 1].map(|partition| add(&recovery, partition));
         assert!(recovery.begin(&begun));
         recovery.close();
-        assert!(!recovery.advance(&begun, 0) && !recovery.begin(&queued));
-        assert_eq!(recovery.known().len(), 2);
+        assert!(!recovery.record_progress(&begun, 0) && !recovery.begin(&queued));
+        assert_eq!(recovery.checkpoints().len(), 2);
         let left = BTreeMap::from([(PathBuf::from("/logs"), 2)]);
-        assert_eq!(recovery.left_by_dir(), left);
+        assert_eq!(recovery.remaining_by_dir(), left);
     }
 }

@@ -16,7 +16,7 @@ pub(super) enum Removal {
 }
 
 impl Removal {
-    fn carry_out(&self) {
+    fn delete(&self) {
         match self {
             Self::File(file) => file.remove(),
             Self::Dir(dir) => match file::remove_dir(dir) {
@@ -40,7 +40,7 @@ impl Removals {
     pub(super) fn start() -> io::Result<Self> {
         let (due, removals) = mpsc::channel::<Removal>();
         let thread = std::thread::Builder::new().name("log-removal".into());
-        thread.spawn(move || removals.iter().for_each(|removal| removal.carry_out()))?;
+        thread.spawn(move || removals.iter().for_each(|removal| removal.delete()))?;
         Ok(Self {
             planned: BTreeMap::new(),
             next_id: 0,
@@ -48,26 +48,26 @@ impl Removals {
         })
     }
 
-    pub(super) fn plan(&mut self, at: Instant, removal: Removal) {
+    pub(super) fn schedule(&mut self, at: Instant, removal: Removal) {
         self.planned.insert((at, self.next_id), removal);
         self.next_id += 1;
     }
 
     /// When the next one is due.
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         let ((at, _), _) = self.planned.first_key_value()?;
         Some(*at)
     }
 
     /// Makes all planned removals due now, as their room is needed.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn make_all_due(&mut self) {
         for removal in std::mem::take(&mut self.planned).into_values() {
             let _ = self.due.send(removal);
         }
     }
 
     pub(super) fn begin_due(&mut self, now: Instant) {
-        while self.next().is_some_and(|at| at <= now) {
+        while self.next_deadline().is_some_and(|at| at <= now) {
             if let Some((_, removal)) = self.planned.pop_first() {
                 let _ = self.due.send(removal);
             }

@@ -69,7 +69,7 @@ impl Default for LogManagerSettings {
 }
 
 impl LogManagerSettings {
-    pub fn of(config: &KafkaConfig, broker_id: i32) -> Self {
+    pub fn from_config(config: &KafkaConfig, broker_id: i32) -> Self {
         let ms = |value: i64| u64::try_from(value).map_or(Duration::MAX, Duration::from_millis);
         Self {
             io_threads: usize::try_from(config.num_io_threads).unwrap_or(1),
@@ -102,7 +102,7 @@ impl LogManagerSettings {
                 config.alter_log_dirs_replication_quota_window_num,
                 config.alter_log_dirs_replication_quota_window_size_seconds,
             ),
-            cleaner: CleanerSettings::of(config),
+            cleaner: CleanerSettings::from_config(config),
             syncs_first: config.log_flush_before_ack,
             min_free_bytes: config.log_dir_min_free_bytes,
             broker_id: (config.log_dir_min_free_bytes != Some(0)).then_some(broker_id),

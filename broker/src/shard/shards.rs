@@ -22,7 +22,7 @@ use super::partition::Partition;
 use super::recovery::Recovery;
 use super::subscription::{Found, Round, Slot};
 use super::throttle::Throttles;
-use super::worker::not_here;
+use super::worker::not_here_error;
 use crate::log::{KnownProducers, LogError, Offsets};
 use crate::metrics::WaitMeter;
 use crate::names::TopicPartition;
@@ -109,7 +109,7 @@ impl CoordinatorAppend {
     /// The broker is shutting down.
     fn refuse(self) {
         (self.done)(vec![Appended {
-            result: Err(not_here(&self.partition)),
+            result: Err(not_here_error(&self.partition)),
             uncommitted: None,
             offsets: Offsets::default(),
             took: Duration::ZERO,
@@ -140,7 +140,7 @@ pub struct FullQueue {
 
 impl FullQueue {
     /// Waits for room. Whatever is to come after it in a partition may be submitted then.
-    pub async fn enter(self, shards: &Shards) -> Result<PendingAppend, ShardGone> {
+    pub async fn wait_and_submit(self, shards: &Shards) -> Result<PendingAppend, ShardGone> {
         for (shard, command) in self.commands {
             shards.send(shard, command).await?;
         }
@@ -157,12 +157,12 @@ impl PendingAppend {
             };
             return part.await.map_err(|_| ShardGone);
         }
-        gather(self.count, self.parts).await
+        collect_in_order(self.count, self.parts).await
     }
 }
 
 /// Puts the shards' answers back into the order of the questions.
-async fn gather<T>(
+async fn collect_in_order<T>(
     count: usize,
     parts: Vec<(Vec<usize>, oneshot::Receiver<Vec<T>>)>,
 ) -> Result<Vec<T>, ShardGone> {
@@ -231,7 +231,7 @@ impl Shards {
         let count = threads.clamp(1, self.senders.len());
         self.threads.resize(count)?;
         for shard in 0..self.senders.len() {
-            if let Some(seat) = self.threads.seat(shard) {
+            if let Some(seat) = self.threads.slot_at(shard) {
                 // a shard that has ended needs no thread
                 let _ = self.send(shard, Command::Move(seat)).await;
             }
@@ -268,7 +268,7 @@ impl Shards {
     }
 
     /// Partitions of a topic are spread evenly, from a shard that depends on the topic.
-    pub(super) fn index_of(&self, partition: &TopicPartition) -> usize {
+    pub(super) fn shard_index(&self, partition: &TopicPartition) -> usize {
         let start = crc32c::crc32c(partition.topic.as_bytes()) as usize;
         start.wrapping_add(partition.partition as usize) % self.senders.len()
     }
@@ -281,18 +281,20 @@ impl Shards {
     }
 
     /// Items by shard, each with its place in the request.
-    fn split<T>(
+    fn split_by_shard<T>(
         &self,
         items: Vec<T>,
         partition: impl Fn(&T) -> &TopicPartition,
     ) -> Vec<(usize, Vec<usize>, Vec<T>)> {
         if items.len() == 1 || self.senders.len() == 1 {
-            let shard = items.first().map_or(0, |i| self.index_of(partition(i)));
+            let shard = items.first().map_or(0, |i| self.shard_index(partition(i)));
             return vec![(shard, (0..items.len()).collect(), items)];
         }
         let mut by_shard: BTreeMap<usize, (Vec<usize>, Vec<T>)> = BTreeMap::new();
         for (i, item) in items.into_iter().enumerate() {
-            let part = by_shard.entry(self.index_of(partition(&item))).or_default();
+            let part = by_shard
+                .entry(self.shard_index(partition(&item)))
+                .or_default();
             part.0.push(i);
             part.1.push(item);
         }
@@ -313,7 +315,7 @@ impl Shards {
     ) -> Result<Submitted, ShardGone> {
         let count = items.len();
         let (mut parts, mut commands) = (Vec::new(), Vec::new());
-        for (shard, at, items) in self.split(items, |i| &i.partition) {
+        for (shard, at, items) in self.split_by_shard(items, |i| &i.partition) {
             let (reply, answer) = oneshot::channel();
             let command = Command::Append {
                 items,
@@ -343,7 +345,7 @@ impl Shards {
     ) -> Result<Vec<Appended>, ShardGone> {
         let pending = match self.submit_append(items, origin, None)? {
             Submitted::Queued(pending) => pending,
-            Submitted::Full(full) => full.enter(self).await?,
+            Submitted::Full(full) => full.wait_and_submit(self).await?,
         };
         pending.wait().await
     }
@@ -375,8 +377,8 @@ impl Shards {
         } else {
             wait.min_bytes
         };
-        let reads = round.issue(items, min_bytes, self.context.now_ms());
-        for (shard, _, reads) in self.split(reads, |read| &read.item.partition) {
+        let reads = round.issue_reads(items, min_bytes, self.context.now_ms());
+        for (shard, _, reads) in self.split_by_shard(reads, |read| &read.item.partition) {
             if !reads.is_empty() {
                 let subscribe = Command::Subscribe {
                     reads,
@@ -396,7 +398,7 @@ impl Shards {
     ) -> Result<Vec<Result<OffsetsFound, LogError>>, ShardGone> {
         let count = items.len();
         let mut parts = Vec::new();
-        for (shard, at, items) in self.split(items, |i| &i.0) {
+        for (shard, at, items) in self.split_by_shard(items, |i| &i.0) {
             let (reply, answer) = oneshot::channel();
             let tries = Tries::default();
             let list = Command::ListOffsets {
@@ -407,12 +409,12 @@ impl Shards {
             self.send(shard, list).await?;
             parts.push((at, answer));
         }
-        gather(count, parts).await
+        collect_in_order(count, parts).await
     }
 
     /// Takes a coordinator's append, unless its shard's queue is full.
     pub fn try_append(&self, append: CoordinatorAppend) -> Result<(), CoordinatorAppend> {
-        let sender = &self.senders[self.index_of(&append.partition)];
+        let sender = &self.senders[self.shard_index(&append.partition)];
         match sender.try_reserve() {
             Ok(place) => place.send(append.into_command()),
             Err(TrySendError::Full(())) => return Err(append),
@@ -428,7 +430,7 @@ impl Shards {
         commit_within: Duration,
         done: WhenAppended,
     ) -> bool {
-        let sender = &self.senders[self.index_of(&item.partition)];
+        let sender = &self.senders[self.shard_index(&item.partition)];
         let append = Command::Append {
             items: vec![item],
             origin: Origin::Coordinator,
@@ -440,7 +442,7 @@ impl Shards {
 
     /// Appends records for a coordinator, and waits for room in the queue.
     pub async fn append_for_coordinator(&self, append: CoordinatorAppend) {
-        let sender = &self.senders[self.index_of(&append.partition)];
+        let sender = &self.senders[self.shard_index(&append.partition)];
         match sender.reserve().await {
             Ok(place) => place.send(append.into_command()),
             Err(_) => append.refuse(),
@@ -448,7 +450,7 @@ impl Shards {
     }
 
     /// Has a partition's shard do something. For threads that may wait.
-    pub(super) fn ask<T: Send + 'static>(
+    pub(super) fn blocking_run_on<T: Send + 'static>(
         &self,
         partition: &TopicPartition,
         work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
@@ -461,31 +463,31 @@ impl Shards {
             partition: partition.clone(),
             work,
         };
-        self.tell(partition, command)?;
+        self.blocking_send(partition, command)?;
         let answer = answer.blocking_recv();
-        answer.unwrap_or_else(|_| Err(not_here(partition)))
+        answer.unwrap_or_else(|_| Err(not_here_error(partition)))
     }
 
     /// Sends a command to a partition's shard. For threads that may wait.
-    pub(super) fn tell(
+    pub(super) fn blocking_send(
         &self,
         partition: &TopicPartition,
         command: Command,
     ) -> Result<(), LogError> {
-        let shard = &self.senders[self.index_of(partition)];
+        let shard = &self.senders[self.shard_index(partition)];
         let sent = shard.blocking_send(command);
-        sent.map_err(|_| not_here(partition))
+        sent.map_err(|_| not_here_error(partition))
     }
 
     /// Does anything else to one partition, on its shard's thread: truncation, epochs, DeleteRecords,
     /// new settings. Fails with `NotHere` if this broker has no log of it.
-    pub async fn with<T: Send + 'static>(
+    pub async fn run_on<T: Send + 'static>(
         &self,
         partition: TopicPartition,
         work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
     ) -> Result<Result<T, LogError>, ShardGone> {
         let (reply, answer) = oneshot::channel();
-        let shard = self.index_of(&partition);
+        let shard = self.shard_index(&partition);
         let work = Box::new(move |hosted: Result<&mut Partition, LogError>| {
             let _ = reply.send(hosted.and_then(work));
         });

@@ -18,7 +18,7 @@ use super::flusher::DiskTask;
 use super::partition::Partition;
 use super::subscription::{Round, Slot};
 use super::throttle::{Throttles, Window};
-use super::worker::{Worker, not_here};
+use super::worker::{Worker, not_here_error};
 use crate::clock::Clock;
 use crate::log::{Disk, FlushJob, FlushTicket, Log, LogError, Offsets};
 use crate::names::TopicPartition;
@@ -62,11 +62,11 @@ impl SimShard {
         self.context.live.store(Arc::new(ids));
     }
 
-    pub fn host(&mut self, partition: TopicPartition, log: Log, high_watermark: i64) {
-        self.worker.host(partition, log, high_watermark);
+    pub fn add_partition(&mut self, partition: TopicPartition, log: Log, high_watermark: i64) {
+        self.worker.add_partition(partition, log, high_watermark);
     }
 
-    pub fn has(&self, partition: &TopicPartition) -> bool {
+    pub fn has_partition(&self, partition: &TopicPartition) -> bool {
         self.worker.partitions.contains_key(partition)
     }
 
@@ -85,7 +85,7 @@ impl SimShard {
     }
 
     /// Whether a recovery point has fallen since this was last asked: checkpoints are to be written.
-    pub fn was_cut(&mut self) -> bool {
+    pub fn take_was_truncated(&mut self) -> bool {
         std::mem::take(&mut self.was_cut)
     }
 
@@ -99,8 +99,8 @@ impl SimShard {
     ) {
         let within = needs_all.then_some(FOR_EVER);
         let reply = AppendReply::Call(done);
-        self.worker.take(vec![item], origin, within, reply);
-        self.worker.write_out();
+        self.worker.stage_appends(vec![item], origin, within, reply);
+        self.worker.write_staged();
         self.remove_files();
     }
 
@@ -114,14 +114,14 @@ impl SimShard {
     /// Reads partitions for a round of a subscription, now and whenever they change.
     pub fn subscribe(&mut self, round: &Round, items: Vec<(Slot, ReadItem)>, min_bytes: usize) {
         self.handle(Command::Subscribe {
-            reads: round.issue(items, min_bytes, self.context.now_ms()),
+            reads: round.issue_reads(items, min_bytes, self.context.now_ms()),
             pending: Some(round.pending_shard()),
             tries: Tries::LAST,
         });
     }
 
     /// Does anything else to one partition.
-    pub fn with<T: Send + 'static>(
+    pub fn run_on<T: Send + 'static>(
         &mut self,
         partition: &TopicPartition,
         work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
@@ -136,7 +136,7 @@ impl SimShard {
         });
         answer
             .try_recv()
-            .unwrap_or_else(|_| Err(not_here(partition)))
+            .unwrap_or_else(|_| Err(not_here_error(partition)))
     }
 
     /// To be called each eighth of `max_lag`.
@@ -145,7 +145,7 @@ impl SimShard {
     }
 
     /// Returns the ISR events of leaders, in the order of the partitions.
-    pub fn isr_events(&mut self) -> Vec<IsrEvent> {
+    pub fn take_isr_events(&mut self) -> Vec<IsrEvent> {
         let mut found = Vec::new();
         while let Some(Ok(event)) = self.isr_events.as_mut().map(UnboundedReceiver::try_recv) {
             found.push(event);
@@ -157,8 +157,8 @@ impl SimShard {
         found
     }
 
-    /// Returns the pending flush jobs; then [`Self::flushed`].
-    pub fn flushes(&mut self) -> Vec<(TopicPartition, FlushJob)> {
+    /// Returns the pending flush jobs; then [`Self::on_flush_done`].
+    pub fn take_flushes(&mut self) -> Vec<(TopicPartition, FlushJob)> {
         let flushes = self.flushes.try_iter().filter_map(|task| match task {
             DiskTask::Flush(task) => Some((task.partition, task.job)),
             DiskTask::WriteBack(_) => None,
@@ -166,7 +166,7 @@ impl SimShard {
         flushes.collect()
     }
 
-    pub fn flushed(
+    pub fn on_flush_done(
         &mut self,
         partition: &TopicPartition,
         ticket: FlushTicket,

@@ -40,7 +40,7 @@ pub(super) struct FullDirs {
 
 impl FullDirs {
     /// Disks of this broker may be full from now on.
-    pub(super) fn tolerate(&self, broker: i32) {
+    pub(super) fn enable(&self, broker: i32) {
         let _ = self.broker.set(broker);
     }
 
@@ -49,7 +49,7 @@ impl FullDirs {
         self.broker.get().copied()
     }
 
-    pub(super) fn has(&self, dir: &Path) -> bool {
+    pub(super) fn contains(&self, dir: &Path) -> bool {
         let dirs = self.dirs.load();
         !dirs.is_empty() && dirs.contains(dir)
     }
@@ -57,7 +57,7 @@ impl FullDirs {
     /// Refuses what would fill the directory of this log further.
     pub(super) fn check(&self, log: &Path) -> Result<(), LogError> {
         match self.broker() {
-            Some(broker) if log.parent().is_some_and(|dir| self.has(dir)) => {
+            Some(broker) if log.parent().is_some_and(|dir| self.contains(dir)) => {
                 Err(LogError::DiskFull { broker })
             }
             _ => Ok(()),
@@ -73,7 +73,7 @@ struct Room {
 }
 
 impl Room {
-    fn look(&mut self, free: u64, least: u64, now: Instant) {
+    fn update(&mut self, free: u64, least: u64, now: Instant) {
         if free < least {
             *self = Self {
                 is_full: true,
@@ -106,7 +106,7 @@ impl SpaceWatch {
     }
 
     /// Whether disks may be full without having failed.
-    pub(super) fn is_on(&self) -> bool {
+    pub(super) fn is_enabled(&self) -> bool {
         self.full.broker().is_some()
     }
 
@@ -116,35 +116,37 @@ impl SpaceWatch {
 
     pub(super) fn is_full(&self, file: &Path) -> bool {
         let mut parents = file.ancestors();
-        self.is_any_full() && parents.any(|dir| self.full.has(dir))
+        self.is_any_full() && parents.any(|dir| self.full.contains(dir))
     }
 
     /// A write in this directory has failed for want of room. True if it was not full before.
-    pub(super) fn ran_out(&mut self, dir: &Path) -> bool {
+    pub(super) fn mark_full(&mut self, dir: &Path) -> bool {
         let room = self.rooms.entry(dir.to_owned()).or_default();
         let is_new = !std::mem::replace(&mut room.is_full, true);
         room.enough_since = None;
         if is_new {
             self.publish();
-            tracing::error!("{}", line(dir, None));
+            tracing::error!("{}", disk_full_message(dir, None));
         }
         is_new
     }
 
     /// True if a directory is full that was not before.
-    pub(super) fn look(&mut self, dirs: &Dirs, now: Instant) -> bool {
+    pub(super) fn check_dirs(&mut self, dirs: &Dirs, now: Instant) -> bool {
         let (mut is_new, mut has_changed) = (false, false);
         for dir in dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir)) {
             // a disk that does not answer this fails elsewhere
-            let Ok((total, free)) = file::space(dir) else {
+            let Ok((total, free)) = file::volume_space(dir) else {
                 continue;
             };
             let least = min_free_bytes(self.least, total);
             let room = self.rooms.entry(dir.to_owned()).or_default();
             let was_full = room.is_full;
-            room.look(free, least, now);
+            room.update(free, least, now);
             match (was_full, room.is_full) {
-                (false, true) => tracing::error!("{}", line(dir, Some((free, total, least)))),
+                (false, true) => {
+                    tracing::error!("{}", disk_full_message(dir, Some((free, total, least))))
+                }
                 (true, false) => tracing::info!(
                     "{} has room again ({} MB): producers are served",
                     dir.display(),
@@ -168,7 +170,7 @@ impl SpaceWatch {
     }
 }
 
-fn line(dir: &Path, space: Option<(u64, u64, u64)>) -> String {
+fn disk_full_message(dir: &Path, space: Option<(u64, u64, u64)>) -> String {
     let found = match space {
         Some((free, total, least)) => format!(
             "{} of {} MB are free, and log.dir.min.free.bytes asks for {} MB",
@@ -194,7 +196,7 @@ mod tests {
     fn full_until_twice_the_least_is_free_for_a_while() {
         let (mut room, start) = (Room::default(), Instant::now());
         let mut look = |free, seconds| {
-            room.look(free, 100, start + Duration::from_secs(seconds));
+            room.update(free, 100, start + Duration::from_secs(seconds));
             room.is_full
         };
         assert!(!look(100, 0));

@@ -97,7 +97,7 @@ impl State {
     }
 
     /// Whether a request waits for the result of this read. Between two requests the slot is marked as changed instead.
-    fn wants(&mut self, read: &StandingRead) -> bool {
+    fn is_awaited(&mut self, read: &StandingRead) -> bool {
         let Some(slot) = self.slots.get_mut(read.slot) else {
             return false;
         };
@@ -116,7 +116,10 @@ impl Subscription {
 
     /// Begins the round of a request, and ends the standing reads of the slots in `cancelled`. Also returns the slots that
     /// changed since the previous round. A previous round that is still open ends without results.
-    pub fn begin(self: &Arc<Self>, cancelled: impl Iterator<Item = Slot>) -> (Round, Vec<Slot>) {
+    pub fn begin_round(
+        self: &Arc<Self>,
+        cancelled: impl Iterator<Item = Slot>,
+    ) -> (Round, Vec<Slot>) {
         let mut state = self.lock();
         for slot in cancelled {
             if let Some(slot) = state.slots.get_mut(slot) {
@@ -154,7 +157,7 @@ pub struct Round {
 impl Round {
     /// Begins the first round of a new subscription.
     pub fn first() -> Self {
-        Arc::<Subscription>::default().begin([].into_iter()).0
+        Arc::<Subscription>::default().begin_round([].into_iter()).0
     }
 
     pub fn subscription(&self) -> &Arc<Subscription> {
@@ -162,7 +165,7 @@ impl Round {
     }
 
     /// Records the arrival of the request, and returns the standing reads that are to be sent to the shards.
-    pub(super) fn issue(
+    pub(super) fn issue_reads(
         &self,
         items: Vec<(Slot, ReadItem)>,
         min_bytes: usize,
@@ -326,7 +329,7 @@ impl StandingRead {
     /// Reports a change of the partition. Returns whether a request waits for the new result; if not, this read has ended.
     pub(super) fn report_change(&self) -> bool {
         let subscription = self.subscription.upgrade();
-        subscription.is_some_and(|subscription| subscription.lock().wants(self))
+        subscription.is_some_and(|subscription| subscription.lock().is_awaited(self))
     }
 
     /// Hands a result to the waiting request, and adds its waker to `ready` if it can be answered now. Returns whether this
@@ -336,7 +339,7 @@ impl StandingRead {
             return false;
         };
         let mut state = subscription.lock();
-        if !state.wants(self) {
+        if !state.is_awaited(self) {
             return false;
         }
         let State { slots, round, .. } = &mut *state;

@@ -12,7 +12,7 @@ use crate::names::TopicPartition;
 
 impl Partition {
     /// Where this replica ends for the high watermark.
-    pub(super) fn own_end(&self) -> i64 {
+    pub(super) fn local_end_offset(&self) -> i64 {
         match self.context.syncs_first {
             true => self.log.offsets().recovery_point,
             false => self.log.log_end(),
@@ -22,7 +22,7 @@ impl Partition {
     /// Returns the flush job that a leader needs before its records count. One at a time.
     pub(super) fn sync_due(&mut self) -> Option<FlushJob> {
         let leads = matches!(self.role(), Role::Leader(_));
-        if !self.context.syncs_first || self.is_syncing || !leads || self.log.lacks_room() {
+        if !self.context.syncs_first || self.is_syncing || !leads || self.log.is_disk_full() {
             return None;
         }
         // a log that has failed says so itself
@@ -32,7 +32,7 @@ impl Partition {
     }
 
     /// Handles the end of a sync, whatever requested it.
-    pub(super) fn sync_ended(&mut self) {
+    pub(super) fn on_sync_ended(&mut self) {
         self.is_syncing = false;
         self.raise_high_watermark();
     }
@@ -68,7 +68,7 @@ impl Shards {
         }
         let (places, items): (Vec<usize>, Vec<_>) = reports.into_iter().unzip();
         let reported = self.run_on_each(items, |partition, (ticket, result)| {
-            partition.log.flushed(ticket, result, now_ms())
+            partition.log.on_flush_done(ticket, result, now_ms())
         });
         for (at, reported) in places.into_iter().zip(reported.await?) {
             synced[at] = reported;
@@ -103,7 +103,7 @@ mod tests {
             whole: false,
             now_ms: 0,
         };
-        shard.host(name.clone(), Log::load(dir, options).unwrap(), 0);
+        shard.add_partition(name.clone(), Log::load(dir, options).unwrap(), 0);
         let alone = Assignment {
             leader: 1,
             leader_epoch: 1,
@@ -112,7 +112,7 @@ mod tests {
             ..Assignment::default()
         };
         let lead = move |partition: &mut Partition| partition.become_leader(&alone);
-        shard.with(name, lead).unwrap();
+        shard.run_on(name, lead).unwrap();
         shard
     }
 
@@ -143,11 +143,11 @@ mod tests {
         let mut seen = Vec::new();
         loop {
             seen.push(acknowledged.lock().unwrap().clone());
-            let mut jobs = shard.flushes();
+            let mut jobs = shard.take_flushes();
             assert!(jobs.len() <= 1, "one at a time");
             let Some((_, job)) = jobs.pop() else { break };
             let result = job.run();
-            shard.flushed(&name, job.ticket(), result);
+            shard.on_flush_done(&name, job.ticket(), result);
         }
         assert_eq!(seen, [vec![], vec![0], vec![0, 1, 2, 3]]);
     }

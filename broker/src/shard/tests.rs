@@ -64,7 +64,7 @@ async fn lead(manager: &LogManager, partition: i32) {
         .unwrap();
     manager
         .shards()
-        .with(tp(partition), |h| h.become_leader(&assigned(1, 3, &[1])))
+        .run_on(tp(partition), |h| h.become_leader(&assigned(1, 3, &[1])))
         .await
         .unwrap()
         .unwrap();
@@ -274,7 +274,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
         for partitions in [vec![0], vec![0, 1, 2, 3]] {
             let start = manager
                 .shards()
-                .with(tp(0), |h| Ok(h.log.log_end()))
+                .run_on(tp(0), |h| Ok(h.log.log_end()))
                 .await
                 .unwrap()
                 .unwrap();
@@ -306,7 +306,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
         });
         let mut waits = std::pin::pin!(manager.shards().read(vec![read(1, 0)], wait));
         park(&manager, waits.as_mut()).await;
-        let steps_down = manager.shards().with(tp(1), |h| {
+        let steps_down = manager.shards().run_on(tp(1), |h| {
             h.become_follower(&assigned(2, 4, &[1, 2]));
             Ok(())
         });
@@ -324,7 +324,7 @@ async fn park<T>(manager: &LogManager, mut read: std::pin::Pin<&mut impl Future<
     for _ in 0..3 {
         assert!(polled(read.as_mut()).await.is_pending());
         for partition in 0..4 {
-            let behind = manager.shards().with(tp(partition), |_| Ok(()));
+            let behind = manager.shards().run_on(tp(partition), |_| Ok(()));
             behind.await.unwrap().unwrap();
         }
     }
@@ -358,12 +358,12 @@ fn dropped_requests_leave_the_waiters() {
             if n % 100 == 0 {
                 // the queues have room again
                 for p in 0..4 {
-                    shards.with(tp(p), |_| Ok(())).await.unwrap().unwrap();
+                    shards.run_on(tp(p), |_| Ok(())).await.unwrap().unwrap();
                 }
             }
         }
         for p in 0..4 {
-            let waiting = shards.with(tp(p), |h| Ok(h.reads.len())).await;
+            let waiting = shards.run_on(tp(p), |h| Ok(h.reads.len())).await;
             let waiting = waiting.unwrap().unwrap();
             assert!(
                 waiting < 2 * super::commit_wait::MIN_WAITERS_TO_SWEEP,
@@ -388,7 +388,7 @@ fn cancelled_deletion_completes_when_it_is_repeated() {
                 .await
                 .is_pending()
         );
-        let asked = manager.shards().with(tp(0), |_| Ok(())).await.unwrap();
+        let asked = manager.shards().run_on(tp(0), |_| Ok(())).await.unwrap();
         assert!(matches!(asked, Err(LogError::NotHere { .. })));
         // a quick shard has answered the first one, which then continued by itself
         let _who_did_it = manager.delete(tp(0)).await.unwrap().unwrap();
@@ -422,7 +422,7 @@ fn recreated_partition_inherits_no_checkpoints() {
             append(manager.shards(), 0, b"old").await;
         }
         let work = |h: &mut Partition| h.log.advance_log_start(7);
-        let deleted = manager.shards().with(tp(0), work).await;
+        let deleted = manager.shards().run_on(tp(0), work).await;
         assert!(deleted.unwrap().unwrap());
     });
     manager.close(-1);
@@ -441,7 +441,7 @@ fn recreated_partition_inherits_no_checkpoints() {
     copy(dir.path(), killed.path());
     let after = start(killed.path());
     run(async {
-        let offsets = after.shards().with(tp(0), |h| Ok(h.log.offsets())).await;
+        let offsets = after.shards().run_on(tp(0), |h| Ok(h.log.offsets())).await;
         let offsets = offsets.unwrap().unwrap();
         assert_eq!((offsets.log_start, offsets.log_end), (0, 1));
     });
@@ -568,14 +568,14 @@ fn files_of_deleted_segments_go_in_the_background() {
                 h.log.set_config(config);
                 Ok(())
             };
-            shards.with(tp(0), work).await.unwrap().unwrap();
+            shards.run_on(tp(0), work).await.unwrap().unwrap();
             append(shards, 0, b"x").await;
             let work = |h: &mut Partition| {
                 let end = h.log.high_watermark();
                 h.log.advance_log_start(end)?;
                 h.log.delete_old_segments(crate::clock::now_ms())
             };
-            assert_eq!(shards.with(tp(0), work).await.unwrap().unwrap(), 1);
+            assert_eq!(shards.run_on(tp(0), work).await.unwrap().unwrap(), 1);
         });
     };
     run(async {
@@ -609,7 +609,7 @@ fn a_directory_that_cannot_be_used_is_left_out() {
     let settings = LogManagerSettings::default();
     let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
     assert_eq!(manager.paths().len(), 2);
-    assert_eq!(manager.failures().borrow().len(), 1);
+    assert_eq!(manager.watch_failed_dirs().borrow().len(), 1);
     run(async {
         let make = |number, is_new| manager.create(tp(number), None, is_new, LogConfig::default());
         let refused = make(0, false).await.unwrap().unwrap_err();
@@ -640,7 +640,7 @@ fn a_file_in_the_place_of_a_partition_takes_no_other_with_it() {
         assert!(refused.to_string().contains("t-1 is in the way"));
         lead(&manager, 2).await;
         assert_eq!(append(manager.shards(), 0, b"x").await, 0);
-        assert!(manager.failures().borrow().is_empty());
+        assert!(manager.watch_failed_dirs().borrow().is_empty());
     });
     manager.close(-1);
 }

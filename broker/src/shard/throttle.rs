@@ -73,7 +73,7 @@ impl Rate {
     }
 
     /// Bytes a second since the oldest sample began, and over one sample's length at least.
-    fn at(&mut self, now_ms: i64) -> f64 {
+    fn rate_at(&mut self, now_ms: i64) -> f64 {
         self.forget_old(now_ms);
         let Some((begun, _)) = self.samples.front() else {
             return 0.0;
@@ -152,7 +152,7 @@ impl Throttle {
     }
 
     /// Whether what this replica takes counts.
-    pub fn concerns(&self, topic: &str, partition: i32) -> bool {
+    pub fn applies_to(&self, topic: &str, partition: i32) -> bool {
         let topics = self.topics.load();
         match topics.get(topic) {
             None => false,
@@ -163,25 +163,25 @@ impl Throttle {
 
     pub fn record(&self, bytes: usize) {
         let now_ms = self.now_ms();
-        self.rate(|rate| rate.record(bytes as u64, now_ms));
+        self.with_rate(|rate| rate.record(bytes as u64, now_ms));
     }
 
     /// Whether replicas out of sync have to wait.
     pub fn is_exceeded(&self) -> bool {
         let limit = self.limit.load(Ordering::Relaxed);
-        limit != NONE && self.bytes_a_second() > limit as f64
+        limit != NONE && self.bytes_per_second() > limit as f64
     }
 
-    pub fn bytes_a_second(&self) -> f64 {
+    pub fn bytes_per_second(&self) -> f64 {
         let now_ms = self.now_ms();
-        self.rate(|rate| rate.at(now_ms))
+        self.with_rate(|rate| rate.rate_at(now_ms))
     }
 
     fn now_ms(&self) -> i64 {
         i64::try_from(self.clock.uptime_ms()).unwrap_or(i64::MAX)
     }
 
-    fn rate<T>(&self, with: impl FnOnce(&mut Rate) -> T) -> T {
+    fn with_rate<T>(&self, with: impl FnOnce(&mut Rate) -> T) -> T {
         with(&mut self.rate.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -220,15 +220,15 @@ mod tests {
             },
             samples: VecDeque::new(),
         };
-        assert_eq!(rate.at(0), 0.0);
+        assert_eq!(rate.rate_at(0), 0.0);
         rate.record(500, 0);
-        assert_eq!(rate.at(10), 500.0, "as if it had taken a second");
+        assert_eq!(rate.rate_at(10), 500.0, "as if it had taken a second");
         rate.record(500, 999);
         rate.record(1000, 1000);
-        assert_eq!(rate.at(2000), 1000.0);
-        assert_eq!(rate.at(2999), 2000.0 * 1000.0 / 2999.0);
-        assert_eq!(rate.at(3000), 500.0, "the first second is forgotten");
-        assert_eq!(rate.at(9000), 0.0);
+        assert_eq!(rate.rate_at(2000), 1000.0);
+        assert_eq!(rate.rate_at(2999), 2000.0 * 1000.0 / 2999.0);
+        assert_eq!(rate.rate_at(3000), 500.0, "the first second is forgotten");
+        assert_eq!(rate.rate_at(9000), 0.0);
     }
 
     #[test]
@@ -236,7 +236,7 @@ mod tests {
         let throttle = Throttle::new(Window::default());
         let concerned = |text: &str| {
             throttle.set_replicas("t", Some(text), 7);
-            let of = |n: &i32| throttle.concerns("t", *n);
+            let of = |n: &i32| throttle.applies_to("t", *n);
             (0..4).filter(of).collect::<Vec<i32>>()
         };
         assert_eq!(concerned("0:7, 1:8,3:7"), [0, 3]);
@@ -244,9 +244,9 @@ mod tests {
         assert!(concerned("1:8").is_empty());
         assert!(concerned("").is_empty());
         throttle.set_replicas("t", Some("*"), 7);
-        assert!(!throttle.concerns("u", 0));
+        assert!(!throttle.applies_to("u", 0));
         throttle.set_replicas("t", None, 7);
-        assert!(!throttle.concerns("t", 0));
+        assert!(!throttle.applies_to("t", 0));
     }
 
     #[test]

@@ -59,10 +59,10 @@ pub(super) struct Worker {
 }
 
 /// The results, unless something has to be read first.
-fn all_warm<T>(
+fn require_cached<T>(
     results: Vec<Result<T, LogError>>,
 ) -> Result<Vec<Result<T, LogError>>, Vec<NotCached>> {
-    let error = |result: &Result<T, LogError>| result.as_ref().err()?.cold().cloned();
+    let error = |result: &Result<T, LogError>| result.as_ref().err()?.not_cached().cloned();
     let cold: Vec<NotCached> = results.iter().filter_map(error).collect();
     if cold.is_empty() {
         Ok(results)
@@ -71,7 +71,7 @@ fn all_warm<T>(
     }
 }
 
-pub(super) fn not_here(partition: &TopicPartition) -> LogError {
+pub(super) fn not_here_error(partition: &TopicPartition) -> LogError {
     LogError::NotHere {
         partition: partition.to_string(),
     }
@@ -130,7 +130,7 @@ impl Worker {
                     let mut moves_to = None;
                     for command in batch.drain(..) {
                         if !matches!(command, Command::Append { .. }) {
-                            self.write_out();
+                            self.write_staged();
                         }
                         match command {
                             Command::Move(seat) => moves_to = Some(seat),
@@ -144,7 +144,7 @@ impl Worker {
                     }
                     // what has come meanwhile is written with it
                     if inbox.is_empty() || moves_to.is_some() {
-                        self.write_out();
+                        self.write_staged();
                     }
                     if let Some(seat) = moves_to {
                         return self.start(inbox, seat);
@@ -165,7 +165,7 @@ impl Worker {
                 origin,
                 commit_within,
                 reply,
-            } => self.take(items, origin, commit_within, reply),
+            } => self.stage_appends(items, origin, commit_within, reply),
             Command::Read {
                 items,
                 reply,
@@ -186,7 +186,7 @@ impl Worker {
                 partition,
                 log,
                 high_watermark,
-            } => self.host(partition, *log, high_watermark),
+            } => self.add_partition(partition, *log, high_watermark),
             Command::Open {
                 partition,
                 dir,
@@ -200,7 +200,7 @@ impl Worker {
                 let log = evicted.map(|mut evicted| {
                     evicted.clear_role();
                     self.waiting_appends
-                        .decide(&mut evicted, &mut self.finished_appends);
+                        .resolve_committed(&mut evicted, &mut self.finished_appends);
                     let mut reads = Vec::new();
                     evicted.take_concerned_reads(&mut reads);
                     self.repeat_reads(&mut reads);
@@ -220,26 +220,30 @@ impl Worker {
                 if let Some(h) = self.partitions.get_mut(&partition) {
                     let sole_isr_epoch = h.log.sole_isr_epoch();
                     // The log itself remembers a failure and reports it.
-                    let _ = h.log.flushed(ticket, result, now_ms());
+                    let _ = h.log.on_flush_done(ticket, result, now_ms());
                     if h.log.sole_isr_epoch() != sole_isr_epoch {
                         let _ = self.events.send(Event::StandsAlone);
                     }
-                    h.sync_ended();
-                    after(h, &self.flusher, &self.own, &self.events, &mut self.to_wake);
+                    h.on_sync_ended();
+                    finish_operation(h, &self.flusher, &self.own, &self.events, &mut self.to_wake);
                 }
             }
             Command::FailDir(dir) => {
                 let all = self.partitions.values_mut();
                 for hosted in all.filter(|h| h.log.dir().parent() == Some(&dir)) {
-                    hosted.log.fail();
+                    hosted.log.poison();
                     hosted.failure_reported = true;
                 }
             }
             Command::TryRoom => {
-                for hosted in self.partitions.values_mut().filter(|h| h.log.lacks_room()) {
+                for hosted in self
+                    .partitions
+                    .values_mut()
+                    .filter(|h| h.log.is_disk_full())
+                {
                     hosted.log.try_room();
                     hosted.lack_reported = false;
-                    after(
+                    finish_operation(
                         hosted,
                         &self.flusher,
                         &self.own,
@@ -251,15 +255,15 @@ impl Worker {
             Command::CheckFollowers => self.check_followers(),
             Command::Retain => {
                 let report = crate::log::RetentionReport::default();
-                self.each_log("retention", |log, now| report.apply(log, now));
+                self.for_each_log("retention", |log, now| report.apply(log, now));
                 report.record();
             }
-            Command::FlushDue => self.each_log("flush", Log::queue_due_flush),
+            Command::FlushDue => self.for_each_log("flush", Log::queue_due_flush),
             Command::ExpireProducers => {
-                let set_by = self.clock_was_set_by();
-                self.each_log("expiry of producers", |log, now| {
+                let set_by = self.take_clock_jump_ms();
+                self.for_each_log("expiry of producers", |log, now| {
                     if set_by != 0 {
-                        log.clock_was_set(set_by, now);
+                        log.on_clock_jump(set_by, now);
                     }
                     log.expire_producers(now);
                     Ok(())
@@ -268,11 +272,11 @@ impl Worker {
             Command::LogSummary { reply } => {
                 let logs = self.partitions.values().map(|hosted| (hosted, &hosted.log));
                 let compacted = logs.filter(|(_, log)| log.config().compact && !log.is_poisoned());
-                let surveys = compacted.map(|(hosted, log)| (hosted.name.clone(), log.survey()));
+                let surveys = compacted.map(|(hosted, log)| (hosted.name.clone(), log.summary()));
                 let _ = reply.send(surveys.collect());
             }
             Command::Collect { reply } => {
-                let _ = reply.send(self.collect());
+                let _ = reply.send(self.collect_checkpoints());
             }
             Command::Close { .. } | Command::Move(_) => {}
         }
@@ -292,16 +296,16 @@ impl Worker {
     ) -> Result<ReadResults, Vec<NotCached>> {
         let read = |item: &mut ReadItem| {
             let Some(partition) = self.partitions.get_mut(&item.partition) else {
-                return Err(not_here(&item.partition));
+                return Err(not_here_error(&item.partition));
             };
             let plan = partition.read(item, disk);
             // its follower may have had what others wait for
-            if item.follower.is_some() && partition.concerns_waiters() {
+            if item.follower.is_some() && partition.should_wake_waiters() {
                 self.to_wake.push(item.partition.clone());
             }
             plan
         };
-        all_warm(items.iter_mut().map(read).collect())
+        require_cached(items.iter_mut().map(read).collect())
     }
 
     /// Comes each eighth of the time that a follower may be behind. One that is late shows that this shard stood
@@ -313,7 +317,7 @@ impl Worker {
         let pause_ms = if late_ms > every_ms { late_ms } else { 0 };
         self.context.report_pause(pause_ms);
         for partition in self.partitions.values_mut() {
-            if partition.check_followers(pause_ms) && partition.concerns_waiters() {
+            if partition.check_followers(pause_ms) && partition.should_wake_waiters() {
                 self.to_wake.push(partition.name.clone());
             }
         }
@@ -325,12 +329,12 @@ impl Worker {
         reply: oneshot::Sender<ReadResults>,
         tries: Tries,
     ) {
-        match self.read_all(&mut items, tries.disk()) {
+        match self.read_all(&mut items, tries.disk_access()) {
             Ok(results) => {
                 let _ = reply.send(results);
             }
             Err(cold) => {
-                let tries = tries.again();
+                let tries = tries.incremented();
                 let again = Command::Read {
                     items,
                     reply,
@@ -347,21 +351,21 @@ impl Worker {
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     ) {
-        let (now, disk) = (now_ms(), tries.disk());
+        let (now, disk) = (now_ms(), tries.disk_access());
         let mut found = Vec::with_capacity(items.len());
         for (partition, query, epoch) in &items {
             found.push(match self.partitions.get_mut(partition) {
                 Some(h) => h.find_offsets(*query, *epoch, now, &mut self.scratch, disk),
-                None => Err(not_here(partition)),
+                None => Err(not_here_error(partition)),
             });
         }
         self.trim_scratch();
-        match all_warm(found) {
+        match require_cached(found) {
             Ok(found) => {
                 let _ = reply.send(found);
             }
             Err(cold) => {
-                let tries = tries.again();
+                let tries = tries.incremented();
                 let again = Command::ListOffsets {
                     items,
                     reply,
@@ -392,7 +396,7 @@ impl Worker {
 
     fn run_work(&mut self, partition: &TopicPartition, work: super::command::Work) {
         let Some(hosted) = self.partitions.get_mut(partition) else {
-            return work(Err(not_here(partition)));
+            return work(Err(not_here_error(partition)));
         };
         let before = hosted.log.offsets().recovery_point;
         // `work` answers its caller, whose next fetch has to see the change
@@ -402,9 +406,9 @@ impl Worker {
             // Truncated: recovery must not trust what the checkpoint still has.
             let _ = self.events.send(Event::CheckpointRecoveryPoints);
         }
-        hosted.changed();
-        send_doomed(&mut hosted.log, &self.events);
-        after(
+        hosted.mark_changed();
+        send_files_to_delete(&mut hosted.log, &self.events);
+        finish_operation(
             hosted,
             &self.flusher,
             &self.own,
@@ -413,10 +417,15 @@ impl Worker {
         );
     }
 
-    pub(super) fn host(&mut self, partition: TopicPartition, mut log: Log, high_watermark: i64) {
+    pub(super) fn add_partition(
+        &mut self,
+        partition: TopicPartition,
+        mut log: Log,
+        high_watermark: i64,
+    ) {
         log.set_high_watermark(high_watermark);
-        log.measure_flushes(self.flush_times.clone());
-        log.count_producers_with(self.context.producers.clone());
+        log.set_flush_metric(self.flush_times.clone());
+        log.set_producer_counter(self.context.producers.clone());
         if let Some(broker) = self.context.full.broker() {
             log.tolerate_full_disk(broker);
         }
@@ -433,21 +442,21 @@ impl Worker {
         if !self.partitions.contains_key(&partition) {
             let start = options.log_start;
             let log = Log::load(dir, options)?;
-            self.host(partition, log, start);
+            self.add_partition(partition, log, start);
         }
         Ok(())
     }
 
     /// Returns how far the time of day was set forward since the last call, if that exceeds a clock's drift: boards
     /// without a battery begin with an old one.
-    fn clock_was_set_by(&mut self) -> i64 {
+    fn take_clock_jump_ms(&mut self) -> i64 {
         const DRIFT_MS: i64 = 60_000;
         let ahead = now_ms() - self.context.now_ms();
         let set_by = ahead - std::mem::replace(&mut self.time_of_day_ahead_ms, ahead);
         if set_by.abs() > DRIFT_MS { set_by } else { 0 }
     }
 
-    fn each_log(&mut self, what: &str, act: impl Fn(&mut Log, i64) -> Result<(), LogError>) {
+    fn for_each_log(&mut self, what: &str, act: impl Fn(&mut Log, i64) -> Result<(), LogError>) {
         let now = now_ms();
         for hosted in self.partitions.values_mut() {
             if hosted.log.is_poisoned() {
@@ -459,10 +468,10 @@ impl Worker {
                 tracing::error!("[{}] {what} failed: {e}", hosted.name);
             }
             if hosted.log.offsets() != before {
-                hosted.changed();
+                hosted.mark_changed();
             }
-            send_doomed(&mut hosted.log, &self.events);
-            after(
+            send_files_to_delete(&mut hosted.log, &self.events);
+            finish_operation(
                 hosted,
                 &self.flusher,
                 &self.own,
@@ -472,16 +481,16 @@ impl Worker {
         }
     }
 
-    fn collect(&self) -> Vec<Checkpointed> {
+    fn collect_checkpoints(&self) -> Vec<Checkpointed> {
         self.partitions
             .values()
-            .map(|h| checkpointed(h, !h.log.is_poisoned()))
+            .map(|h| checkpoint_of(h, !h.log.is_poisoned()))
             .collect()
     }
 
     pub(super) fn close(&mut self) -> Vec<Checkpointed> {
         let now = now_ms();
-        self.waiting_appends.dismiss_all();
+        self.waiting_appends.answer_all();
         self.dismiss_reads();
         let mut all = Vec::with_capacity(self.partitions.len());
         for hosted in self.partitions.values_mut() {
@@ -489,13 +498,13 @@ impl Worker {
             if let Err(e) = &closed {
                 tracing::error!("[{}] could not be closed cleanly: {e}", hosted.name);
             }
-            all.push(checkpointed(hosted, closed.is_ok()));
+            all.push(checkpoint_of(hosted, closed.is_ok()));
         }
         all
     }
 }
 
-fn checkpointed(hosted: &Partition, sound: bool) -> Checkpointed {
+fn checkpoint_of(hosted: &Partition, sound: bool) -> Checkpointed {
     Checkpointed {
         partition: hosted.name.clone(),
         dir: hosted.log.dir().to_owned(),
@@ -517,7 +526,7 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
             let _ = events.send(Event::DirFailed(dir.to_owned()));
         }
     }
-    if hosted.log.lacks_room() && !hosted.lack_reported {
+    if hosted.log.is_disk_full() && !hosted.lack_reported {
         hosted.lack_reported = true;
         if let Some(dir) = hosted.log.dir().parent() {
             let _ = events.send(Event::NoRoom(dir.to_owned()));
@@ -526,8 +535,8 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
 }
 
 /// Files to be removed go to the control thread.
-fn send_doomed(log: &mut Log, events: &std_mpsc::Sender<Event>) {
-    let doomed = log.take_doomed();
+fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
+    let doomed = log.take_files_to_delete();
     if !doomed.is_empty() {
         // Without the thread they stay until the next start.
         let _ = events.send(Event::RemoveFiles(doomed));
@@ -535,7 +544,7 @@ fn send_doomed(log: &mut Log, events: &std_mpsc::Sender<Event>) {
 }
 
 /// After a partition was touched: its flushes go to the flusher, its waiters are looked at soon.
-pub(super) fn after(
+pub(super) fn finish_operation(
     hosted: &mut Partition,
     flusher: &std_mpsc::Sender<DiskTask>,
     own: &mpsc::WeakSender<Command>,
@@ -564,7 +573,7 @@ pub(super) fn after(
         // without the flusher the system writes it in its own time
         let _ = flusher.send(DiskTask::WriteBack(range));
     }
-    if hosted.concerns_waiters() {
+    if hosted.should_wake_waiters() {
         to_wake.push(hosted.name.clone());
     }
 }

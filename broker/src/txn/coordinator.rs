@@ -95,8 +95,8 @@ impl TransactionCoordinator {
             timers: Timers::default(),
             out: Outbox::default(),
         };
-        coordinator.look_for_timed_out_later();
-        coordinator.look_for_expired_later();
+        coordinator.schedule_timeout_check();
+        coordinator.schedule_expiry_check();
         coordinator
     }
 
@@ -107,12 +107,12 @@ impl TransactionCoordinator {
 
     /// The transaction, where this broker coordinates it and there is one.
     pub(super) fn find(&self, transactional_id: &str) -> Result<Option<&Transaction>, ErrorCode> {
-        self.partitions.owned_for(transactional_id)?;
+        self.partitions.owned_partition_for(transactional_id)?;
         Ok(self.transactions.get(transactional_id))
     }
 
     /// Checks a request in its producer's name.
-    fn of_producer(
+    fn find_for_producer(
         &self,
         transactional_id: &str,
         producer: Producer,
@@ -164,7 +164,7 @@ impl TransactionCoordinator {
         if !(1..=self.config.transaction_max_timeout_ms).contains(&request.timeout_ms) {
             return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
         }
-        let partition = self.partitions.owned_for(id)?;
+        let partition = self.partitions.owned_partition_for(id)?;
         let now_ms = self.now.wall_ms;
         if !self.transactions.contains_key(id) {
             if !self.has_room_for(id) {
@@ -183,7 +183,7 @@ impl TransactionCoordinator {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         if let Some(own) = request.goes_on {
-            transaction.check_going_on(own)?;
+            transaction.check_resuming_producer(own)?;
         }
         if transaction.state.status == Status::Ongoing {
             self.fence_and_abort(id, Asker::Init(token));
@@ -233,9 +233,9 @@ impl TransactionCoordinator {
 
     /// The state that the partitions are added to; `None` where the transaction before is about to end.
     fn check_adding(&self, id: &str, added: &Added) -> Result<Option<&State>, ErrorCode> {
-        let transaction = self.of_producer(id, added.producer)?;
+        let transaction = self.find_for_producer(id, added.producer)?;
         let state = &transaction.state;
-        if state.status.decided().is_some() && transaction.added.is_none() {
+        if state.status.pending_decision().is_some() && transaction.added.is_none() {
             return Ok(None);
         }
         if transaction.is_busy() {
@@ -255,11 +255,11 @@ impl TransactionCoordinator {
         producer: Producer,
         partitions: &[TopicPartition],
     ) -> Result<Vec<ErrorCode>, ErrorCode> {
-        if mutants::is(Mutant::TakeLateRecords) {
+        if mutants::is_active(Mutant::TakeLateRecords) {
             return Ok(vec![ErrorCode::NONE; partitions.len()]);
         }
-        let transaction = self.of_producer(transactional_id, producer)?;
-        if transaction.state.status.decided().is_some() {
+        let transaction = self.find_for_producer(transactional_id, producer)?;
+        if transaction.state.status.pending_decision().is_some() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         let code = |at| match transaction.state.partitions.contains(at) {
@@ -271,7 +271,7 @@ impl TransactionCoordinator {
 
     // ---- EndTxn ----
 
-    pub fn end(
+    pub fn end_transaction(
         &mut self,
         now: Now,
         token: Token,
@@ -280,16 +280,16 @@ impl TransactionCoordinator {
         commit: bool,
     ) {
         self.now = now;
-        let code = match self.of_producer(transactional_id, producer) {
+        let code = match self.find_for_producer(transactional_id, producer) {
             Err(code) => code,
             Ok(transaction) if transaction.is_busy() => ErrorCode::CONCURRENT_TRANSACTIONS,
             Ok(transaction) => match (transaction.state.status, commit) {
-                (Status::Ongoing, _) if mutants::is(Mutant::DecideAtOnce) => {
-                    self.decide(transactional_id, commit, Asker::Clock, false);
+                (Status::Ongoing, _) if mutants::is_active(Mutant::DecideAtOnce) => {
+                    self.prepare_end(transactional_id, commit, Asker::Clock, false);
                     ErrorCode::NONE
                 }
                 (Status::Ongoing, _) => {
-                    return self.decide(transactional_id, commit, Asker::End(token), false);
+                    return self.prepare_end(transactional_id, commit, Asker::End(token), false);
                 }
                 // asked again
                 (Status::CompleteCommit, true) | (Status::CompleteAbort, false) => ErrorCode::NONE,
@@ -320,7 +320,13 @@ impl TransactionCoordinator {
         self.out.append(transaction.partition, content, then);
     }
 
-    fn written(&mut self, id: &Arc<str>, next: State, step: Step, result: Result<(), ErrorCode>) {
+    fn on_state_written(
+        &mut self,
+        id: &Arc<str>,
+        next: State,
+        step: Step,
+        result: Result<(), ErrorCode>,
+    ) {
         let Some(transaction) = self.transactions.get_mut(id) else {
             return self.answer(&step, Err(ErrorCode::NOT_COORDINATOR));
         };
@@ -333,7 +339,7 @@ impl TransactionCoordinator {
             (Step::Init { former, .. }, Ok(())) => {
                 transaction.former = *former;
                 let Producer { id: number, epoch } = producer;
-                self.out.ask(Order::Log(format!(
+                self.out.push_effect(Order::Log(format!(
                     "Initialized transactionalId {id} with producerId {number} and producer epoch {epoch} on \
                      partition {TRANSACTIONS_TOPIC}-{partition}"
                 )));
@@ -344,11 +350,11 @@ impl TransactionCoordinator {
             (Step::Decide { asker, .. }, Ok(())) => {
                 transaction.has_unused_epoch = false;
                 if matches!(asker, Asker::Clock) {
-                    self.out.ask(Order::Log(format!(
+                    self.out.push_effect(Order::Log(format!(
                         "Completed rollback of ongoing transaction for transactionalId {id} due to timeout"
                     )));
                 }
-                self.mark(id);
+                self.request_markers(id);
             }
             (Step::Decide { fences: true, .. }, Err(_)) => transaction.has_unused_epoch = true,
             (Step::Complete, Ok(())) => {
@@ -361,7 +367,7 @@ impl TransactionCoordinator {
                     self.add_partitions(self.now, token, id, producer, partitions);
                 }
             }
-            (Step::Complete, Err(_)) => self.complete_later(id),
+            (Step::Complete, Err(_)) => self.retry_completion(id),
             _ => {}
         }
         self.answer(&step, result.map(|()| producer));
@@ -398,8 +404,8 @@ impl TransactionCoordinator {
             match timer {
                 Timer::TimedOut => self.abort_timed_out(),
                 Timer::Expired => self.remove_expired(),
-                Timer::Mark(markers) => self.mark_again(markers),
-                Timer::Complete(id) => self.complete(&id),
+                Timer::Mark(markers) => self.retry_markers(markers),
+                Timer::Complete(id) => self.complete_transaction(&id),
                 Timer::Waited(id, token) => self.has_waited(&id, token),
             }
         }
@@ -444,11 +450,11 @@ impl Machine for TransactionCoordinator {
     }
 
     fn effects(&mut self) -> Vec<Effect> {
-        self.out.take()
+        self.out.take_effects()
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
-        self.timers.next()
+        self.timers.next_deadline()
     }
 
     fn tick(&mut self, now: Now) {
@@ -459,14 +465,14 @@ impl Machine for TransactionCoordinator {
     fn appended(&mut self, now: Now, id: AppendId, result: Result<i64, ErrorCode>) {
         self.now = now;
         let result = result.map(drop).map_err(append_error);
-        match self.out.appended(id) {
+        match self.out.finish_append(id) {
             None => {}
             Some(Then::Written {
                 transactional_id,
                 next,
                 step,
-            }) => self.written(&transactional_id, next, step, result),
-            Some(Then::Removed(ids)) => self.removed(&ids, result.is_ok()),
+            }) => self.on_state_written(&transactional_id, next, step, result),
+            Some(Then::Removed(ids)) => self.on_tombstones_written(&ids, result.is_ok()),
         }
         self.run_due();
     }
@@ -481,7 +487,7 @@ impl Machine for TransactionCoordinator {
     }
 
     fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Record>>) -> bool {
-        let Some(loading) = self.partitions.loading(partition, epoch) else {
+        let Some(loading) = self.partitions.load_in_progress(partition, epoch) else {
             return false;
         };
         for stored in stored {
@@ -503,11 +509,11 @@ impl Machine for TransactionCoordinator {
             return;
         };
         for (id, state) in loading {
-            let is_decided = state.status.decided().is_some();
+            let is_decided = state.status.pending_decision().is_some();
             let transaction = Transaction::new(partition, state);
             self.transactions.insert(id.clone(), transaction);
-            if is_decided && !mutants::is(Mutant::ForgetDecided) {
-                self.mark(&id);
+            if is_decided && !mutants::is_active(Mutant::ForgetDecided) {
+                self.request_markers(&id);
             }
         }
     }
@@ -522,7 +528,7 @@ impl Machine for TransactionCoordinator {
             }
             stays
         });
-        for then in self.out.give_up(partition) {
+        for then in self.out.cancel_appends(partition) {
             if let Then::Written { step, .. } = then {
                 self.answer(&step, Err(moved));
             }

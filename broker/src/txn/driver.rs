@@ -15,7 +15,7 @@ use crate::coordinator::runtime::Coordinator;
 use crate::coordinator::storage::ShardLog;
 use crate::shard::Shards;
 
-fn limits(config: &KafkaConfig) -> Config {
+fn coordinator_config(config: &KafkaConfig) -> Config {
     let millis = |n: i32| u64::try_from(n).unwrap_or(0);
     Config {
         transaction_max_timeout_ms: config.transaction_max_timeout_ms,
@@ -42,7 +42,7 @@ pub(crate) fn start(
     };
     let limit = Duration::from_millis(u64::try_from(config.request_timeout_ms).unwrap_or(0));
     let log = ShardLog::new(TransactionCoordinator::TOPIC, shards, limit);
-    let limits = limits(config);
+    let limits = coordinator_config(config);
     let transactions = Coordinator::start(
         |now| TransactionCoordinator::new(limits, now),
         // whatever the topic's configuration has
@@ -51,6 +51,6 @@ pub(crate) fn start(
         Box::new(others),
     );
     let count = config.transaction_state_log_num_partitions;
-    transactions.ask(|machine, _| machine.set_partition_count(count));
+    transactions.with_machine(|machine, _| machine.set_partition_count(count));
     transactions
 }

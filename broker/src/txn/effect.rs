@@ -79,7 +79,7 @@ pub type Results = Vec<(TopicPartition, Marked)>;
 /// Effects other than replies and appends.
 #[derive(Debug)]
 pub enum Order {
-    /// Have the partitions' leaders write markers, and report each with `TransactionCoordinator::marked`.
+    /// Have the partitions' leaders write markers, and report each with `TransactionCoordinator::on_markers_written`.
     Mark(Markers),
     /// Something that an operator wants to know.
     Log(String),

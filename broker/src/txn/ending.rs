@@ -28,31 +28,31 @@ impl TransactionCoordinator {
     /// Fences the producer with the current epoch, and aborts its transaction.
     pub(super) fn fence_and_abort(&mut self, id: &Arc<str>, asker: Asker) {
         if let Some(transaction) = self.transactions.get_mut(id) {
-            transaction.fence();
+            transaction.bump_epoch();
         }
-        self.decide(id, false, asker, true);
+        self.prepare_end(id, false, asker, true);
     }
 
-    pub(super) fn decide(&mut self, id: &Arc<str>, commit: bool, asker: Asker, fences: bool) {
+    pub(super) fn prepare_end(&mut self, id: &Arc<str>, commit: bool, asker: Asker, fences: bool) {
         let Some(transaction) = self.transactions.get(id) else {
             return;
         };
-        let next = transaction.state.decided(commit, self.now.wall_ms);
+        let next = transaction.state.prepared(commit, self.now.wall_ms);
         self.write(id, next, Step::Decide { asker, fences });
     }
 
     /// Asks for markers in all partitions of a transaction that is decided.
-    pub(super) fn mark(&mut self, id: &Arc<str>) {
+    pub(super) fn request_markers(&mut self, id: &Arc<str>) {
         let Some(transaction) = self.transactions.get(id) else {
             return;
         };
         let state = &transaction.state;
         let epoch = self.partitions.check(transaction.partition);
-        let (Some(commit), Ok(coordinator_epoch)) = (state.status.decided(), epoch) else {
+        let (Some(commit), Ok(coordinator_epoch)) = (state.status.pending_decision(), epoch) else {
             return;
         };
         if state.partitions.is_empty() {
-            return self.complete(id);
+            return self.complete_transaction(id);
         }
         let markers = Markers {
             transactional_id: id.clone(),
@@ -63,30 +63,35 @@ impl TransactionCoordinator {
             failed: 0,
             since_ms: self.now.mono_ms,
         };
-        self.out.ask(Order::Mark(markers));
+        self.out.push_effect(Order::Mark(markers));
     }
 
-    pub(super) fn mark_again(&mut self, markers: Markers) {
-        if self.are_wanted(&markers) {
-            self.out.ask(Order::Mark(markers));
+    pub(super) fn retry_markers(&mut self, markers: Markers) {
+        if self.needs_markers(&markers) {
+            self.out.push_effect(Order::Mark(markers));
         }
     }
 
     /// Whether the transaction still needs markers of this decision.
-    fn are_wanted(&self, markers: &Markers) -> bool {
+    fn needs_markers(&self, markers: &Markers) -> bool {
         let Some(transaction) = self.transactions.get(&markers.transactional_id) else {
             return false;
         };
         let state = &transaction.state;
         self.partitions.check(transaction.partition) == Ok(markers.coordinator_epoch)
-            && state.status.decided() == Some(markers.commit)
+            && state.status.pending_decision() == Some(markers.commit)
             && state.producer == markers.producer
     }
 
     /// Applies the results of some markers.
-    pub fn marked(&mut self, now: Now, markers: &Markers, results: Vec<(TopicPartition, Marked)>) {
+    pub fn on_markers_written(
+        &mut self,
+        now: Now,
+        markers: &Markers,
+        results: Vec<(TopicPartition, Marked)>,
+    ) {
         self.now = now;
-        if !self.are_wanted(markers) {
+        if !self.needs_markers(markers) {
             return;
         }
         let id = &markers.transactional_id;
@@ -114,7 +119,7 @@ impl TransactionCoordinator {
             };
             transaction.state.partitions.remove(&at);
             if let Some(why) = note {
-                self.out.ask(Order::Log(format!(
+                self.out.push_effect(Order::Log(format!(
                     "transactionalId {id}: {at} gets no marker: {why}"
                 )));
             }
@@ -129,18 +134,18 @@ impl TransactionCoordinator {
             };
             self.timers.set(due, Timer::Mark(markers));
         } else if is_done {
-            self.complete(id);
+            self.complete_transaction(id);
         }
     }
 
     /// All markers are written.
-    pub(super) fn complete(&mut self, id: &Arc<str>) {
+    pub(super) fn complete_transaction(&mut self, id: &Arc<str>) {
         let Some(transaction) = self.transactions.get(id) else {
             return;
         };
         let state = &transaction.state;
         let is_done = state.partitions.is_empty() && !transaction.is_writing;
-        if let Some(commit) = state.status.decided().filter(|_| is_done) {
+        if let Some(commit) = state.status.pending_decision().filter(|_| is_done) {
             let next = state.completed(commit, self.now.wall_ms);
             self.write(id, next, Step::Complete);
         }
@@ -167,7 +172,7 @@ impl TransactionCoordinator {
 
     /// Schedules a retry when the markers are written but the append to the log has failed. Retries end when another broker
     /// leads.
-    pub(super) fn complete_later(&mut self, id: &Arc<str>) {
+    pub(super) fn retry_completion(&mut self, id: &Arc<str>) {
         let due = self.now.mono_ms + LONGEST_BACKOFF_MS;
         self.timers.set(due, Timer::Complete(id.clone()));
     }

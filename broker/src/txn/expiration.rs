@@ -11,7 +11,7 @@ use super::state::{Record, Status, Transaction};
 const TOMBSTONES: usize = 16 << 10;
 
 impl TransactionCoordinator {
-    pub(super) fn look_for_timed_out_later(&mut self) {
+    pub(super) fn schedule_timeout_check(&mut self) {
         let interval = self
             .config
             .transaction_abort_timed_out_transaction_cleanup_interval_ms;
@@ -19,7 +19,7 @@ impl TransactionCoordinator {
         self.timers.set(due, Timer::TimedOut);
     }
 
-    pub(super) fn look_for_expired_later(&mut self) {
+    pub(super) fn schedule_expiry_check(&mut self) {
         let interval = self
             .config
             .transaction_remove_expired_transaction_cleanup_interval_ms;
@@ -28,7 +28,7 @@ impl TransactionCoordinator {
     }
 
     /// The transactional ids that match `which` and have no change in progress.
-    fn idle(&self, which: impl Fn(&Transaction) -> bool) -> Vec<Arc<str>> {
+    fn idle_ids(&self, which: impl Fn(&Transaction) -> bool) -> Vec<Arc<str>> {
         let all = self.transactions.iter();
         all.filter(|(_, transaction)| !transaction.is_busy() && which(transaction))
             .map(|(id, _)| id.clone())
@@ -37,7 +37,7 @@ impl TransactionCoordinator {
 
     pub(super) fn abort_timed_out(&mut self) {
         let now_ms = self.now.wall_ms;
-        let timed_out = self.idle(|transaction| {
+        let timed_out = self.idle_ids(|transaction| {
             let state = &transaction.state;
             let ends_ms = state.started_ms.saturating_add(state.timeout_ms.into());
             state.status == Status::Ongoing && ends_ms < now_ms
@@ -45,12 +45,12 @@ impl TransactionCoordinator {
         for id in timed_out {
             self.fence_and_abort(&id, Asker::Clock);
         }
-        self.look_for_timed_out_later();
+        self.schedule_timeout_check();
     }
 
     pub(super) fn remove_expired(&mut self) {
         let oldest_ms = self.now.wall_ms - self.config.transactional_id_expiration_ms;
-        let expired = self.idle(|transaction| {
+        let expired = self.idle_ids(|transaction| {
             let state = &transaction.state;
             state.status != Status::Ongoing && state.updated_ms <= oldest_ms
         });
@@ -70,7 +70,7 @@ impl TransactionCoordinator {
             batch.push(id);
         }
         self.write_tombstones(of_partition, batch);
-        self.look_for_expired_later();
+        self.schedule_expiry_check();
     }
 
     fn write_tombstones(&mut self, partition: i32, ids: Vec<Arc<str>>) {
@@ -91,7 +91,7 @@ impl TransactionCoordinator {
     }
 
     /// The tombstones are committed, or will never be.
-    pub(super) fn removed(&mut self, ids: &[Arc<str>], is_committed: bool) {
+    pub(super) fn on_tombstones_written(&mut self, ids: &[Arc<str>], is_committed: bool) {
         for id in ids {
             if is_committed {
                 self.transactions.remove(id);

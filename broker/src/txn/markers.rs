@@ -14,7 +14,7 @@ use crate::names::TopicPartition;
 
 /// Groups markers by leader, and returns the partitions without one separately, for the
 /// coordinator.
-pub fn by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Markers)>, Results) {
+pub fn group_by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Markers)>, Results) {
     let mut leaders: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
     let mut failed = Vec::new();
     for at in &markers.partitions {
@@ -34,7 +34,7 @@ pub fn by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Markers)
 }
 
 /// One request with the markers of several transactions.
-pub(crate) fn request(all: &[Markers]) -> WriteTxnMarkersRequest {
+pub(crate) fn build_request(all: &[Markers]) -> WriteTxnMarkersRequest {
     let markers = all.iter().map(|markers| {
         let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
         for at in &markers.partitions {
@@ -62,7 +62,7 @@ pub(crate) fn request(all: &[Markers]) -> WriteTxnMarkersRequest {
     }
 }
 
-/// Results of the markers of each transaction, from the answers to [`request`]. `None`: there is no answer.
+/// Results of the markers of each transaction, from the answers to [`build_request`]. `None`: there is no answer.
 pub(crate) fn results_of(
     all: &[Markers],
     answers: Option<Vec<WritableTxnMarkerResult>>,

@@ -27,7 +27,7 @@ mod producer_ids;
 mod records;
 mod state;
 
-pub use markers::by_leader;
+pub use markers::group_by_leader;
 pub use producer_id_blocks::ZkBlocks;
 pub use producer_ids::{BLOCK_SIZE, Block, BlockSource, ProducerIds};
 

@@ -58,7 +58,7 @@ async fn try_reserve(client: &ZkClient, broker: i32) -> Result<Option<Block>, Er
             Err(e) if e.code() == Some(ErrorCode::NoNode) => Default::default(),
             Err(e) => return Err(e),
         };
-        let Some(block) = following(&data) else {
+        let Some(block) = next_block(&data) else {
             return Ok(None);
         };
         let (first, last) = (*block.start(), *block.end());
@@ -92,7 +92,7 @@ async fn write(client: &ZkClient, version: Option<i32>, json: &[u8]) -> Result<(
 }
 
 /// The block after the one in the znode; `None` (with a line in the log) if there can be none.
-fn following(data: &[u8]) -> Option<Block> {
+fn next_block(data: &[u8]) -> Option<Block> {
     if data.is_empty() {
         return Some(0..=BLOCK_SIZE - 1);
     }
@@ -118,11 +118,11 @@ mod tests {
 
     #[test]
     fn blocks_follow_each_other() {
-        assert_eq!(following(b""), Some(0..=999));
+        assert_eq!(next_block(b""), Some(0..=999));
         let json = json::encode_producer_id_block(7, 5000, 5999);
-        assert_eq!(following(&json), Some(6000..=6999));
+        assert_eq!(next_block(&json), Some(6000..=6999));
         let json = json::encode_producer_id_block(7, 0, i64::MAX - 1);
-        assert_eq!(following(&json), None);
-        assert_eq!(following(b"{}"), None);
+        assert_eq!(next_block(&json), None);
+        assert_eq!(next_block(b"{}"), None);
     }
 }

@@ -43,7 +43,7 @@ impl ProducerIds {
     }
 
     /// Reserves a block if none is left, as Java does at start, so that producers can start while ZooKeeper is away.
-    pub async fn prepare(&self) {
+    pub async fn prefetch_block(&self) {
         let mut left = self.left.lock().await;
         if left.is_empty() {
             if let Some(block) = self.source.reserve().await {
@@ -53,7 +53,7 @@ impl ProducerIds {
     }
 
     /// Returns an unused id. `None`: no block can be had at the moment.
-    pub async fn next(&self) -> Option<i64> {
+    pub async fn next_id(&self) -> Option<i64> {
         let failures = self.failures.load(Ordering::Relaxed);
         let mut left = self.left.lock().await;
         if let Some(id) = left.next() {
@@ -96,14 +96,14 @@ mod tests {
         let ids = ProducerIds::new(Box::new(Counted(AtomicI64::new(0))));
         let mut given = Vec::new();
         for _ in 0..6 {
-            given.push(ids.next().await);
+            given.push(ids.next_id().await);
         }
         let expected = [None, Some(10), Some(11), None, Some(30), Some(31)];
         assert_eq!(given, expected);
         for _ in 0..4 {
-            ids.prepare().await;
+            ids.prefetch_block().await;
         }
-        assert_eq!(ids.next().await, Some(50), "one block is enough");
+        assert_eq!(ids.next_id().await, Some(50), "one block is enough");
     }
 
     impl<T: BlockSource> BlockSource for Arc<T> {
@@ -129,10 +129,10 @@ mod tests {
     async fn timed_out_block_request_is_not_repeated() {
         let source = Arc::new(Slow(AtomicI64::new(0)));
         let ids = ProducerIds::new(Box::new(source.clone()));
-        let three = tokio::join!(ids.next(), ids.next(), ids.next());
+        let three = tokio::join!(ids.next_id(), ids.next_id(), ids.next_id());
         assert_eq!(three, (None, None, None));
         assert_eq!(source.0.load(Ordering::Relaxed), 1);
-        assert_eq!(ids.next().await, None);
+        assert_eq!(ids.next_id().await, None);
         assert_eq!(source.0.load(Ordering::Relaxed), 2);
     }
 }

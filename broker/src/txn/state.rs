@@ -57,7 +57,7 @@ impl Status {
     }
 
     /// Whether it is decided and not done: commit or abort.
-    pub(super) fn decided(self) -> Option<bool> {
+    pub(super) fn pending_decision(self) -> Option<bool> {
         match self {
             Self::PrepareCommit => Some(true),
             Self::PrepareAbort => Some(false),
@@ -127,7 +127,7 @@ impl Transaction {
 
     /// Nothing can be changed now: clients ask again (CONCURRENT_TRANSACTIONS).
     pub(super) fn is_busy(&self) -> bool {
-        self.is_writing || self.state.status.decided().is_some()
+        self.is_writing || self.state.status.pending_decision().is_some()
     }
 
     /// The last epoch is kept for fencing: no client gets it.
@@ -142,7 +142,7 @@ impl Transaction {
     }
 
     /// Checks that a producer that continues after an error still owns this transactional id.
-    pub(super) fn check_going_on(&self, own: Producer) -> Result<(), ErrorCode> {
+    pub(super) fn check_resuming_producer(&self, own: Producer) -> Result<(), ErrorCode> {
         let Producer { id, epoch } = self.state.producer;
         let is_ours = match self.state.status {
             // Java lets one that was fenced abort what its successor has begun
@@ -187,7 +187,7 @@ impl Transaction {
     }
 
     /// Bumps the epoch to fence the producer that has the current one.
-    pub(super) fn fence(&mut self) {
+    pub(super) fn bump_epoch(&mut self) {
         if !self.has_unused_epoch {
             let epoch = &mut self.state.producer.epoch;
             *epoch = epoch.saturating_add(1);
@@ -250,7 +250,7 @@ impl State {
         next
     }
 
-    pub(super) fn decided(&self, commit: bool, now_ms: i64) -> Self {
+    pub(super) fn prepared(&self, commit: bool, now_ms: i64) -> Self {
         let status = match commit {
             true => Status::PrepareCommit,
             false => Status::PrepareAbort,

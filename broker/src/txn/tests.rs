@@ -98,7 +98,8 @@ impl World {
     fn mark(&mut self, markers: &Markers, marked: Marked) {
         let results = markers.partitions.iter().map(|at| (at.clone(), marked));
         let results = results.collect();
-        self.coordinator.marked(self.now, markers, results);
+        self.coordinator
+            .on_markers_written(self.now, markers, results);
     }
 
     fn wait(&mut self, ms: u64) {
@@ -146,7 +147,7 @@ impl World {
     }
 
     fn end(&mut self, producer: Producer, commit: bool) -> ErrorCode {
-        match self.call(|c, now, token| c.end(now, token, &id("a"), producer, commit)) {
+        match self.call(|c, now, token| c.end_transaction(now, token, &id("a"), producer, commit)) {
             Reply::Done(code) => code,
             other @ Reply::Producer(_) => panic!("{other:?}"),
         }
@@ -343,7 +344,7 @@ fn markers_are_sent_until_each_partition_has_one() {
     ];
     let results = partitions(4).into_iter();
     let results = results.zip(codes.map(Marked::Answered)).collect();
-    w.coordinator.marked(w.now, &first, results);
+    w.coordinator.on_markers_written(w.now, &first, results);
     w.settle();
     assert!(w.orders.is_empty(), "not at once");
     w.wait(1000);

@@ -40,7 +40,7 @@ async fn with<T: Send + 'static>(
     work: impl FnOnce(&mut Partition) -> T + Send + 'static,
 ) -> T {
     let partition = TopicPartition::new("t", 0);
-    let done = server.logs.shards().with(partition, |p| Ok(work(p)));
+    let done = server.logs.shards().run_on(partition, |p| Ok(work(p)));
     done.await.unwrap().unwrap()
 }
 
@@ -131,7 +131,7 @@ async fn confirm(server: &Server, wanted: RequestedIsrChange) -> IsrChangeResult
         partition_epoch: proposal.partition_epoch + 1,
         isr: proposal.isr.clone(),
     };
-    with(server, move |p| p.isr_answered(&proposal, Ok(confirmed))).await
+    with(server, move |p| p.on_isr_answer(&proposal, Ok(confirmed))).await
 }
 
 #[tokio::test]
@@ -164,7 +164,7 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     assert_eq!(why.as_deref(), Some(numbers));
     let consumed = client.call(11, &fetch("t", 0)).await;
     assert_eq!(texts(&consumed), ["a"]);
-    let counts = with(&server, |p| p.in_sync()).await.unwrap();
+    let counts = with(&server, |p| p.isr_status()).await.unwrap();
     assert_eq!((counts.in_sync, counts.replicas, counts.least), (1, 2, 2));
 
     answer(&mut client, 11, &replicate("t", 1)).await;
@@ -210,7 +210,7 @@ async fn a_follower_out_of_sync_waits_while_replication_takes_too_much() {
     ];
     server.broker.set_topic_overrides("t", overrides.into());
     let throttles = server.logs.shards().throttles();
-    assert!(throttles.follower.concerns("t", 0) && !throttles.follower.concerns("t", 1));
+    assert!(throttles.follower.applies_to("t", 0) && !throttles.follower.applies_to("t", 1));
     let throttle = throttles.leader.clone();
     throttle.set_limit(Some(0));
     let mut client = server.client().await;

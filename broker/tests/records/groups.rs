@@ -69,7 +69,7 @@ fn loader(server: &Server, groups: &Arc<Groups>) -> Loader<GroupCoordinator> {
 /// Leads the partition of the group until its records are read.
 async fn lead(server: &Server, groups: &Arc<Groups>, epoch: i32) {
     loader(server, groups).leads(OFFSETS_TOPIC, 0, epoch);
-    let is_loading = || groups.ask(|c, _| c.list(&[]).0) != ErrorCode::NONE;
+    let is_loading = || groups.with_machine(|c, _| c.list(&[]).0) != ErrorCode::NONE;
     while is_loading() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -88,7 +88,7 @@ async fn coordinator(server: &Server, sole: bool) -> Arc<Groups> {
     let broker = server.broker.clone();
     let following = groups.clone();
     tokio::spawn(async move { follow_partition_count(following, &broker.metadata).await });
-    while groups.ask(|c, _| c.partition_for("g")) != Some(0) {
+    while groups.with_machine(|c, _| c.partition_for("g")) != Some(0) {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     groups

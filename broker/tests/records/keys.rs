@@ -31,7 +31,7 @@ async fn log<T: Send + 'static>(
     let done = server
         .logs
         .shards()
-        .with(partition, |hosted| Ok(work(hosted)));
+        .run_on(partition, |hosted| Ok(work(hosted)));
     done.await.unwrap().unwrap()
 }
 
@@ -100,13 +100,13 @@ async fn as_many_logs_move_at_once_as_configured() {
     for (threads, at_once) in [("num.replica.alter.log.dirs.threads=1", 1), ("", 2)] {
         let folder = tempfile::tempdir().unwrap();
         let dirs = ["a", "b"].map(|name| folder.path().join(name));
-        let settings = LogManagerSettings::of(&config(&format!("{window}\n{threads}")), 1);
+        let settings = LogManagerSettings::from_config(&config(&format!("{window}\n{threads}")), 1);
         let logs = LogDirs::open(&dirs).unwrap();
         let logs = LogManager::start(logs, &settings, |_| LogConfig::default()).unwrap();
         let throttle = &logs.shards().throttles().log_dirs;
         throttle.set_limit(Some(1));
         throttle.record(36_000);
-        assert_eq!(throttle.bytes_a_second(), 10.0);
+        assert_eq!(throttle.bytes_per_second(), 10.0);
         for partition in [0, 1] {
             let partition = TopicPartition::new("t", partition);
             let made = logs.create(partition.clone(), None, true, LogConfig::default());

@@ -31,7 +31,7 @@ async fn stop_shard(server: &Server) -> mpsc::Sender<()> {
     let (stopped, is_there) = tokio::sync::oneshot::channel();
     let all = shards.clone();
     tokio::spawn(async move {
-        let stop = all.with(partition(1), move |_| {
+        let stop = all.run_on(partition(1), move |_| {
             let _ = stopped.send(());
             let _ = released.recv();
             Ok(())
@@ -80,7 +80,7 @@ fn end_of_partition_1() -> ListOffsetsRequest {
 async fn appended(server: &Server, index: i32, count: i64) {
     let end = async || {
         let end = |hosted: &mut Partition| Ok(hosted.log.offsets().log_end);
-        let looked = server.logs.shards().with(partition(index), end);
+        let looked = server.logs.shards().run_on(partition(index), end);
         looked.await.unwrap().unwrap()
     };
     wait_until(async || end().await >= count).await;

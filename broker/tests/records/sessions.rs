@@ -109,7 +109,7 @@ async fn change(server: &Server, index: i32, work: impl FnOnce(&mut Partition) +
     let done = server
         .logs
         .shards()
-        .with(TopicPartition::new("t", index), |p| {
+        .run_on(TopicPartition::new("t", index), |p| {
             work(p);
             Ok(())
         });

@@ -87,10 +87,10 @@ pub(crate) fn start_with(lines: &str) -> Server {
     let dirs = LogDirs::open(&[PathBuf::from(dir.path())]).unwrap();
     let settings = LogManagerSettings {
         io_threads: 2,
-        ..LogManagerSettings::of(&config, 1)
+        ..LogManagerSettings::from_config(&config, 1)
     };
     let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
-    let broker = Arc::new(Broker::detached(1, config, logs.shards().clone()));
+    let broker = Arc::new(Broker::without_zookeeper(1, config, logs.shards().clone()));
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(Blocks)));
     let (stop, stopped) = watch::channel(false);
     net.serve(&broker, &stopped);
@@ -157,7 +157,7 @@ impl Server {
             };
             let shards = self.logs.shards();
             shards.set_live_brokers(vec![1, 2]);
-            let lead = shards.with(partition, move |hosted| hosted.become_leader(&assigned));
+            let lead = shards.run_on(partition, move |hosted| hosted.become_leader(&assigned));
             lead.await.unwrap().unwrap();
         }
     }

@@ -62,10 +62,11 @@ async fn lead((groups, transactions): &Coordinators, epoch: i32) {
     }
     let is_loaded = async || {
         let groups = &groups.coordinator;
-        let groups = groups.ask(|c, _| (c.partition_for("x"), c.list(&[]).0));
+        let groups = groups.with_machine(|c, _| (c.partition_for("x"), c.list(&[]).0));
         let all = Filter::default();
         let transactions = &transactions.coordinator;
-        let listed = transactions.ask(|c, now| (c.partition_for("x"), c.list(now, &all).is_ok()));
+        let listed =
+            transactions.with_machine(|c, now| (c.partition_for("x"), c.list(now, &all).is_ok()));
         groups == (Some(0), ErrorCode::NONE) && listed == (Some(0), true)
     };
     wait_until(is_loaded).await;

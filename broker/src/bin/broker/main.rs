@@ -84,7 +84,7 @@ fn set_up_logging(file: &Path) -> anyhow::Result<Console> {
     let levels = LogConfig::read(&yaml).map_err(anyhow::Error::msg)?;
     let log = std::env::var_os("LOG_DIR").map(|dir| PathBuf::from(dir).join("server.log"));
     let pattern = Pattern::Kafka {
-        logger: broker::loggers::name_of,
+        logger: broker::loggers::logger_name,
     };
     if let Err(error) = logging::init(&levels, log.as_deref(), pattern.clone()) {
         print_error(&format_args!(

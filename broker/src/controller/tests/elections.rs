@@ -6,7 +6,7 @@ use super::*;
 fn elect(world: &mut World, name: &str, kind: Election) -> Result<i32, ErrorCode> {
     let mut out = Vec::new();
     let partitions = [TopicPartition::new(name, 0)];
-    let elected = world.controller.elect(&partitions, kind, &mut out);
+    let elected = world.controller.elect_leaders(&partitions, kind, &mut out);
     world.controller.end_event(&mut out);
     world.carry_out(out);
     elected[0].clone().map_err(|(code, _)| code)

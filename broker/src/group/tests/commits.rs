@@ -12,7 +12,7 @@ fn of_two_offsets_for_one_partition_the_later_counts() {
         member: Identity::default(),
         producer: None,
         offsets: [1, 2]
-            .map(|offset| (at.clone(), CommittedOffset::bare(offset)))
+            .map(|offset| (at.clone(), CommittedOffset::from_offset(offset)))
             .into(),
     };
     let token = w.token();
@@ -25,7 +25,7 @@ fn of_two_offsets_for_one_partition_the_later_counts() {
 fn a_partition_that_a_commit_names_again_is_stored_once() {
     let mut w = World::quick();
     let at = TopicPartition::new("t", 0);
-    let offsets = (0..1000).map(|n| (at.clone(), CommittedOffset::bare(n)));
+    let offsets = (0..1000).map(|n| (at.clone(), CommittedOffset::from_offset(n)));
     let request = CommitRequest {
         group_id: "g".into(),
         generation: -1,

@@ -15,7 +15,10 @@ fn commit(w: &mut World, producer: Producer, generation: i32, offset: i64) -> Er
             producer,
             open_at: None,
         }),
-        offsets: vec![(TopicPartition::new("t", 0), CommittedOffset::bare(offset))],
+        offsets: vec![(
+            TopicPartition::new("t", 0),
+            CommittedOffset::from_offset(offset),
+        )],
     };
     let token = w.token();
     w.coordinator.commit(w.now, token, request);
@@ -90,7 +93,7 @@ fn non_member_commits_no_offsets() {
 #[test]
 fn a_commit_behind_the_end_of_its_transaction_is_refused() {
     let mut w = World::quick();
-    let (is_open, moment) = w.coordinator.standing("g", PRODUCER.id).unwrap();
+    let (is_open, moment) = w.coordinator.txn_status("g", PRODUCER.id).unwrap();
     assert!(!is_open);
     let late = |w: &mut World| {
         let request = CommitRequest {
@@ -101,7 +104,7 @@ fn a_commit_behind_the_end_of_its_transaction_is_refused() {
                 producer: PRODUCER,
                 open_at: Some(moment),
             }),
-            offsets: vec![(TopicPartition::new("t", 0), CommittedOffset::bare(1))],
+            offsets: vec![(TopicPartition::new("t", 0), CommittedOffset::from_offset(1))],
         };
         let token = w.token();
         w.coordinator.commit(w.now, token, request);
@@ -110,11 +113,11 @@ fn a_commit_behind_the_end_of_its_transaction_is_refused() {
     };
     let committed = Some(Reply::Commit(vec![ErrorCode::NONE]));
     assert_eq!(late(&mut w), committed);
-    assert!(w.coordinator.standing("g", PRODUCER.id).unwrap().0);
+    assert!(w.coordinator.txn_status("g", PRODUCER.id).unwrap().0);
     assert_eq!(end(&mut w, 0, PRODUCER, false), ErrorCode::NONE);
     let refused = Some(Reply::Commit(vec![ErrorCode::INVALID_TXN_STATE]));
     assert_eq!(late(&mut w), refused);
-    assert!(!w.coordinator.standing("g", PRODUCER.id).unwrap().0);
+    assert!(!w.coordinator.txn_status("g", PRODUCER.id).unwrap().0);
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub struct LogSummary {
 
 impl LogSummary {
     /// The segments with offsets of this range.
-    pub(super) fn between(&self, from: i64, to: i64) -> Range<usize> {
+    pub(super) fn segments_between(&self, from: i64, to: i64) -> Range<usize> {
         let up_to = |offset: i64| self.segments.partition_point(|s| s.base_offset <= offset);
         let end = self.segments.partition_point(|s| s.base_offset < to);
         let begin = if from < to {
@@ -79,9 +79,13 @@ pub struct DirtyRange {
 }
 
 impl DirtyRange {
-    pub fn of(survey: &LogSummary, now_ms: i64, times: &mut impl Times) -> io::Result<Self> {
+    pub fn from_summary(
+        survey: &LogSummary,
+        now_ms: i64,
+        times: &mut impl Times,
+    ) -> io::Result<Self> {
         let first = survey.first_dirty;
-        let dirty = survey.between(first, survey.active);
+        let dirty = survey.segments_between(first, survey.active);
         let mut bound = survey.last_stable.min(survey.active);
         let least_lag = survey.config.min_compaction_lag_ms;
         if least_lag > 0 {
@@ -101,7 +105,7 @@ impl DirtyRange {
         let end = if bound >= survey.active {
             survey.active
         } else {
-            let holds = survey.segments[survey.between(bound, bound + 1)].first();
+            let holds = survey.segments[survey.segments_between(bound, bound + 1)].first();
             holds.map_or(bound, |segment| segment.base_offset)
         };
         let size = |range: Range<usize>| survey.segments[range].iter().map(|s| s.size).sum();
@@ -115,7 +119,7 @@ impl DirtyRange {
         Ok(Self {
             first,
             end,
-            bytes: size(survey.between(first.min(end), end)),
+            bytes: size(survey.segments_between(first.min(end), end)),
             clean_bytes: size(0..survey.segments.partition_point(|s| s.base_offset < first)),
             overdue_ms: now_ms
                 .saturating_sub(most_lag.max(0))
@@ -138,7 +142,7 @@ impl DirtyRange {
 }
 
 /// Neighbours that fit into one segment together, so that a log does not come to consist of small ones.
-pub(super) fn groups(survey: &LogSummary, segments: Range<usize>) -> Vec<Range<usize>> {
+pub(super) fn group_segments(survey: &LogSummary, segments: Range<usize>) -> Vec<Range<usize>> {
     let (most, most_index) = (
         survey.config.segment_bytes,
         survey.config.segment_index_bytes,
@@ -206,7 +210,7 @@ mod tests {
     }
 
     fn dirt(survey: &LogSummary, now_ms: i64) -> DirtyRange {
-        DirtyRange::of(survey, now_ms, &mut ByOffset).unwrap()
+        DirtyRange::from_summary(survey, now_ms, &mut ByOffset).unwrap()
     }
 
     #[test]
@@ -242,12 +246,15 @@ mod tests {
             ..LogConfig::default()
         };
         let mut survey = survey(0, 100, config);
-        assert_eq!(groups(&survey, 0..8), [0..3, 3..6, 6..8]);
+        assert_eq!(group_segments(&survey, 0..8), [0..3, 3..6, 6..8]);
         survey.segments[1].size = 1000;
-        assert_eq!(groups(&survey, 0..5), [0..1, 1..2, 2..5]);
+        assert_eq!(group_segments(&survey, 0..5), [0..1, 1..2, 2..5]);
         for segment in &mut survey.segments[4..] {
             segment.base_offset += i64::from(i32::MAX);
         }
-        assert_eq!(groups(&survey, 0..6), [0..1, 1..2, 2..3, 3..4, 4..6]);
+        assert_eq!(
+            group_segments(&survey, 0..6),
+            [0..1, 1..2, 2..3, 3..4, 4..6]
+        );
     }
 }

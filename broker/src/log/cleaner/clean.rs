@@ -12,7 +12,7 @@ use std::path::Path;
 use bytes::Bytes;
 use proto::records::{Batch, BatchHeader, Counts, Filter, Filtered, Record, RecordsError};
 
-use super::candidate::{DirtyRange, LogSummary, Sealed, Times, groups};
+use super::candidate::{DirtyRange, LogSummary, Sealed, Times, group_segments};
 use super::offset_map::{OffsetMap, Offsets};
 use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
@@ -129,7 +129,7 @@ impl Times for FromFiles<'_> {
     }
 }
 
-fn damaged(segment: &Sealed, position: u64, why: impl ToString) -> CleanError {
+fn damage_error(segment: &Sealed, position: u64, why: impl ToString) -> CleanError {
     CleanError::Damaged {
         segment: segment.base_offset,
         position,
@@ -155,7 +155,7 @@ impl Job {
             stats: Stats::default(),
             legacy_horizon: self.legacy_horizon()?,
         };
-        let aborted = round.aborted()?;
+        let aborted = round.aborted_txns()?;
         let (map, end) = round.map_keys(&aborted)?;
         round.stats.map_utilization = map.utilization();
         // the map may have keys of the next batch, which it had no room for as a whole
@@ -165,9 +165,9 @@ impl Job {
             part: self.dirt.first..end,
             of: Of::Keys(map),
         };
-        let whole = 0..self.survey.between(0, end).end;
-        for group in groups(&self.survey, whole) {
-            let cleaned = round.clean(group, &mut newest, &mut transactions)?;
+        let whole = 0..self.survey.segments_between(0, end).end;
+        for group in group_segments(&self.survey, whole) {
+            let cleaned = round.clean_segments(group, &mut newest, &mut transactions)?;
             round.around.hand_over(cleaned)?;
         }
         Ok((end, round.stats))
@@ -177,7 +177,7 @@ impl Job {
     /// them.
     fn sync_up_to(&self, end: i64) -> io::Result<()> {
         let survey = &self.survey;
-        for at in survey.between(survey.recovery_point, end) {
+        for at in survey.segments_between(survey.recovery_point, end) {
             let base = survey.segments[at].base_offset;
             file::sync(&*Segment::to_read(&survey.dir, base)?.handle()?)?;
         }
@@ -225,7 +225,7 @@ impl Newest {
         self.part.contains(&batch.last_offset())
     }
 
-    fn keeps(&mut self, record: &Record<'_>, keeps_tombstones: bool) -> bool {
+    fn should_keep(&mut self, record: &Record<'_>, keeps_tombstones: bool) -> bool {
         if record.offset >= self.part.end {
             return true;
         }
@@ -258,7 +258,7 @@ struct Round<'a, A> {
 
 impl<A: CleanerHost> Round<'_, A> {
     /// Aborted transactions that have records here. The marker of one may lie in any later segment.
-    fn aborted(&self) -> io::Result<Vec<AbortedTxn>> {
+    fn aborted_txns(&self) -> io::Result<Vec<AbortedTxn>> {
         let survey = &self.job.survey;
         let (from, to) = (0, self.job.dirt.end);
         let mut found = Vec::new();
@@ -281,22 +281,22 @@ impl<A: CleanerHost> Round<'_, A> {
         let later = aborted.iter().filter(|txn| txn.last_offset >= first);
         let mut transactions = Transactions::new(later.copied().collect());
         let mut end = first;
-        for at in survey.between(first, dirt.end) {
+        for at in survey.segments_between(first, dirt.end) {
             let sealed = &survey.segments[at];
             let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
             let scanner = segment.scan_from(first, Disk::Wait)?;
-            let mut batches = scanner.in_pieces_of(means.buffer);
+            let mut batches = scanner.with_read_size(means.buffer);
             loop {
                 let position = batches.position();
                 let found = batches.next_batch();
-                let Some(batch) = sound(sealed, position, found)? else {
+                let Some(batch) = verified_batch(sealed, position, found)? else {
                     break;
                 };
                 let header = batch.header;
                 self.around.pace(header.size)?;
                 self.stats.map_bytes += header.size as u64;
                 let has_room = self.map_batch(&batch, first, &mut map, &mut transactions);
-                if !has_room.map_err(|why| damaged(sealed, position, why))? {
+                if !has_room.map_err(|why| damage_error(sealed, position, why))? {
                     if end == first {
                         return Err(CleanError::NoRoom);
                     }
@@ -328,14 +328,14 @@ impl<A: CleanerHost> Round<'_, A> {
         for record in batch.records(&mut self.scratch, DECOMPRESSED_LIMIT)? {
             let record = record?;
             if let Some(key) = record.key.filter(|_| record.offset >= first) {
-                map.put(key, record.offset);
+                map.stage(key, record.offset);
             }
         }
-        Ok(map.settle())
+        Ok(map.insert_staged())
     }
 
     /// Writes what stays of some segments into one.
-    fn clean(
+    fn clean_segments(
         &mut self,
         group: Range<usize>,
         newest: &mut Newest,
@@ -345,7 +345,7 @@ impl<A: CleanerHost> Round<'_, A> {
         let end = survey.end_of(group.end - 1);
         let replaces = &survey.segments[group];
         let first = replaces.first().map_or(0, |s| s.base_offset);
-        let segment = Segment::cleaned(&survey.dir, first, self.job.now_ms)?;
+        let segment = Segment::create_cleaned(&survey.dir, first, self.job.now_ms)?;
         let mut output = Output::new(segment, survey.config.index_interval_bytes);
         let last = replaces.iter().rposition(|s| s.size > 0);
         let mut modified = 0;
@@ -353,17 +353,17 @@ impl<A: CleanerHost> Round<'_, A> {
             let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
             modified = segment.modified_ms();
             let keeps_tombstones = modified > self.legacy_horizon;
-            let mut batches = segment.scan(0).in_pieces_of(self.means.buffer);
+            let mut batches = segment.scan(0).with_read_size(self.means.buffer);
             loop {
                 let position = batches.position();
                 let found = batches.next_batch();
-                let Some(batch) = whole(sealed, position, found)? else {
+                let Some(batch) = whole_batch(sealed, position, found)? else {
                     break;
                 };
                 // Rewriting a damaged batch would give it a valid checksum.
                 if !newest.has_mapped(&batch.header) {
                     let crc = batch.check_crc();
-                    crc.map_err(|why| damaged(sealed, position, why))?;
+                    crc.map_err(|why| damage_error(sealed, position, why))?;
                 }
                 let size = batch.header.size;
                 self.around.pace(size)?;
@@ -372,13 +372,15 @@ impl<A: CleanerHost> Round<'_, A> {
                     keeps_tombstones,
                     is_last: last == Some(at) && position + size as u64 == sealed.size,
                 };
-                let left = self.filter(&batch, newest, transactions, place, &mut output.aborted);
-                match left.map_err(|why| damaged(sealed, position, why))? {
-                    Filtered::Same => output.take(batch.header, batch.bytes),
+                let left =
+                    self.filter_batch(&batch, newest, transactions, place, &mut output.aborted);
+                match left.map_err(|why| damage_error(sealed, position, why))? {
+                    Filtered::Same => output.push_batch(batch.header, batch.bytes),
                     Filtered::Other(bytes) => {
                         let header = BatchHeader::parse(&bytes).ok().flatten();
-                        let header = header.ok_or_else(|| damaged(sealed, position, "no batch"))?;
-                        output.take(header, &bytes);
+                        let header =
+                            header.ok_or_else(|| damage_error(sealed, position, "no batch"))?;
+                        output.push_batch(header, &bytes);
                     }
                     Filtered::Nothing => {}
                 }
@@ -402,7 +404,7 @@ impl<A: CleanerHost> Round<'_, A> {
     }
 
     /// Filters the records of a batch.
-    fn filter(
+    fn filter_batch(
         &mut self,
         batch: &Batch<'_>,
         newest: &mut Newest,
@@ -452,7 +454,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 return !goes;
             }
             without_key += usize::from(record.key.is_none() && record.offset < newest.part.end);
-            newest.keeps(record, keeps_tombstones)
+            newest.should_keep(record, keeps_tombstones)
         })?;
         self.stats.without_key += without_key;
         self.stats.records.read += counts.read;
@@ -482,19 +484,19 @@ struct Place {
 }
 
 /// The batch that was found at `position`, with a right checksum; none at the segment's end.
-fn sound<'a>(
+fn verified_batch<'a>(
     sealed: &Sealed,
     position: u64,
     found: Result<Option<(u64, Batch<'a>)>, ScanError>,
 ) -> Result<Option<Batch<'a>>, CleanError> {
-    let batch = whole(sealed, position, found)?;
+    let batch = whole_batch(sealed, position, found)?;
     let crc = batch.as_ref().map_or(Ok(()), Batch::check_crc);
-    crc.map_err(|why| damaged(sealed, position, why))?;
+    crc.map_err(|why| damage_error(sealed, position, why))?;
     Ok(batch)
 }
 
 /// Reads a whole batch without a check of its checksum.
-fn whole<'a>(
+fn whole_batch<'a>(
     sealed: &Sealed,
     position: u64,
     found: Result<Option<(u64, Batch<'a>)>, ScanError>,
@@ -502,9 +504,9 @@ fn whole<'a>(
     match found {
         Ok(Some((_, batch))) => Ok(Some(batch)),
         Ok(None) if position == sealed.size => Ok(None),
-        Ok(None) => Err(damaged(sealed, position, "the rest is no whole batch")),
+        Ok(None) => Err(damage_error(sealed, position, "the rest is no whole batch")),
         Err(ScanError::Io(e)) => Err(e.into()),
-        Err(ScanError::Records(why)) => Err(damaged(sealed, position, why)),
+        Err(ScanError::Records(why)) => Err(damage_error(sealed, position, why)),
     }
 }
 
@@ -531,7 +533,7 @@ impl Output {
         }
     }
 
-    fn take(&mut self, header: BatchHeader, bytes: &[u8]) {
+    fn push_batch(&mut self, header: BatchHeader, bytes: &[u8]) {
         let from = self.bytes.len();
         self.bytes.extend_from_slice(bytes);
         self.batches.push((header, from..self.bytes.len()));
@@ -547,7 +549,7 @@ impl Output {
             let piece = Content::Piece(&bytes, part);
             self.segment.append(&header, piece, self.interval)?;
         }
-        self.segment.write_out()?;
+        self.segment.write_buffered()?;
         if let Some(range) = self.segment.take_write_back() {
             range.start();
         }
@@ -564,12 +566,12 @@ impl Output {
 
     /// Everything is on stable storage. The file is as old as what it replaces: retention may go by that.
     fn finish(mut self, modified_ms: i64) -> io::Result<Segment> {
-        self.segment.deactivate()?;
+        self.segment.seal()?;
         self.segment.set_modified(modified_ms)?;
         for file in self.segment.files_to_sync()? {
             file::sync(&file)?;
         }
-        self.segment.release();
+        self.segment.close_handles();
         Ok(self.segment)
     }
 }

@@ -58,15 +58,15 @@ impl OffsetMap {
         }
     }
 
-    /// Notes where a key is. It counts from the next `settle` on.
-    pub(super) fn put(&mut self, key: &[u8], offset: i64) {
+    /// Notes where a key is. It counts from the next `insert_staged` on.
+    pub(super) fn stage(&mut self, key: &[u8], offset: i64) {
         let hash = self.hash(key);
         self.put.push((hash, offset));
     }
 
     /// Gives the keys that were put their places. All at once, since each has to wait for the memory, and they can wait
     /// together. False where there is no room for all of them.
-    pub(super) fn settle(&mut self) -> bool {
+    pub(super) fn insert_staged(&mut self) -> bool {
         let mut put = std::mem::take(&mut self.put);
         let have_room = put.drain(..).all(|([one, two], offset)| {
             let at = self.find([one, two]);
@@ -138,8 +138,8 @@ mod tests {
     use super::*;
 
     fn put(map: &mut OffsetMap, key: &[u8], offset: i64) -> bool {
-        map.put(key, offset);
-        map.settle()
+        map.stage(key, offset);
+        map.insert_staged()
     }
 
     #[test]
@@ -171,9 +171,9 @@ mod tests {
     fn offsets_are_found_without_their_keys() {
         let mut map = OffsetMap::new(1 << 20, 0.9, 1000);
         for offset in 0..1000_i64 {
-            map.put(&(offset % 300).to_be_bytes(), offset * 3);
+            map.stage(&(offset % 300).to_be_bytes(), offset * 3);
         }
-        assert!(map.settle());
+        assert!(map.insert_staged());
         let mut offsets = map.take_offsets();
         let newest = |offset: i64| offset % 3 == 0 && (2100..3000).contains(&offset);
         assert!((0..3100).all(|o| offsets.contains(o) == newest(o)));

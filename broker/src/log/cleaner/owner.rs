@@ -13,14 +13,14 @@ use crate::log::segment::{SWAP, Segment};
 
 impl Log {
     /// Describes the log for the cleaner's choice of what to compact.
-    pub fn survey(&self) -> LogSummary {
+    pub fn summary(&self) -> LogSummary {
         let sealed = self.segments.len() - 1;
         let segments = self.segments.iter().take(sealed);
         LogSummary {
             dir: self.dir.clone(),
             config: self.config.clone(),
             first_dirty: self.first_dirty(),
-            last_stable: self.settled(),
+            last_stable: self.stable_end(),
             recovery_point: self.recovery_point,
             active: self.segments[sealed].base_offset,
             segments: segments.map(|segment| segment.describe()).collect(),
@@ -31,7 +31,7 @@ impl Log {
     /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction
     /// marker among them may still be truncated. The transaction's records would then be unreadable, and the older values
     /// that they replaced would be gone.
-    fn settled(&self) -> i64 {
+    fn stable_end(&self) -> i64 {
         match self.high_watermark < self.producers.ends_known_from() {
             true => self.first_dirty(),
             false => self.last_stable(),
@@ -75,7 +75,7 @@ impl Log {
     }
 
     /// A compaction that began with this survey has come up to `offset`.
-    pub fn cleaned(&mut self, survey: &LogSummary, offset: i64) {
+    pub fn record_cleaned(&mut self, survey: &LogSummary, offset: i64) {
         if survey.lineage == self.lineage {
             self.cleaned_to = Some(offset);
         }
@@ -83,21 +83,21 @@ impl Log {
 
     /// Takes a segment in the place of those that it was made of. False if they are not there any more, or if another
     /// log or another end is.
-    pub fn take_cleaned(
+    pub fn install_cleaned(
         &mut self,
         survey: &LogSummary,
         cleaned: Cleaned,
     ) -> Result<bool, LogError> {
         self.check_usable()?;
-        let Some(replaced) = self.replaced_by(survey, &cleaned) else {
+        let Some(replaced) = self.replaced_range(survey, &cleaned) else {
             return Ok(false);
         };
-        let done = self.swap(replaced, cleaned);
-        self.guard(done)?;
+        let done = self.swap_segments(replaced, cleaned);
+        self.poison_on_error(done)?;
         Ok(true)
     }
 
-    fn replaced_by(&self, survey: &LogSummary, cleaned: &Cleaned) -> Option<Range<usize>> {
+    fn replaced_range(&self, survey: &LogSummary, cleaned: &Cleaned) -> Option<Range<usize>> {
         if survey.lineage != self.lineage {
             return None;
         }
@@ -110,18 +110,20 @@ impl Log {
         }
         let segments = self.segments.range(replaced.clone());
         let mut pairs = segments.zip(&cleaned.replaces);
-        pairs.all(|(is, was)| is_same(is, was)).then_some(replaced)
+        pairs
+            .all(|(is, was)| is_same_segment(is, was))
+            .then_some(replaced)
     }
 
     /// Whether everything that the survey names from this offset on is still there.
-    pub fn is_as(&self, survey: &LogSummary, from: i64) -> bool {
-        let is_there = |was: &Sealed| self.segments.iter().any(|is| is_same(is, was));
+    pub fn matches_summary(&self, survey: &LogSummary, from: i64) -> bool {
+        let is_there = |was: &Sealed| self.segments.iter().any(|is| is_same_segment(is, was));
         let mut named = survey.segments.iter().filter(|s| s.base_offset >= from);
         survey.lineage == self.lineage && named.all(is_there)
     }
 
     /// A crash between two of these steps leaves the old log or the new one: `load.rs` continues from what it finds.
-    fn swap(&mut self, replaced: Range<usize>, cleaned: Cleaned) -> io::Result<()> {
+    fn swap_segments(&mut self, replaced: Range<usize>, cleaned: Cleaned) -> io::Result<()> {
         let mut segment = cleaned.segment;
         let base = segment.base_offset;
         self.dir_changed = true;
@@ -129,7 +131,9 @@ impl Log {
         let at = replaced.start;
         let old: Vec<_> = self.segments.drain(replaced).collect();
         let bases: Vec<i64> = old.iter().map(|s| s.base_offset).collect();
-        let doomed = old.into_iter().try_for_each(|old| self.doom(old));
+        let doomed = old
+            .into_iter()
+            .try_for_each(|old| self.schedule_deletion(old));
         let done = doomed.and_then(|()| segment.rename(""));
         self.segments.insert(at, segment);
         done?;
@@ -138,6 +142,6 @@ impl Log {
     }
 }
 
-fn is_same(is: &Segment, was: &Sealed) -> bool {
+fn is_same_segment(is: &Segment, was: &Sealed) -> bool {
     is.base_offset == was.base_offset && is.size() == was.size
 }

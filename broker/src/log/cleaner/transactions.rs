@@ -36,7 +36,7 @@ impl Transactions {
         }
     }
 
-    fn pass(&mut self, offset: i64) {
+    fn advance_to(&mut self, offset: i64) {
         while let Some(txn) = self.aborted.last().filter(|t| t.first_offset <= offset) {
             self.aborting
                 .entry(txn.producer_id)
@@ -47,7 +47,7 @@ impl Transactions {
 
     /// Passes a batch of data; whether it belongs to an aborted transaction.
     pub(super) fn on_data(&mut self, batch: &BatchHeader) -> bool {
-        self.pass(batch.last_offset());
+        self.advance_to(batch.last_offset());
         if !batch.is_transactional() {
             return false;
         }
@@ -69,7 +69,7 @@ impl Transactions {
         batch: &BatchHeader,
         marker: Option<EndTxnMarker>,
     ) -> Marker {
-        self.pass(batch.last_offset());
+        self.advance_to(batch.last_offset());
         let Some(marker) = marker else {
             return match batch.count {
                 0 => Marker::MayGo,

@@ -40,7 +40,7 @@ impl CleanerHost for Here<'_> {
     }
 
     fn hand_over(&mut self, cleaned: Cleaned) -> Result<(), CleanError> {
-        match self.log.take_cleaned(&self.survey, cleaned) {
+        match self.log.install_cleaned(&self.survey, cleaned) {
             Ok(true) => Ok(()),
             _ => Err(CleanError::GivenUp),
         }
@@ -48,9 +48,9 @@ impl CleanerHost for Here<'_> {
 }
 
 fn job(log: &Log, now_ms: i64) -> Job {
-    let survey = log.survey();
+    let survey = log.summary();
     Job {
-        dirt: DirtyRange::of(&survey, now_ms, &mut FromFiles(&survey)).unwrap(),
+        dirt: DirtyRange::from_summary(&survey, now_ms, &mut FromFiles(&survey)).unwrap(),
         survey,
         producers: log.last_of_producers(),
         now_ms,
@@ -61,7 +61,7 @@ fn compact(log: &mut Log, means: CleanerBuffers, now_ms: i64) -> Result<Stats, C
     let job = job(log, now_ms);
     let survey = job.survey.clone();
     let (end, stats) = job.run(means, &mut Here { log, survey })?;
-    log.cleaned(&job.survey, end);
+    log.record_cleaned(&job.survey, end);
     Ok(stats)
 }
 
@@ -230,7 +230,10 @@ impl World {
         if self.batches.last() != Some(&self.log.log_end()) {
             self.batches.push(self.log.log_end());
         }
-        self.log.take_doomed().iter().for_each(FileToDelete::remove);
+        self.log
+            .take_files_to_delete()
+            .iter()
+            .for_each(FileToDelete::remove);
     }
 
     /// The time of tombstones passes. That of the old formats is counted from file to file.
@@ -468,7 +471,7 @@ fn many_segments_become_one() {
     let (dir, mut log) = filled(300);
     let before = (log.size(), log.segment_count());
     assert!(before.1 > 10);
-    let end = log.survey().active;
+    let end = log.summary().active;
     compact(&mut log, means(100), NOW).unwrap();
     // the new ones are small, and fit together the next time
     log.set_cleaned_to(None);
@@ -483,7 +486,7 @@ fn many_segments_become_one() {
     let snapshots = names.iter().filter(|name| name.ends_with(".snapshot"));
     assert!(snapshots.count() <= 2);
     assert!(
-        !DirtyRange::of(&log.survey(), NOW, &mut FromFiles(&log.survey()))
+        !DirtyRange::from_summary(&log.summary(), NOW, &mut FromFiles(&log.summary()))
             .unwrap()
             .is_due(0.0)
     );
@@ -510,7 +513,7 @@ fn tombstones_go_when_their_time_is_over() {
     let (_dir, mut log) = filled(100);
     put(&mut log, 3, None, NOW);
     let tombstone = log.log_end() - 1;
-    while log.survey().active <= tombstone {
+    while log.summary().active <= tombstone {
         put(&mut log, 200, Some(&[0; 100]), NOW);
     }
     let has = |log: &mut Log, key: u8| {
@@ -535,7 +538,7 @@ fn a_log_that_was_cut_or_deleted_meanwhile_takes_nothing() {
         match what {
             0 => drop(log.truncate_to(log.log_end() - 1, NOW).unwrap()),
             1 => {
-                log.advance_log_start(log.survey().segments[3].base_offset)
+                log.advance_log_start(log.summary().segments[3].base_offset)
                     .unwrap();
                 log.delete_old_segments(NOW).unwrap();
             }
@@ -562,7 +565,7 @@ fn a_log_that_was_cut_or_deleted_meanwhile_takes_nothing() {
 fn a_log_with_more_keys_than_there_is_room_for_is_compacted_in_rounds() {
     let (_dir, mut log) = filled(300);
     let mut rounds = 0;
-    while log.first_dirty() < log.survey().active {
+    while log.first_dirty() < log.summary().active {
         let before = log.first_dirty();
         compact(&mut log, means(5), NOW).unwrap();
         assert!(log.first_dirty() > before);

@@ -22,7 +22,7 @@ fn search_of_an_expensive_batch_is_deferred_to_the_caller() {
             Ok(at_once) => assert_eq!((at_once, offset), (found, 0)),
             Err(LogError::DeferredSearch(search)) => {
                 assert_eq!(search.run().unwrap(), found);
-                let error = LogError::DeferredSearch(search).below(offset);
+                let error = LogError::DeferredSearch(search).with_search_bound(offset);
                 assert!(matches!(error, LogError::DeferredSearch(s) if s.run().unwrap().is_none()));
             }
             Err(other) => panic!("{other}"),

@@ -52,9 +52,9 @@ fn a_clock_that_is_set_back_does_not_put_flushes_off() {
         ..config()
     });
     append(&mut log, &[vec![1]], NOW);
-    assert!(!log.flush_due(NOW + flush_ms - 1));
-    assert!(log.flush_due(NOW + flush_ms));
-    assert!(log.flush_due(NOW - 3_600_000));
+    assert!(!log.is_flush_due(NOW + flush_ms - 1));
+    assert!(log.is_flush_due(NOW + flush_ms));
+    assert!(log.is_flush_due(NOW - 3_600_000));
 }
 
 #[test]
@@ -88,17 +88,17 @@ fn whether_a_log_has_everything_after_a_power_cut() {
     log.start_epoch(5).unwrap();
     assert_eq!(log.last_active_epoch(), 0);
     // but for one that was alone in sync, once the disk has what was there before
-    log.stand_alone(5).unwrap();
+    log.mark_sole_isr(5).unwrap();
     assert_eq!((log.sole_isr_epoch(), log.last_active_epoch()), (None, 0));
     for job in log.take_flush_jobs() {
-        log.flushed(job.ticket(), job.run(), NOW).unwrap();
+        log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }
     assert_eq!(
         (log.sole_isr_epoch(), log.last_active_epoch()),
         (Some(5), 5)
     );
     append(&mut log, &[vec![2]], NOW);
-    log.stand_alone(6).unwrap();
+    log.mark_sole_isr(6).unwrap();
     assert_eq!(log.sole_isr_epoch(), Some(5));
     let (_dir, log) = fresh(LogConfig {
         flush_messages: 1,
@@ -120,16 +120,34 @@ fn renamed_log_syncs_and_removes_its_files() {
     log.advance_log_start(log.log_end()).unwrap();
     assert!(log.delete_old_segments(NOW).unwrap() > 0);
     std::fs::rename(&before, &after).unwrap();
-    log.moved_to(&after);
+    log.set_dir(&after);
     let jobs = log.take_flush_jobs();
     assert!(!jobs.is_empty());
     for job in jobs {
-        log.flushed(job.ticket(), job.run(), NOW).unwrap();
+        log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }
-    let doomed = log.take_doomed();
+    let doomed = log.take_files_to_delete();
     assert!(!doomed.is_empty());
     doomed.iter().for_each(FileToDelete::remove);
     let names = std::fs::read_dir(&after).unwrap();
     let mut names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     assert!(!names.any(|name| name.ends_with(".deleted")));
+}
+
+#[test]
+fn batches_that_cannot_be_written_together_fail_together() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join(segment::file_name(0, ".log"));
+    std::os::unix::fs::symlink("/dev/full", data).unwrap();
+    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
+    for offset in 0..2 {
+        let taken = log.stage_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new());
+        assert_eq!(taken.unwrap().first_offset, offset);
+    }
+    assert!(matches!(log.write_staged(NOW), Err(LogError::Io(_))));
+    assert!(matches!(
+        log.write_staged(NOW),
+        Err(LogError::Poisoned { .. })
+    ));
 }

@@ -20,7 +20,7 @@ proptest! {
         }
         log.high_watermark = high_watermark.min(log.log_end());
         log.advance_log_start(start.min(log.high_watermark)).unwrap();
-        let kept = log.why_kept(NOW).unwrap();
+        let kept = log.retention_reason(NOW).unwrap();
         prop_assert_eq!(kept == Kept::Due, log.delete_old_segments(NOW).unwrap() > 0);
         if kept == Kept::Unreplicated {
             log.high_watermark = log.log_end();

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of, real};
+use super::{Out, count_of, to_f64};
 use crate::service::Broker;
 
 /// `dirs`: the log directories, by the names that operators gave them.
-pub(super) fn cleaner<'a>(
+pub(super) fn export_cleaner<'a>(
     broker: &Broker,
     dirs: impl Iterator<Item = &'a Path> + Clone,
     out: &mut Out,
 ) {
-    let figures = broker.shards().cleaner_figures();
+    let figures = broker.shards().cleaner_metrics();
     let last = figures.last.iter();
     let most = |values: &mut dyn Iterator<Item = f64>| values.fold(0.0, f64::max).floor();
     let (read, written) = last.clone().fold((0, 0), |(read, written), (stats, _)| {
@@ -29,7 +29,7 @@ pub(super) fn cleaner<'a>(
         (
             "logcleaner_cleaner_recopy_percent",
             "Share of bytes that stayed in the last compaction of each thread",
-            (100.0 * real(written) / real(read.max(1))).floor(),
+            (100.0 * to_f64(written) / to_f64(read.max(1))).floor(),
         ),
         (
             "logcleaner_max_clean_time_secs",
@@ -57,7 +57,7 @@ pub(super) fn cleaner<'a>(
             (1000.0 * figures.since_last_run.as_secs_f64()).floor(),
         ),
     ] {
-        out.gauge(&format!("kafka_log_{name}"), help, value);
+        out.add_gauge(&format!("kafka_log_{name}"), help, value);
     }
     for (name, help, value) in [
         (
@@ -68,7 +68,7 @@ pub(super) fn cleaner<'a>(
         (
             "uncleanable_bytes",
             "Bytes to be compacted in partitions that cannot be",
-            |of| real(of.1),
+            |of| to_f64(of.1),
         ),
     ] {
         let of_dir = |dir: &Path| {
@@ -77,9 +77,9 @@ pub(super) fn cleaner<'a>(
             Metric::gauge(value(of)).with_label("logDirectory", &format!("\"{}\"", dir.display()))
         };
         let name = format!("kafka_log_logcleanermanager_{name}");
-        out.gauges(&name, help, dirs.clone().map(of_dir).collect());
+        out.add_gauges(&name, help, dirs.clone().map(of_dir).collect());
     }
-    out.counter(
+    out.add_counter(
         "kafka_utils_throttler_cleaner_io_count",
         "Bytes that compaction has read and written",
         figures.io_bytes,

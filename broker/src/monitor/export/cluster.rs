@@ -3,8 +3,8 @@
 
 use proto::telemetry::Metric;
 
-use super::partitions::{LogFigures, of_partition};
-use super::{Out, count_of, real};
+use super::partitions::{LogFigures, partition_gauge};
+use super::{Out, count_of, to_f64};
 use crate::metadata::{ClusterImage, PartitionImage};
 use crate::names::TopicPartition;
 use crate::service::Broker;
@@ -21,12 +21,12 @@ struct PartitionFigures<'a> {
     offsets: Option<(i64, i64)>,
 }
 
-pub(super) fn brokers(broker: &Broker, out: &mut Out) {
+pub(super) fn export_brokers(broker: &Broker, out: &mut Out) {
     if !broker.is_controller() {
         return;
     }
     let image = broker.metadata.load_full();
-    out.gauge(
+    out.add_gauge(
         "kafka_brokers",
         "Brokers that live; of the controller alone",
         count_of(image.nodes.len()),
@@ -37,14 +37,18 @@ pub(super) fn brokers(broker: &Broker, out: &mut Out) {
         let count = count_of(topic.partitions.len());
         Metric::gauge(count).with_label("topic", &topic.name)
     });
-    out.gauges(
+    out.add_gauges(
         "kafka_topic_partitions",
         "Partitions of a topic; of the controller alone",
         counts.collect(),
     );
 }
 
-pub(super) fn partitions(broker: &Broker, known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
+pub(super) fn export_partitions(
+    broker: &Broker,
+    known: &[(&TopicPartition, LogFigures)],
+    out: &mut Out,
+) {
     let image = broker.metadata.load_full();
     let led = known.iter().filter_map(|(at, figures)| {
         let in_sync = figures.in_sync?;
@@ -61,12 +65,12 @@ pub(super) fn partitions(broker: &Broker, known: &[(&TopicPartition, LogFigures)
     });
     let mut all: Vec<PartitionFigures<'_>> = led.collect();
     if broker.is_controller() {
-        all.extend(without_leader(&image));
+        all.extend(leaderless_partitions(&image));
     }
-    export(&all, out);
+    export_partition_gauges(&all, out);
 }
 
-fn without_leader(image: &ClusterImage) -> impl Iterator<Item = PartitionFigures<'_>> {
+fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = PartitionFigures<'_>> {
     let each = image.topics.values().flat_map(|topic| {
         let partitions = topic.partitions.values();
         partitions.map(move |partition| (&*topic.name, &**partition))
@@ -90,15 +94,15 @@ fn without_leader(image: &ClusterImage) -> impl Iterator<Item = PartitionFigures
 /// Exported values of a partition, where they are known.
 type ValueOf = fn(&PartitionFigures<'_>) -> Option<f64>;
 
-fn export(all: &[PartitionFigures<'_>], out: &mut Out) {
+fn export_partition_gauges(all: &[PartitionFigures<'_>], out: &mut Out) {
     let families: [(&str, &str, ValueOf); 7] = [
         (
             "current_offset",
             "Offset behind the last committed record",
-            |p| Some(real(u64::try_from(p.offsets?.1).unwrap_or(0))),
+            |p| Some(to_f64(u64::try_from(p.offsets?.1).unwrap_or(0))),
         ),
         ("oldest_offset", "First offset of a partition", |p| {
-            Some(real(u64::try_from(p.offsets?.0).unwrap_or(0)))
+            Some(to_f64(u64::try_from(p.offsets?.0).unwrap_or(0)))
         }),
         ("leader", "Broker that leads a partition; -1: none", |p| {
             Some(f64::from(p.leader))
@@ -125,8 +129,8 @@ fn export(all: &[PartitionFigures<'_>], out: &mut Out) {
     for (name, help, value) in families {
         let metrics = all
             .iter()
-            .filter_map(|one| Some(of_partition(value(one)?, one.topic, one.partition)));
+            .filter_map(|one| Some(partition_gauge(value(one)?, one.topic, one.partition)));
         let name = format!("kafka_topic_partition_{name}");
-        out.gauges(&name, help, metrics.collect());
+        out.add_gauges(&name, help, metrics.collect());
     }
 }

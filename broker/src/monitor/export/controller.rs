@@ -19,44 +19,44 @@ use crate::service::Broker;
 /// A controller that waits for ZooKeeper must not keep Prometheus waiting.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(super) async fn controller(broker: &Arc<Broker>, out: &mut Out) {
-    cluster(broker, out);
+pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut Out) {
+    export_cluster(broker, out);
     let meters = &broker.metrics.controller;
-    out.gauge(
+    out.add_gauge(
         "kafka_controller_kafkacontroller_controllerstate",
         "What the controller is at work on (kafka.controller.ControllerState); 0 idle",
         f64::from(meters.state()),
     );
     for (name, latency) in meters.times() {
         let name = format!("kafka_controller_controllerstats_{name}rateandtimems");
-        out.latency(
+        out.add_latency(
             &name,
             "Milliseconds of one such task of the controller",
             latency,
         );
     }
-    out.latency(
+    out.add_latency(
         "kafka_controller_controllereventmanager_eventqueuetimems",
         "Milliseconds that news waited for the controller",
         &meters.queued,
     );
-    out.counter(
+    out.add_counter(
         "kafka_controller_controllerstats_uncleanleaderelections_total",
         "Leaders elected outside the ISR, with loss of data",
         meters.unclean_elections.get(),
     );
     let asked = match broker.is_controller() {
-        true => ask(broker).await,
+        true => query_controller(broker).await,
         false => Some(Figures::default()),
     };
     let Some(figures) = asked else {
         return;
     };
-    deletions(&figures, out);
-    queues(&figures, out);
+    export_deletions(&figures, out);
+    export_queues(&figures, out);
 }
 
-async fn ask(broker: &Arc<Broker>) -> Option<Figures> {
+async fn query_controller(broker: &Arc<Broker>) -> Option<Figures> {
     let (answer, answered) = oneshot::channel();
     let command = ControllerRequest::Figures { answer };
     timeout(CONTROLLER_TIMEOUT, async {
@@ -68,7 +68,7 @@ async fn ask(broker: &Arc<Broker>) -> Option<Figures> {
 }
 
 /// Metrics that every broker derives from the metadata.
-fn cluster(broker: &Broker, out: &mut Out) {
+fn export_cluster(broker: &Broker, out: &mut Out) {
     let image = broker.metadata.load();
     let active = broker.is_controller();
     let partitions = || image.topics.values().flat_map(|t| t.partitions.values());
@@ -110,16 +110,16 @@ fn cluster(broker: &Broker, out: &mut Out) {
         ),
     ] {
         let name = format!("kafka_controller_kafkacontroller_{name}");
-        out.gauge(&name, help, value);
+        out.add_gauge(&name, help, value);
     }
-    out.gauge(
+    out.add_gauge(
         "kafka_server_metadataloader_currentcontrollerid",
         "Id of the controller; -1 while there is none",
         f64::from(image.controller_id.unwrap_or(-1)),
     );
 }
 
-fn deletions(figures: &Figures, out: &mut Out) {
+fn export_deletions(figures: &Figures, out: &mut Out) {
     for (name, help, value) in [
         (
             "topicstodeletecount",
@@ -143,12 +143,12 @@ fn deletions(figures: &Figures, out: &mut Out) {
         ),
     ] {
         let name = format!("kafka_controller_kafkacontroller_{name}");
-        out.gauge(&name, help, count_of(value));
+        out.add_gauge(&name, help, count_of(value));
     }
 }
 
-fn queues(figures: &Figures, out: &mut Out) {
-    out.gauge(
+fn export_queues(figures: &Figures, out: &mut Out) {
+    out.add_gauge(
         "kafka_controller_controllereventmanager_eventqueuesize",
         "Events that wait for the controller",
         count_of(figures.events),
@@ -156,12 +156,12 @@ fn queues(figures: &Figures, out: &mut Out) {
     let each = figures.channels.iter().map(|(broker, waiting)| {
         Metric::gauge(count_of(*waiting)).with_label("broker_id", &broker.to_string())
     });
-    out.gauges(
+    out.add_gauges(
         "kafka_controller_controllerchannelmanager_queuesize",
         "Requests of the controller that wait for a broker",
         each.collect(),
     );
-    out.gauge(
+    out.add_gauge(
         "kafka_controller_controllerchannelmanager_totalqueuesize",
         "Requests of the controller that wait for brokers",
         count_of(figures.channels.iter().map(|(_, waiting)| waiting).sum()),

@@ -3,15 +3,15 @@
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of, real};
+use super::{Out, count_of, to_f64};
 use crate::service::Broker;
 
-pub(super) async fn fetchers(broker: &Broker, out: &mut Out) {
+pub(super) async fn export_fetchers(broker: &Broker, out: &mut Out) {
     let reports = match broker.replicas.fetchers() {
         Some(fetchers) => fetchers.reports().await,
         None => Vec::new(),
     };
-    let lag = |lag: i64| real(u64::try_from(lag).unwrap_or(0));
+    let lag = |lag: i64| to_f64(u64::try_from(lag).unwrap_or(0));
     let lags = reports.iter().flat_map(|(name, report)| {
         report.lags.iter().map(move |(at, behind)| {
             Metric::gauge(lag(*behind))
@@ -20,7 +20,7 @@ pub(super) async fn fetchers(broker: &Broker, out: &mut Out) {
                 .with_label("partition", &at.partition.to_string())
         })
     });
-    out.gauges(
+    out.add_gauges(
         "kafka_server_fetcherlagmetrics_consumerlag",
         "Messages that a replica here lacks",
         lags.collect(),
@@ -49,6 +49,6 @@ pub(super) async fn fetchers(broker: &Broker, out: &mut Out) {
     ] {
         let name = format!("kafka_server_replicafetchermanager_{name}");
         let metric = Metric::gauge(value).with_label("clientId", "Replica");
-        out.gauges(&name, help, vec![metric]);
+        out.add_gauges(&name, help, vec![metric]);
     }
 }

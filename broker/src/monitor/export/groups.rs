@@ -6,11 +6,11 @@ use super::{Out, count_of};
 use crate::monitor::lag::GroupLag;
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn signed(offset: i64) -> f64 {
+fn offset_as_f64(offset: i64) -> f64 {
     offset as f64
 }
 
-pub(super) fn groups(all: &[GroupLag], out: &mut Out) {
+pub(super) fn export_groups(all: &[GroupLag], out: &mut Out) {
     let (mut members, mut offsets, mut offset_sums) = (Vec::new(), Vec::new(), Vec::new());
     let (mut lags, mut lag_sums) = (Vec::new(), Vec::new());
     for group in all {
@@ -21,7 +21,8 @@ pub(super) fn groups(all: &[GroupLag], out: &mut Out) {
             let (mut offset_sum, mut lag_sum) = (0, 0);
             for one in partitions {
                 let of_partition = |value| {
-                    of_topic(signed(value)).with_label("partition", &one.partition.to_string())
+                    of_topic(offset_as_f64(value))
+                        .with_label("partition", &one.partition.to_string())
                 };
                 // -1 as Kafka Exporter has it: no offset is committed
                 offsets.push(of_partition(one.committed.unwrap_or(-1)));
@@ -34,13 +35,13 @@ pub(super) fn groups(all: &[GroupLag], out: &mut Out) {
                 offset_sum += one.committed.unwrap_or(0);
                 lag_sum += lag.unwrap_or(0).max(0);
             }
-            offset_sums.push(of_topic(signed(offset_sum)));
+            offset_sums.push(of_topic(offset_as_f64(offset_sum)));
             // the sum of a part would look like progress
             let is_whole = |one: &crate::monitor::lag::PartitionLag| {
                 one.end.is_some() || one.committed.is_none()
             };
             if partitions.iter().all(is_whole) {
-                lag_sums.push(of_topic(signed(lag_sum)));
+                lag_sums.push(of_topic(offset_as_f64(lag_sum)));
             }
         }
     }
@@ -67,6 +68,6 @@ pub(super) fn groups(all: &[GroupLag], out: &mut Out) {
             lag_sums,
         ),
     ] {
-        out.gauges(&format!("kafka_consumergroup_{name}"), help, metrics);
+        out.add_gauges(&format!("kafka_consumergroup_{name}"), help, metrics);
     }
 }

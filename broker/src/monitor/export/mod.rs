@@ -23,19 +23,19 @@ use crate::monitor::lag::LagReader;
 use crate::service::Broker;
 
 /// Everything that Prometheus gets.
-pub(super) async fn families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<MetricFamily> {
+pub(super) async fn collect_families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<MetricFamily> {
     let mut out = Out(Vec::with_capacity(128));
-    server::server(broker, &mut out);
-    server::topics(broker, &mut out);
-    server::groups(broker, &mut out);
-    requests::requests(broker, &mut out);
-    network::network(broker, &mut out);
-    quotas::quotas(broker, &mut out);
-    partitions::partitions(broker, &mut out).await;
-    fetchers::fetchers(broker, &mut out).await;
-    controller::controller(broker, &mut out).await;
-    cluster::brokers(broker, &mut out);
-    groups::groups(&lags.read(broker).await, &mut out);
+    server::export_server(broker, &mut out);
+    server::export_topics(broker, &mut out);
+    server::export_groups(broker, &mut out);
+    requests::export_requests(broker, &mut out);
+    network::export_network(broker, &mut out);
+    quotas::export_quotas(broker, &mut out);
+    partitions::export_partitions(broker, &mut out).await;
+    fetchers::export_fetchers(broker, &mut out).await;
+    controller::export_controller(broker, &mut out).await;
+    cluster::export_brokers(broker, &mut out);
+    groups::export_groups(&lags.read(broker).await, &mut out);
     service_common::process::export_metrics(&mut out.0);
     out.0
 }
@@ -43,7 +43,7 @@ pub(super) async fn families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<Metr
 struct Out(Vec<MetricFamily>);
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn real(value: u64) -> f64 {
+fn to_f64(value: u64) -> f64 {
     value as f64
 }
 
@@ -53,23 +53,24 @@ fn count_of(value: usize) -> f64 {
 }
 
 impl Out {
-    fn gauge(&mut self, name: &str, help: &str, value: f64) {
+    fn add_gauge(&mut self, name: &str, help: &str, value: f64) {
         self.0.push(MetricFamily::gauge(name, help, value));
     }
 
-    fn counter(&mut self, name: &str, help: &str, value: u64) {
-        self.0.push(MetricFamily::counter(name, help, real(value)));
+    fn add_counter(&mut self, name: &str, help: &str, value: u64) {
+        self.0
+            .push(MetricFamily::counter(name, help, to_f64(value)));
     }
 
-    fn gauges(&mut self, name: &str, help: &str, metrics: Vec<Metric>) {
-        self.family(name, help, MetricType::Gauge, metrics);
+    fn add_gauges(&mut self, name: &str, help: &str, metrics: Vec<Metric>) {
+        self.add_family(name, help, MetricType::Gauge, metrics);
     }
 
-    fn counters(&mut self, name: &str, help: &str, metrics: Vec<Metric>) {
-        self.family(name, help, MetricType::Counter, metrics);
+    fn add_counters(&mut self, name: &str, help: &str, metrics: Vec<Metric>) {
+        self.add_family(name, help, MetricType::Counter, metrics);
     }
 
-    fn family(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
+    fn add_family(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
         if !metrics.is_empty() {
             self.0
                 .push(MetricFamily::with_metrics(name, help, kind, metrics));
@@ -78,36 +79,36 @@ impl Out {
 
     /// One of Kafka's histograms as the rules show it: percentiles are gauges whose label is text
     /// (`0.50`), so that it is the same in every format. The sum is ours.
-    fn histogram(&mut self, name: &str, help: &str, of: &[Histogram]) {
+    fn add_histogram(&mut self, name: &str, help: &str, of: &[Histogram]) {
         let quantiles = of.iter().flat_map(|histogram| {
             RANKS
                 .iter()
                 .zip(histogram.quantiles)
                 .map(|((rank, _), value)| {
-                    let metric = labelled(Metric::gauge(value), &histogram.labels);
+                    let metric = with_labels(Metric::gauge(value), &histogram.labels);
                     metric.with_label("quantile", rank)
                 })
         });
         let recent = format!("{help}; percentiles of the last minutes");
-        self.gauges(name, &recent, quantiles.collect());
+        self.add_gauges(name, &recent, quantiles.collect());
         let total = |value: fn(&Histogram) -> f64| {
             of.iter()
-                .map(|h| labelled(Metric::counter(value(h)), &h.labels))
+                .map(|h| with_labels(Metric::counter(value(h)), &h.labels))
                 .collect()
         };
-        self.counters(&format!("{name}_count"), help, total(|h| h.count));
-        self.counters(&format!("{name}_sum"), help, total(|h| h.sum));
+        self.add_counters(&format!("{name}_count"), help, total(|h| h.count));
+        self.add_counters(&format!("{name}_sum"), help, total(|h| h.sum));
     }
 
-    fn latency(&mut self, name: &str, help: &str, latency: &Latency) {
+    fn add_latency(&mut self, name: &str, help: &str, latency: &Latency) {
         let recent = latency.recent();
         let histogram = Histogram {
             labels: Vec::new(),
-            count: real(latency.count()),
-            sum: real(latency.sum()),
-            quantiles: RANKS.map(|(_, rank)| real(recent.percentile(rank))),
+            count: to_f64(latency.count()),
+            sum: to_f64(latency.sum()),
+            quantiles: RANKS.map(|(_, rank)| to_f64(recent.percentile(rank))),
         };
-        self.histogram(name, help, &[histogram]);
+        self.add_histogram(name, help, &[histogram]);
     }
 }
 
@@ -119,7 +120,7 @@ struct Histogram {
     quantiles: [f64; RANKS.len()],
 }
 
-fn labelled(metric: Metric, labels: &[(&'static str, String)]) -> Metric {
+fn with_labels(metric: Metric, labels: &[(&'static str, String)]) -> Metric {
     labels.iter().fold(metric, |metric, (name, value)| {
         metric.with_label(name, value)
     })

@@ -3,20 +3,20 @@
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of, real};
+use super::{Out, count_of, to_f64};
 use crate::service::Broker;
 
-pub(super) fn network(broker: &Broker, out: &mut Out) {
-    connections(broker, out);
-    certificates(broker, out);
-    threads(broker, out);
+pub(super) fn export_network(broker: &Broker, out: &mut Out) {
+    export_connections(broker, out);
+    export_certificates(broker, out);
+    export_threads(broker, out);
     if let Some((size, used)) = broker.metrics.listeners.memory() {
-        out.gauge(
+        out.add_gauge(
             "kafka_network_socketserver_memorypoolavailable",
             "Bytes of requests for which there is room (queued.max.request.bytes)",
             count_of(size.saturating_sub(used)),
         );
-        out.gauge(
+        out.add_gauge(
             "kafka_network_socketserver_memorypoolused",
             "Bytes of requests that are being read or handled",
             count_of(used),
@@ -24,28 +24,28 @@ pub(super) fn network(broker: &Broker, out: &mut Out) {
     }
 }
 
-fn connections(broker: &Broker, out: &mut Out) {
+fn export_connections(broker: &Broker, out: &mut Out) {
     let (mut open, mut accepted, mut closed) = (Vec::new(), Vec::new(), Vec::new());
     let mut blocked = Vec::new();
     for (name, meters) in broker.metrics.listeners.all() {
-        let (in_all, gone) = meters.counts();
+        let (in_all, gone) = meters.accepted_and_closed();
         let labelled = |metric: Metric| metric.with_label("listener", &name);
-        open.push(labelled(Metric::gauge(real(in_all - gone))));
-        accepted.push(labelled(Metric::counter(real(in_all))));
-        closed.push(labelled(Metric::counter(real(gone))));
-        blocked.push(labelled(Metric::counter(real(meters.blocked_ns()))));
+        open.push(labelled(Metric::gauge(to_f64(in_all - gone))));
+        accepted.push(labelled(Metric::counter(to_f64(in_all))));
+        closed.push(labelled(Metric::counter(to_f64(gone))));
+        blocked.push(labelled(Metric::counter(to_f64(meters.blocked_ns()))));
     }
     const PREFIX: &str = "kafka_server_socket_server_metrics_connection";
-    out.gauges(
+    out.add_gauges(
         &format!("{PREFIX}_count"),
         "Connections that are open",
         open,
     );
     let help = "Connections that were accepted";
-    out.counters(&format!("{PREFIX}_creation_total"), help, accepted);
+    out.add_counters(&format!("{PREFIX}_creation_total"), help, accepted);
     let help = "Connections that were closed";
-    out.counters(&format!("{PREFIX}_close_total"), help, closed);
-    out.counters(
+    out.add_counters(&format!("{PREFIX}_close_total"), help, closed);
+    out.add_counters(
         "kafka_network_acceptor_acceptorblockedpercent_count",
         "Nanoseconds in which a listener took no connection because of a limit",
         blocked,
@@ -53,7 +53,7 @@ fn connections(broker: &Broker, out: &mut Out) {
 }
 
 /// Apache's broker has no such metric.
-fn certificates(broker: &Broker, out: &mut Out) {
+fn export_certificates(broker: &Broker, out: &mut Out) {
     let listeners = broker.metrics.listeners.all();
     let days = listeners.iter().filter_map(|(name, meters)| {
         let days = meters.certificate_days_left()?;
@@ -62,7 +62,7 @@ fn certificates(broker: &Broker, out: &mut Out) {
     let days: Vec<Metric> = days.collect();
     if !days.is_empty() {
         let help = "Whole days until the certificate of a listener expires";
-        out.gauges("kafka_server_tls_certificate_days_left", help, days);
+        out.add_gauges("kafka_server_tls_certificate_days_left", help, days);
     }
 }
 
@@ -71,24 +71,24 @@ fn average(shares: &[f64]) -> f64 {
 }
 
 /// Names that end in `_percent` are those of Strimzi's rules for the JMX exporter.
-fn threads(broker: &Broker, out: &mut Out) {
-    let idle = broker.metrics.threads.idle();
+fn export_threads(broker: &Broker, out: &mut Out) {
+    let idle = broker.metrics.threads.idle_ratios();
     if !idle.is_empty() {
         let help = "Share of their time that network threads idle, 0 to 1";
         const NAME: &str = "kafka_network_socketserver_networkprocessoravgidle";
-        out.gauge(&format!("{NAME}percent"), help, average(&idle));
-        out.gauge(&format!("{NAME}_percent"), help, average(&idle));
+        out.add_gauge(&format!("{NAME}percent"), help, average(&idle));
+        out.add_gauge(&format!("{NAME}_percent"), help, average(&idle));
     }
-    let handlers = broker.metrics.handlers.idle();
+    let handlers = broker.metrics.handlers.idle_ratios();
     if !handlers.is_empty() {
-        out.gauge(
+        out.add_gauge(
             "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
             "Share of their time that the threads of the logs idle, 0 to 1",
             average(&handlers),
         );
     }
     if let Some(idle) = broker.metrics.handlers.idle_time() {
-        out.counter(
+        out.add_counter(
             "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_count",
             "Nanoseconds that the threads of the logs idled, on average",
             u64::try_from(idle.as_nanos()).unwrap_or(u64::MAX),
@@ -98,7 +98,7 @@ fn threads(broker: &Broker, out: &mut Out) {
         .iter()
         .enumerate()
         .map(|(at, share)| Metric::gauge(*share).with_label("networkProcessor", &at.to_string()));
-    out.gauges(
+    out.add_gauges(
         "kafka_network_processor_idlepercent",
         "Share of its time that a network thread idles, 0 to 1",
         each.collect(),

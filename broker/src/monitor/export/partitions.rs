@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use proto::telemetry::Metric;
 
-use super::cleaner::cleaner;
-use super::{Out, cluster, count_of, real};
+use super::cleaner::export_cleaner;
+use super::{Out, cluster, count_of, to_f64};
 use crate::clock::now_ms;
 use crate::names::TopicPartition;
 use crate::service::Broker;
@@ -34,19 +34,19 @@ pub(super) struct LogFigures {
     pub(super) in_sync: Option<InSync>,
 }
 
-pub(super) async fn partitions(broker: &Arc<Broker>, out: &mut Out) {
-    out.latency(
+pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut Out) {
+    out.add_latency(
         "kafka_log_logflushstats_logflushrateandtimems",
         "Milliseconds of fsyncs of logs",
         broker.shards().flush_times(),
     );
-    let mut hosted = broker.replicas.hosted();
+    let mut hosted = broker.replicas.hosted_partitions();
     hosted.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     let longest_ms = i64::from(broker.config().transaction_max_timeout_ms) + LATE_MS;
     let late_ms = now_ms().saturating_sub(longest_ms);
     let mut known = Vec::with_capacity(hosted.len());
     for partition in &hosted {
-        let asked = broker.shards().with(partition.clone(), move |hosted| {
+        let asked = broker.shards().run_on(partition.clone(), move |hosted| {
             let log = &hosted.log;
             Ok(LogFigures {
                 size: log.size(),
@@ -60,24 +60,24 @@ pub(super) async fn partitions(broker: &Arc<Broker>, out: &mut Out) {
                     producer.txn_first_offset.is_some() && producer.last_timestamp < late_ms
                 }),
                 failed: log.is_poisoned(),
-                in_sync: hosted.in_sync(),
+                in_sync: hosted.isr_status(),
             })
         });
         if let Ok(Ok(figures)) = asked.await {
             known.push((partition, figures));
         }
     }
-    logs(&known, out);
-    directories(broker, out).await;
-    replicas(broker, &hosted, &known, out);
-    cluster::partitions(broker, &known, out);
+    export_logs(&known, out);
+    export_directories(broker, out).await;
+    export_replicas(broker, &hosted, &known, out);
+    cluster::export_partitions(broker, &known, out);
 }
 
 /// kafka.log:type=LogManager
-async fn directories(broker: &Broker, out: &mut Out) {
+async fn export_directories(broker: &Broker, out: &mut Out) {
     let dirs = broker.replicas.log_dirs().await;
     let offline = dirs.iter().filter(|(_, failed)| *failed).count();
-    out.gauge(
+    out.add_gauge(
         "kafka_log_logmanager_offlinelogdirectorycount",
         "Log directories that have failed",
         count_of(offline),
@@ -87,52 +87,52 @@ async fn directories(broker: &Broker, out: &mut Out) {
         let name = format!("\"{}\"", dir.display());
         Metric::gauge(f64::from(u8::from(*failed))).with_label("logDirectory", &name)
     });
-    out.gauges(
+    out.add_gauges(
         "kafka_log_logmanager_logdirectoryoffline",
         "1: the log directory has failed",
         each.collect(),
     );
-    space(broker, out).await;
-    cleaner(broker, dirs.iter().map(|(dir, _)| dir.as_path()), out);
+    export_disk_space(broker, out).await;
+    export_cleaner(broker, dirs.iter().map(|(dir, _)| dir.as_path()), out);
 }
 
 /// Room on the volume of each log directory that has not failed.
-async fn space(broker: &Broker, out: &mut Out) {
+async fn export_disk_space(broker: &Broker, out: &mut Out) {
     let dirs = broker.replicas.log_dir_space().await;
     let each = |value: fn(&(u64, u64)) -> u64| {
         let metrics = dirs.iter().map(|(dir, space)| {
             let name = format!("\"{}\"", dir.display());
-            Metric::gauge(real(value(space))).with_label("logDirectory", &name)
+            Metric::gauge(to_f64(value(space))).with_label("logDirectory", &name)
         });
         metrics.collect()
     };
-    out.gauges(
+    out.add_gauges(
         "kafka_log_logmanager_totalbytes",
         "Bytes of the volume that a log directory is on",
         each(|(total, _)| *total),
     );
-    out.gauges(
+    out.add_gauges(
         "kafka_log_logmanager_usablebytes",
         "Bytes that are free for a log directory",
         each(|(_, usable)| *usable),
     );
 }
 
-pub(super) fn of_partition(value: f64, topic: &str, partition: i32) -> Metric {
+pub(super) fn partition_gauge(value: f64, topic: &str, partition: i32) -> Metric {
     Metric::gauge(value)
         .with_label("topic", topic)
         .with_label("partition", &partition.to_string())
 }
 
-fn logs(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
-    let offset = |offset: i64| real(u64::try_from(offset).unwrap_or(0));
+fn export_logs(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
+    let offset = |offset: i64| to_f64(u64::try_from(offset).unwrap_or(0));
     let mut family = |name: &str, help: &str, value: &dyn Fn(&LogFigures) -> f64| {
         let metrics = known
             .iter()
-            .map(|(at, figures)| of_partition(value(figures), &at.topic, at.partition));
-        out.gauges(&format!("kafka_log_log_{name}"), help, metrics.collect());
+            .map(|(at, figures)| partition_gauge(value(figures), &at.topic, at.partition));
+        out.add_gauges(&format!("kafka_log_log_{name}"), help, metrics.collect());
     };
-    family("size", "Bytes of a partition's log", &|f| real(f.size));
+    family("size", "Bytes of a partition's log", &|f| to_f64(f.size));
     family("logstartoffset", "First offset of a partition", &|f| {
         offset(f.start)
     });
@@ -159,20 +159,24 @@ fn is_at_min(of: &InSync) -> bool {
     of.in_sync == of.least
 }
 
-fn replicas(
+fn export_replicas(
     broker: &Broker,
     hosted: &[TopicPartition],
     known: &[(&TopicPartition, LogFigures)],
     out: &mut Out,
 ) {
-    each(known, out);
+    export_per_partition(known, out);
     let led = known.iter().filter_map(|(_, figures)| figures.in_sync);
     let count = |is: fn(&InSync) -> bool| led.clone().filter(is).count();
     let producers = known.iter().map(|(_, figures)| figures.producers).sum();
     let offline = known.iter().filter(|(_, figures)| figures.failed).count();
     let held_up = known.iter().filter(|(_, figures)| figures.is_held_up);
     for (name, help, value) in [
-        ("leadercount", "Partitions led here", broker.replicas.led()),
+        (
+            "leadercount",
+            "Partitions led here",
+            broker.replicas.leader_count(),
+        ),
         ("partitioncount", "Replicas here", hosted.len()),
         (
             "offlinereplicacount",
@@ -197,7 +201,7 @@ fn replicas(
         (
             "reassigningpartitions",
             "Partitions led here that are being reassigned",
-            broker.replicas.led_and_reassigned(),
+            broker.replicas.reassigning_leader_count(),
         ),
         (
             "partitionswithlatetransactionscount",
@@ -211,7 +215,7 @@ fn replicas(
         ),
     ] {
         let name = format!("kafka_server_replicamanager_{name}");
-        out.gauge(&name, help, count_of(value));
+        out.add_gauge(&name, help, count_of(value));
     }
     let isr = &broker.metrics.isr;
     for (name, help, counter) in [
@@ -228,20 +232,20 @@ fn replicas(
         ),
     ] {
         let name = format!("kafka_server_replicamanager_{name}_total");
-        out.counter(&name, help, counter.get());
+        out.add_counter(&name, help, counter.get());
     }
 }
 
 /// The families with a line for each partition; zeros where another broker leads.
-fn each(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
+fn export_per_partition(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
     let flag = |is: bool| f64::from(u8::from(is));
     let mut family = |name: &str, help: &str, value: &dyn Fn(&InSync) -> f64| {
         let metrics = known.iter().map(|(at, figures)| {
             let value = figures.in_sync.as_ref().map_or(0.0, value);
-            of_partition(value, &at.topic, at.partition)
+            partition_gauge(value, &at.topic, at.partition)
         });
         let name = format!("kafka_cluster_partition_{name}");
-        out.gauges(&name, help, metrics.collect());
+        out.add_gauges(&name, help, metrics.collect());
     };
     family("replicascount", "Replicas of a partition led here", &|s| {
         count_of(s.replicas)
@@ -267,10 +271,10 @@ fn each(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
         &|s| flag(is_at_min(s)),
     );
     let lags = known.iter().map(|(at, figures)| {
-        let lag = real(u64::try_from(figures.unstable).unwrap_or(0));
-        of_partition(lag, &at.topic, at.partition)
+        let lag = to_f64(u64::try_from(figures.unstable).unwrap_or(0));
+        partition_gauge(lag, &at.topic, at.partition)
     });
-    out.gauges(
+    out.add_gauges(
         "kafka_cluster_partition_laststableoffsetlag",
         "Committed messages behind an open transaction",
         lags.collect(),

@@ -48,12 +48,12 @@ const FIGURES: [Figure; 5] = [
     ),
 ];
 
-pub(super) fn quotas(broker: &Broker, out: &mut Out) {
+pub(super) fn export_quotas(broker: &Broker, out: &mut Out) {
     if !broker.quotas.are_set() {
         return;
     }
     let now_ms = broker.uptime_ms();
-    let all = broker.quotas.with(|usage| usage.figures(now_ms));
+    let all = broker.quotas.with_usage(|usage| usage.metrics(now_ms));
     for (kinds, name, help, figure) in FIGURES {
         let found = all.iter().filter(|figures| kinds.contains(&figures.kind));
         let metrics = found.filter_map(|figures| {
@@ -64,7 +64,7 @@ pub(super) fn quotas(broker: &Broker, out: &mut Out) {
                 .with_label("clientId", &figures.client);
             Some(metric)
         });
-        out.gauges(
+        out.add_gauges(
             &format!("kafka_server_quota_{name}"),
             help,
             metrics.collect(),

@@ -2,8 +2,8 @@
 
 use proto::telemetry::Metric;
 
-use super::{Histogram, Out, real};
-use crate::metrics::requests::{PARTS, has};
+use super::{Histogram, Out, to_f64};
+use crate::metrics::requests::{PARTS, has_part};
 use crate::service::Broker;
 
 const PREFIX: &str = "kafka_network_requestmetrics";
@@ -22,39 +22,39 @@ const HELP: [&str; PARTS.len()] = [
     "Milliseconds that clients were told to wait, because of their quotas",
 ];
 
-pub(super) fn requests(broker: &Broker, out: &mut Out) {
-    let figures = broker.metrics.requests.figures();
+pub(super) fn export_requests(broker: &Broker, out: &mut Out) {
+    let figures = broker.metrics.requests.api_metrics();
     let mut counts = Vec::new();
     for figures in &figures {
         for (version, count) in &figures.versions {
             counts.push(
-                Metric::counter(real(*count))
+                Metric::counter(to_f64(*count))
                     .with_label("request", figures.request)
                     .with_label("version", &version.to_string()),
             );
         }
     }
     let help = "Requests by API and version";
-    out.counters(&format!("{PREFIX}_requests_total"), help, counts);
+    out.add_counters(&format!("{PREFIX}_requests_total"), help, counts);
     for (at, (part, help)) in PARTS.iter().zip(HELP).enumerate() {
         let histograms: Vec<Histogram> = figures
             .iter()
-            .filter(|figures| has(figures.request, at))
+            .filter(|figures| has_part(figures.request, at))
             .map(|figures| Histogram {
                 labels: vec![("request", figures.request.to_owned())],
-                count: real(figures.count),
+                count: to_f64(figures.count),
                 sum: figures.parts[at].sum,
                 quantiles: figures.parts[at].quantiles,
             })
             .collect();
-        out.histogram(&format!("{PREFIX}_{part}"), help, &histograms);
+        out.add_histogram(&format!("{PREFIX}_{part}"), help, &histograms);
     }
-    let errors = broker.metrics.requests.error_figures();
+    let errors = broker.metrics.requests.error_counts();
     let errors = errors.into_iter().map(|(request, code, count)| {
-        Metric::counter(real(count))
+        Metric::counter(to_f64(count))
             .with_label("request", request)
             .with_label("error", &code.to_string())
     });
     let help = "Error codes in answers, NONE included, by API";
-    out.counters(&format!("{PREFIX}_errors_total"), help, errors.collect());
+    out.add_counters(&format!("{PREFIX}_errors_total"), help, errors.collect());
 }

@@ -5,62 +5,62 @@ use std::collections::BTreeMap;
 
 use proto::telemetry::{Metric, MetricType};
 
-use super::{Out, count_of, real};
+use super::{Out, count_of, to_f64};
 use crate::metrics::TopicMeters;
 use crate::service::Broker;
 
-pub(super) fn server(broker: &Broker, out: &mut Out) {
+pub(super) fn export_server(broker: &Broker, out: &mut Out) {
     let metrics = &broker.metrics;
-    out.gauge(
+    out.add_gauge(
         "kafka_server_kafkaserver_brokerstate",
         "State of the broker: 1 starting, 3 running, 6 handing its leaderships over, 7 stopping",
-        f64::from(metrics.state.now()),
+        f64::from(metrics.state.get()),
     );
     if let Some(io) = service_common::process::disk_io() {
-        out.gauge(
+        out.add_gauge(
             "kafka_server_kafkaserver_linux_disk_read_bytes",
             "Bytes that this process read from disks",
-            real(io.read),
+            to_f64(io.read),
         );
-        out.gauge(
+        out.add_gauge(
             "kafka_server_kafkaserver_linux_disk_write_bytes",
             "Bytes that this process wrote to disks",
-            real(io.written),
+            to_f64(io.written),
         );
     }
-    session(broker, out);
-    waiting(broker, out);
+    export_session(broker, out);
+    export_purgatory(broker, out);
     const VERIFICATION: &str = "kafka_server_addpartitionstotxnmanager";
-    out.counter(
+    out.add_counter(
         &format!("{VERIFICATION}_verificationfailurerate_count"),
         "Partitions of which no coordinator says that they are in a transaction",
         metrics.verification.failures.get(),
     );
-    out.latency(
+    out.add_latency(
         &format!("{VERIFICATION}_verificationtimems"),
         "Milliseconds until a coordinator has said whether partitions are in a transaction",
         &metrics.verification.times,
     );
-    let sessions = broker.fetch_sessions.figures();
+    let sessions = broker.fetch_sessions.metrics();
     const CACHE: &str = "kafka_server_fetchsessioncache";
-    out.gauge(
+    out.add_gauge(
         &format!("{CACHE}_numincrementalfetchsessions"),
         "Fetch sessions that are kept",
         count_of(sessions.sessions),
     );
-    out.gauge(
+    out.add_gauge(
         &format!("{CACHE}_numincrementalfetchpartitionscached"),
         "Partitions in fetch sessions",
         count_of(sessions.partitions),
     );
-    out.counter(
+    out.add_counter(
         &format!("{CACHE}_incrementalfetchsessionevictions_total"),
         "Fetch sessions that had to go for others",
         sessions.evictions,
     );
 }
 
-fn session(broker: &Broker, out: &mut Out) {
+fn export_session(broker: &Broker, out: &mut Out) {
     let zookeeper = &broker.metrics.zookeeper;
     for (name, help, counter) in [
         (
@@ -85,10 +85,10 @@ fn session(broker: &Broker, out: &mut Out) {
         ),
     ] {
         let name = format!("kafka_server_sessionexpirelistener_zookeeper{name}_total");
-        out.counter(&name, help, counter.get());
+        out.add_counter(&name, help, counter.get());
     }
     if let Some(latency) = broker.metrics.zookeeper_latency.get() {
-        out.latency(
+        out.add_latency(
             "kafka_server_zookeeperclientmetrics_zookeeperrequestlatencyms",
             "Milliseconds of requests to ZooKeeper",
             latency,
@@ -96,14 +96,14 @@ fn session(broker: &Broker, out: &mut Out) {
     }
 }
 
-fn waiting(broker: &Broker, out: &mut Out) {
+fn export_purgatory(broker: &Broker, out: &mut Out) {
     let waiting = &broker.metrics.waiting;
     let (mut operations, mut watched) = (Vec::new(), Vec::new());
     let produce = broker.shards().uncommitted();
     for (name, meter) in [("Fetch", &waiting.fetch), ("Produce", produce)] {
-        let (requests, partitions) = meter.now();
+        let (requests, partitions) = meter.waiting_counts();
         let of = |n: i64| {
-            let n = real(u64::try_from(n).unwrap_or(0));
+            let n = to_f64(u64::try_from(n).unwrap_or(0));
             Metric::gauge(n).with_label("delayedOperation", name)
         };
         operations.push(of(requests));
@@ -111,15 +111,15 @@ fn waiting(broker: &Broker, out: &mut Out) {
     }
     const PURGATORY: &str = "kafka_server_delayedoperationpurgatory";
     let help = "Requests that wait: fetches for records, produces for replicas";
-    out.gauges(
+    out.add_gauges(
         &format!("{PURGATORY}_numdelayedoperations"),
         help,
         operations,
     );
     let help = "Partitions that requests wait for";
-    out.gauges(&format!("{PURGATORY}_purgatorysize"), help, watched);
-    let expires = Metric::counter(real(waiting.fetch_expires.get()));
-    out.counters(
+    out.add_gauges(&format!("{PURGATORY}_purgatorysize"), help, watched);
+    let expires = Metric::counter(to_f64(waiting.fetch_expires.get()));
+    out.add_counters(
         "kafka_server_delayedfetchmetrics_expires_total",
         "Fetches that waited as long as they wanted",
         vec![expires.with_label("fetcherType", "consumer")],
@@ -212,28 +212,28 @@ const OF_ALL: &[Meter] = &[
     ),
 ];
 
-pub(super) fn topics(broker: &Broker, out: &mut Out) {
+pub(super) fn export_topics(broker: &Broker, out: &mut Out) {
     let stats = &broker.metrics.topics;
     for (name, help, value) in OF_ALL {
         let name = format!("kafka_server_brokertopicmetrics_{name}_total");
-        out.counter(&name, help, value(stats.all()));
+        out.add_counter(&name, help, value(stats.all()));
     }
     let topics = stats.topics();
     for (name, help, value) in METERS {
-        let mut metrics = vec![Metric::counter(real(value(stats.all())))];
+        let mut metrics = vec![Metric::counter(to_f64(value(stats.all())))];
         metrics.extend(topics.iter().map(|(topic, meters)| {
-            Metric::counter(real(value(meters))).with_label("topic", topic)
+            Metric::counter(to_f64(value(meters))).with_label("topic", topic)
         }));
         let name = format!("kafka_server_brokertopicmetrics_{name}_total");
-        out.family(&name, help, MetricType::Counter, metrics);
+        out.add_family(&name, help, MetricType::Counter, metrics);
     }
 }
 
-pub(super) fn groups(broker: &Broker, out: &mut Out) {
+pub(super) fn export_groups(broker: &Broker, out: &mut Out) {
     let Some(groups) = broker.groups.get() else {
         return;
     };
-    let (all, offsets) = groups.ask(|coordinator, _| {
+    let (all, offsets) = groups.with_machine(|coordinator, _| {
         let (_, all) = coordinator.list(&[]);
         (all, coordinator.offset_count())
     });
@@ -250,18 +250,18 @@ pub(super) fn groups(broker: &Broker, out: &mut Out) {
         *states.entry(group.state).or_default() += 1;
     }
     const MANAGER: &str = "kafka_coordinator_group_groupmetadatamanager";
-    out.gauge(
+    out.add_gauge(
         &format!("{MANAGER}_numgroups"),
         "Groups that this broker coordinates",
         count_of(all.len()),
     );
-    out.gauge(
+    out.add_gauge(
         &format!("{MANAGER}_numoffsets"),
         "Offsets that groups here have committed",
         count_of(offsets),
     );
     for (state, count) in states {
-        out.gauge(
+        out.add_gauge(
             &format!("{MANAGER}_numgroups{}", state.to_lowercase()),
             &format!("Groups in the state {state}"),
             count_of(count),

@@ -40,11 +40,11 @@ pub(super) struct Asker {
 
 impl Asker {
     pub(super) async fn connect(&self, id: i32) -> Option<Connection> {
-        self.connections.to(&self.broker, id).await.ok()
+        self.connections.get_or_connect(&self.broker, id).await.ok()
     }
 
     /// Asks the leaders of these partitions for the offsets at `timestamp`.
-    pub(super) async fn offsets(
+    pub(super) async fn fetch_offsets(
         &self,
         cluster: &Cluster,
         partitions: &[TopicPartition],
@@ -80,15 +80,15 @@ impl Memberships {
     }
 
     /// Follows the metadata. Never returns.
-    pub(super) async fn watch(&self, broker: &Broker) {
+    pub(super) async fn watch_metadata(&self, broker: &Broker) {
         let note = |image: &ClusterImage| {
-            self.note(broker, image);
+            self.record_image(broker, image);
             false
         };
         broker.metadata.wait_for(note).await;
     }
 
-    fn note(&self, broker: &Broker, image: &ClusterImage) {
+    fn record_image(&self, broker: &Broker, image: &ClusterImage) {
         let mut known = self.lock();
         // The brokers of the first image joined at an unknown time.
         let now_ms = (!known.is_empty()).then(now_ms);
@@ -107,7 +107,7 @@ impl Memberships {
                 (one.state, one.since_ms) = (BrokerState::Up, now_ms);
             }
             let point = node
-                .on(&config.inter_broker_listener)
+                .end_point(&config.inter_broker_listener)
                 .or(node.end_points.first());
             one.address = point.map(|point| (point.host.to_string(), point.port));
             one.rack = node.rack.as_ref().map(ToString::to_string);
@@ -115,8 +115,8 @@ impl Memberships {
     }
 }
 
-pub(super) async fn ask(asker: &Asker, memberships: &Memberships) -> Cluster {
-    let mut cluster = of_metadata(&asker.broker, memberships);
+pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> Cluster {
+    let mut cluster = cluster_from_metadata(&asker.broker, memberships);
     let mut answers = JoinSet::new();
     for id in cluster
         .brokers
@@ -148,7 +148,7 @@ pub(super) async fn ask(asker: &Asker, memberships: &Memberships) -> Cluster {
     cluster
 }
 
-fn of_metadata(broker: &Broker, memberships: &Memberships) -> Cluster {
+fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster {
     let image = broker.metadata.load_full();
     let mut cluster = Cluster {
         controller: image.controller_id,
@@ -175,7 +175,7 @@ fn of_metadata(broker: &Broker, memberships: &Memberships) -> Cluster {
         cluster.topics.insert(topic.name.to_string(), described);
     }
     cluster.add_missing_brokers();
-    memberships.note(broker, &broker.metadata.load());
+    memberships.record_image(broker, &broker.metadata.load());
     // A broker that has left and has no replicas was removed on purpose.
     for (id, known) in memberships.lock().iter() {
         if known.state == BrokerState::Up || cluster.brokers.contains_key(id) {

@@ -52,7 +52,7 @@ impl Group {
         Some(end.saturating_sub(*self.committed.get(at)?).max(0))
     }
 
-    fn state(&self) -> Cell {
+    fn state_cell(&self) -> Cell {
         match self.described.group_state.as_str() {
             "Stable" => Cell::State(Level::Ok, "stable"),
             "Empty" => Cell::State(Level::Neutral, "empty"),
@@ -73,7 +73,7 @@ pub(super) struct Groups {
 
 impl Groups {
     /// Asks all brokers that answer.
-    pub(super) async fn ask(asker: &Asker, cluster: &Cluster) -> Self {
+    pub(super) async fn query_all(asker: &Asker, cluster: &Cluster) -> Self {
         let ids = cluster.brokers.keys().copied();
         Self::ask_coordinators(asker, cluster, ids.collect(), None).await
     }
@@ -104,7 +104,7 @@ impl Groups {
             .flat_map(|group| group.committed.keys())
             .collect();
         let partitions: Vec<TopicPartition> = partitions.into_iter().cloned().collect();
-        let ends = asker.offsets(cluster, &partitions, LATEST).await;
+        let ends = asker.fetch_offsets(cluster, &partitions, LATEST).await;
         Self {
             all,
             ends,
@@ -127,7 +127,7 @@ impl Groups {
             let name = group.described.group_id.to_string();
             vec![
                 Cell::Link(name.clone(), Subject::Group(name).href()),
-                group.state(),
+                group.state_cell(),
                 Cell::count(group.described.members.len()),
                 Cell::number(lag),
                 Cell::broker(group.coordinator),
@@ -196,13 +196,13 @@ async fn describe(
         if count > MAX_OFFSETS {
             return Some(false);
         }
-        group.committed = committed(&connection, group.described.group_id.clone()).await?;
+        group.committed = fetch_committed(&connection, group.described.group_id.clone()).await?;
         count += group.committed.len();
     }
     Some(is_whole)
 }
 
-async fn committed(
+async fn fetch_committed(
     connection: &Connection,
     group_id: Str,
 ) -> Option<BTreeMap<TopicPartition, i64>> {
@@ -242,7 +242,12 @@ fn coordinator(cluster: &Cluster, name: &str) -> Option<i32> {
     Some(partitions.get(at)?.leader)
 }
 
-pub(super) async fn page(query: &Query, asker: &Asker, cluster: &Cluster, name: &str) -> Page {
+pub(super) async fn group_page(
+    query: &Query,
+    asker: &Asker,
+    cluster: &Cluster,
+    name: &str,
+) -> Page {
     let title = format!("Group {name}");
     // A longer name does not fit into a request.
     let id = coordinator(cluster, name).filter(|_| i16::try_from(name.len()).is_ok());
@@ -287,7 +292,7 @@ pub(super) async fn page(query: &Query, asker: &Asker, cluster: &Cluster, name: 
     }
     let mut page = Page::titled(title);
     page.facts = vec![
-        ("State", group.state()),
+        ("State", group.state_cell()),
         ("Lag", Cell::number(group.lag(ends, None))),
         ("Members", Cell::count(members.len())),
         ("Coordinator", Cell::broker(group.coordinator)),

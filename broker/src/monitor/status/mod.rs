@@ -71,7 +71,7 @@ impl StatusPage {
 
     /// Notes each broker that joins or leaves. Never returns.
     pub(super) async fn watch_brokers(&self) {
-        self.memberships.watch(&self.asker.broker).await;
+        self.memberships.watch_metadata(&self.asker.broker).await;
     }
 
     /// Returns `None` for a request that is not for the page.
@@ -95,11 +95,11 @@ impl StatusPage {
 
     async fn page(&self, query: &Query) -> Page {
         match &query.subject {
-            Subject::Overview => self.overview(query).await,
-            Subject::Broker(id) => self.cluster().await.broker_page(query, id),
-            Subject::Topic(name) => self.topic(query, name).await,
+            Subject::Overview => self.overview_page(query).await,
+            Subject::Broker(id) => self.cached_cluster().await.broker_page(query, id),
+            Subject::Topic(name) => self.topic_page(query, name).await,
             Subject::Group(name) => {
-                groups::page(query, &self.asker, &*self.cluster().await, name).await
+                groups::group_page(query, &self.asker, &*self.cached_cluster().await, name).await
             }
             Subject::Znode(_) | Subject::Session(_) | Subject::Largest => {
                 let note = "Znodes and sessions are on the status page of zk-server.";
@@ -110,7 +110,7 @@ impl StatusPage {
 
     async fn add_history(&self, query: &Query, page: &mut Page) {
         let broker = &self.asker.broker;
-        reasons::explain(&mut page.findings, broker, &self.answers).await;
+        reasons::add_causes(&mut page.findings, broker, &self.answers).await;
         let question = match &query.subject {
             Subject::Topic(name) => Question::Topic(name.clone(), None),
             Subject::Group(name) => Question::Group(name.clone()),
@@ -125,23 +125,25 @@ impl StatusPage {
         events::add_answer(query, page, &answer);
     }
 
-    async fn cluster(&self) -> Arc<Cluster> {
+    async fn cached_cluster(&self) -> Arc<Cluster> {
         self.cluster
-            .get(cluster::ask(&self.asker, &self.memberships))
+            .get(cluster::query_cluster(&self.asker, &self.memberships))
             .await
     }
 
-    async fn groups(&self, cluster: &Cluster) -> Arc<groups::Groups> {
+    async fn cached_groups(&self, cluster: &Cluster) -> Arc<groups::Groups> {
         self.groups
-            .get(groups::Groups::ask(&self.asker, cluster))
+            .get(groups::Groups::query_all(&self.asker, cluster))
             .await
     }
 
-    async fn overview(&self, query: &Query) -> Page {
+    async fn overview_page(&self, query: &Query) -> Page {
         let broker = &self.asker.broker;
-        let (cluster, servers) =
-            tokio::join!(self.cluster(), self.zookeeper.get(ask_zookeeper(broker)));
-        let groups = self.groups(&cluster).await;
+        let (cluster, servers) = tokio::join!(
+            self.cached_cluster(),
+            self.zookeeper.get(ask_zookeeper(broker))
+        );
+        let groups = self.cached_groups(&cluster).await;
         let mut page = Page {
             summary: Some(cluster.summary()),
             ..Page::default()
@@ -165,8 +167,8 @@ impl StatusPage {
         page
     }
 
-    async fn topic(&self, query: &Query, name: &str) -> Page {
-        let cluster = self.cluster().await;
+    async fn topic_page(&self, query: &Query, name: &str) -> Page {
+        let cluster = self.cached_cluster().await;
         let partitions = cluster
             .topics
             .get(name)
@@ -177,7 +179,11 @@ impl StatusPage {
             .collect();
         let mut found = Vec::new();
         for timestamp in [EARLIEST, LATEST, OLDEST_RECORD] {
-            found.push(self.asker.offsets(&cluster, &partitions, timestamp).await);
+            found.push(
+                self.asker
+                    .fetch_offsets(&cluster, &partitions, timestamp)
+                    .await,
+            );
         }
         let offsets = |partition| {
             let at = TopicPartition::new(name, partition);
@@ -192,8 +198,8 @@ impl StatusPage {
         let mut page = cluster.topic_page(query, name, &offsets);
         if !page.is_missing {
             page.facts
-                .push(("Retention", retention(&self.asker.broker, name)));
-            self.groups(&cluster)
+                .push(("Retention", retention_cell(&self.asker.broker, name)));
+            self.cached_groups(&cluster)
                 .await
                 .add_to(query, &mut page, Some(name));
         }
@@ -212,7 +218,7 @@ fn is_up(cluster: &Cluster, id: i32) -> bool {
 }
 
 /// `168 h, 1.0 GiB`
-fn retention(broker: &Broker, topic: &str) -> Cell {
+fn retention_cell(broker: &Broker, topic: &str) -> Cell {
     let config = broker.topic_config(topic);
     let mut limits = Vec::new();
     if config.cleanup_delete {

@@ -15,7 +15,7 @@ pub(super) async fn answer(broker: &Broker, answers: &Answers, question: &Questi
 }
 
 /// Adds to each finding the event that caused it.
-pub(super) async fn explain(findings: &mut [Finding], broker: &Broker, answers: &Answers) {
+pub(super) async fn add_causes(findings: &mut [Finding], broker: &Broker, answers: &Answers) {
     for finding in findings {
         let since_ms = finding.since_ms;
         let reason = |events: &[Entry], is_cause: &dyn Fn(&Entry) -> bool| {

@@ -34,7 +34,7 @@ enum State {
 
 impl Wake for Shared {
     fn wake(self: Arc<Self>) {
-        if !self.advance() {
+        if !self.poll_and_write() {
             self.connection.wake_by_ref();
         }
     }
@@ -42,7 +42,7 @@ impl Wake for Shared {
 
 impl Shared {
     /// Polls the request, and writes its answer. Returns whether the connection may continue to sleep.
-    fn advance(self: &Arc<Self>) -> bool {
+    fn poll_and_write(self: &Arc<Self>) -> bool {
         // a request that is being polled may miss this event, so the connection polls it again
         let Ok(mut state) = self.state.try_lock() else {
             return false;
@@ -82,7 +82,7 @@ fn try_write(stream: &TcpStream, frame: &FrameOut) -> usize {
 }
 
 impl Loan {
-    fn end(&self) -> State {
+    fn take_back(&self) -> State {
         let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut state, State::Returned)
     }
@@ -91,7 +91,7 @@ impl Loan {
 impl Drop for Loan {
     fn drop(&mut self) {
         // the request holds its own waker
-        self.end();
+        self.take_back();
     }
 }
 
@@ -126,7 +126,7 @@ impl Connection {
         let Some(mut request) = self.in_progress.pop_front() else {
             return;
         };
-        request.work = match loan.end() {
+        request.work = match loan.take_back() {
             State::Answered {
                 answer: Answer::Frame(frame, account),
                 written,
@@ -134,13 +134,13 @@ impl Connection {
             } => {
                 self.oldest += 1;
                 if let Some(timed) = &mut request.timed {
-                    timed.ready(at, account);
+                    timed.mark_ready(at, account);
                 }
                 if written < frame.len() {
                     self.send(frame, request.timed);
-                    self.outbox.skip(written);
+                    self.outbox.skip_written(written);
                 } else if let Some(timed) = &request.timed {
-                    self.broker.metrics.requests.done(timed, at);
+                    self.broker.metrics.requests.record_request(timed, at);
                 }
                 return;
             }

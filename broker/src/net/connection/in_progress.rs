@@ -50,20 +50,20 @@ impl InProgress {
         match (future.as_mut().poll(cx), &mut self.timed) {
             (Poll::Ready(answer), timed) => {
                 if let (Answer::Frame(_, account), Some(timed)) = (&answer, timed) {
-                    timed.ready(clock.now(), *account);
+                    timed.mark_ready(clock.now(), *account);
                 }
                 self.work = Work::Answered(answer);
                 self.reserved = None;
-                return self.answered();
+                return self.answer_len();
             }
-            (Poll::Pending, Some(timed)) if !timed.is_waiting() => timed.waits(clock.now()),
+            (Poll::Pending, Some(timed)) if !timed.is_waiting() => timed.mark_waiting(clock.now()),
             (Poll::Pending, _) => {}
         }
         0
     }
 
     /// Bytes of the answer.
-    pub(super) fn answered(&self) -> usize {
+    pub(super) fn answer_len(&self) -> usize {
         match &self.work {
             Work::Answered(Answer::Frame(frame, _)) => frame.len(),
             _ => 0,
@@ -75,7 +75,7 @@ impl InProgress {
         let Some(signal) = &self.signal else {
             return 0;
         };
-        signal.answer();
+        signal.clear();
         let waker = Waker::from(signal.clone());
         self.poll(&mut Context::from_waker(&waker), clock)
     }

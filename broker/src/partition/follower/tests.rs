@@ -260,7 +260,7 @@ impl World {
                 None => return Some(Answer::OutOfRange),
                 Some(_) if offset < log.start => return Some(Answer::OutOfRange),
                 Some((of, end)) if of < last || end < offset => {
-                    return Some(Answer::Diverges(EpochEnd::of(of, end)));
+                    return Some(Answer::Diverges(EpochEnd::from_wire(of, end)));
                 }
                 Some(_) => {}
             }
@@ -295,7 +295,7 @@ impl World {
             return;
         };
         let epoch = follower.leader_epoch();
-        let next = follower.next(Self::abilities(epoch));
+        let next = follower.next_action(Self::abilities(epoch));
         let its = &self.replicas[leader];
         let serves = its.leads.as_ref().is_some_and(|l| l.epoch == epoch);
         let (start, end) = (its.log.start, its.log.end);
@@ -307,7 +307,7 @@ impl World {
             _ if !serves => {}
             Next::AskEpoch(asked) => {
                 let (of, end) = its.log.end_of(asked).unwrap_or((-1, -1));
-                self.cut_by(id, EpochEnd::of(of, end));
+                self.cut_by(id, EpochEnd::from_wire(of, end));
             }
             Next::AskBounds => {
                 let own = &self.replicas[id].log;
@@ -327,11 +327,11 @@ impl World {
 
     fn take(&mut self, id: usize, asked: i64, answer: Answer) {
         let Replica { log, follows, .. } = &mut self.replicas[id];
-        let Some((_, follower)) = follows.as_mut().filter(|(_, f)| f.awaits(asked)) else {
+        let Some((_, follower)) = follows.as_mut().filter(|(_, f)| f.expects_offset(asked)) else {
             return;
         };
         match answer {
-            Answer::OutOfRange => follower.out_of_range(),
+            Answer::OutOfRange => follower.on_out_of_range(),
             Answer::Diverges(end) => self.cut_by(id, end),
             Answer::Records {
                 batches,
@@ -341,7 +341,7 @@ impl World {
                 batches.into_iter().for_each(|batch| log.append(batch));
                 log.high_watermark = high_watermark.min(log.end).max(log.high_watermark);
                 log.start_at(start.min(log.high_watermark));
-                follower.fetched(log.own());
+                follower.on_fetched(log.own());
             }
         }
     }
@@ -357,7 +357,7 @@ impl World {
     fn now_ends(&mut self, id: usize, compared: bool) {
         let Replica { log, follows, .. } = &mut self.replicas[id];
         if let Some((_, follower)) = follows {
-            follower.cut(log.own(), compared);
+            follower.on_truncated(log.own(), compared);
         }
     }
 
@@ -491,12 +491,18 @@ fn followers_converge_after_any_sequence_of_leaders() {
 fn an_epoch_that_is_unknown_here_is_asked_about_again() {
     let cut = |leader, own_end| cut_by_epoch(leader, own_end, 100, 40);
     let at = |offset, compared| Cut { offset, compared };
-    assert_eq!(cut(EpochEnd::of(4, 80), Some((3, 60))), at(60, false));
-    assert_eq!(cut(EpochEnd::of(4, 80), Some((4, 90))), at(80, true));
-    assert_eq!(cut(EpochEnd::of(4, 200), Some((4, 90))), at(90, true));
+    assert_eq!(
+        cut(EpochEnd::from_wire(4, 80), Some((3, 60))),
+        at(60, false)
+    );
+    assert_eq!(cut(EpochEnd::from_wire(4, 80), Some((4, 90))), at(80, true));
+    assert_eq!(
+        cut(EpochEnd::from_wire(4, 200), Some((4, 90))),
+        at(90, true)
+    );
     // OffsetForLeaderEpoch v0 names no epoch, and a leader of old formats no offset
-    assert_eq!(cut(EpochEnd::of(-1, 80), None), at(80, true));
-    assert_eq!(cut(EpochEnd::of(-1, -1), None), at(40, true));
+    assert_eq!(cut(EpochEnd::from_wire(-1, 80), None), at(80, true));
+    assert_eq!(cut(EpochEnd::from_wire(-1, -1), None), at(40, true));
 }
 
 #[test]
@@ -512,10 +518,10 @@ fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
             knows_epochs: true,
         };
         let mut follower = Follower::new(1, log);
-        assert_eq!(follower.next(leader), Next::CutToHighWatermark);
-        follower.cut(OwnLog { end: 5, ..log }, true);
+        assert_eq!(follower.next_action(leader), Next::CutToHighWatermark);
+        follower.on_truncated(OwnLog { end: 5, ..log }, true);
         assert!(matches!(
-            follower.next(leader),
+            follower.next_action(leader),
             Next::Fetch { offset: 5, .. }
         ));
     }

@@ -137,7 +137,7 @@ fn a_log_moves_while_it_is_written_and_read() {
         assert!(logs_in(&manager, &source).await.is_empty());
         (source, to)
     });
-    let end = run(manager.shards().with(tp(0), |h| Ok(h.log.log_end())));
+    let end = run(manager.shards().run_on(tp(0), |h| Ok(h.log.log_end())));
     manager.close(1);
     assert_eq!(pair.places(), (to, source));
     let manager = pair.start();
@@ -166,13 +166,13 @@ fn log_metadata_moves_with_the_log() {
             Ok(())
         };
         let shards = manager.shards();
-        shards.with(tp(0), note).await.unwrap().unwrap();
+        shards.run_on(tp(0), note).await.unwrap().unwrap();
         let (_, to) = pair.places();
         begin(&manager, &to).await;
         until("the log to move", async || has_moved(&manager, &to).await).await;
         let known =
             |hosted: &mut Partition| Ok((hosted.log.cleaned_to(), hosted.log.sole_isr_epoch()));
-        let known = shards.with(tp(0), known).await.unwrap().unwrap();
+        let known = shards.run_on(tp(0), known).await.unwrap().unwrap();
         assert_eq!(known, (Some(7), Some(3)));
     });
     manager.close(1);

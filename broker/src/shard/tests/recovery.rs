@@ -14,7 +14,7 @@ fn crashed(dir: &std::path::Path) {
             }
             let cut = manager
                 .shards()
-                .with(tp(partition), |hosted| hosted.log.advance_log_start(3));
+                .run_on(tp(partition), |hosted| hosted.log.advance_log_start(3));
             cut.await.unwrap().unwrap();
         }
     });
@@ -60,7 +60,7 @@ fn a_stop_forgets_nothing_of_logs_that_are_not_ready() {
             assert_eq!(append(manager.shards(), partition, b"y").await, 10);
             let start = manager
                 .shards()
-                .with(tp(partition), |hosted| Ok(hosted.log.log_start()));
+                .run_on(tp(partition), |hosted| Ok(hosted.log.log_start()));
             assert_eq!(start.await.unwrap().unwrap(), 3);
         }
     });

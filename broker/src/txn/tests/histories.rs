@@ -161,7 +161,8 @@ impl History {
             }
             results.push((partition.clone(), marked));
         }
-        self.coordinator.marked(self.now, &markers, results);
+        self.coordinator
+            .on_markers_written(self.now, &markers, results);
         self.settle();
     }
 
@@ -218,7 +219,8 @@ impl History {
             (Some((_, written)), decided) if decided.is_some() || written.len() > 1 => {
                 let commit = decided.unwrap_or_else(|| self.chance.one_in(2));
                 client.decided = Some(commit);
-                self.coordinator.end(now, token, &id, producer, commit);
+                self.coordinator
+                    .end_transaction(now, token, &id, producer, commit);
             }
             _ => {
                 let partition = TopicPartition::new("t", self.chance.below(4) as i32);

@@ -474,7 +474,7 @@ impl World {
             Ask::Control(request) => Answer::Control(self.obey(node, request)),
             Ask::Fetch(request, epoch) => return self.fetch_asked(node, asker, &request, epoch),
             Ask::EndOfEpoch(partition, current, epoch) => {
-                let end = process.shard.with(&partition, move |hosted| {
+                let end = process.shard.run_on(&partition, move |hosted| {
                     hosted.check_leader(Some(current))?;
                     Ok(hosted.log.end_offset_for_epoch(epoch).unwrap_or((-1, -1)))
                 });
@@ -482,7 +482,7 @@ impl World {
                 Answer::ToFollower(partition, end.map_err(|e| e.code()))
             }
             Ask::Bounds(partition, current) => {
-                let bounds = process.shard.with(&partition, move |hosted| {
+                let bounds = process.shard.run_on(&partition, move |hosted| {
                     hosted.check_leader(Some(current))?;
                     let (start, end) = (hosted.log.log_start(), hosted.log.log_end());
                     Ok(LeaderAnswer::Bounds { start, end })

@@ -7,7 +7,7 @@ use broker::controller::{ControlRequest, Event as Happened, FailureDetector, Liv
 use broker::membership::controller_watch::DeadController;
 use broker::names::TopicPartition;
 use broker::replication::fence::{Assigned, AssignmentAction, Stopped, is_for_former_run};
-use broker::replication::replica_manager::take_role;
+use broker::replication::replica_manager::apply_role;
 use proto::kafka::ErrorCode;
 
 use super::asks::Ask;
@@ -98,7 +98,7 @@ impl World {
         else {
             return;
         };
-        let has_died = channel.detector.tried(tried, now / MS) && id != node as i32 + 1;
+        let has_died = channel.detector.record_attempt(tried, now / MS) && id != node as i32 + 1;
         let epoch = channel.epoch;
         if tried == Tried::Connected {
             (channel.is_connected, channel.connected_at) = (true, now);
@@ -244,7 +244,7 @@ impl World {
         let Some(watched) = watched.filter(|watched| watched.conn == Some(conn)) else {
             return;
         };
-        let has_died = watched.detector.tried(tried, now / MS);
+        let has_died = watched.detector.record_attempt(tried, now / MS);
         if tried == Tried::Connected {
             return;
         }
@@ -301,7 +301,7 @@ impl World {
             epoch: current,
         });
         match request {
-            ControlRequest::LeaderAndIsr(request) => Assigned::all(&request)
+            ControlRequest::LeaderAndIsr(request) => Assigned::from_request(&request)
                 .into_iter()
                 .map(|assigned| {
                     let partition = assigned.partition.clone();
@@ -311,13 +311,13 @@ impl World {
                 .collect(),
             ControlRequest::UpdateMetadata(request) => {
                 if let Some(process) = self.at(node) {
-                    process.image = process.image.updated(&request).0;
+                    process.image = process.image.with_update(&request).0;
                     let live = process.image.nodes.keys().copied().collect();
                     process.shard.set_live_brokers(live);
                 }
                 Vec::new()
             }
-            ControlRequest::StopReplica(request) => Stopped::all(&request)
+            ControlRequest::StopReplica(request) => Stopped::from_request(&request)
                 .into_iter()
                 .filter_map(|stopped| {
                     let code = self.stop_replica(node, &stopped).err();
@@ -338,19 +338,19 @@ impl World {
         if meaning == AssignmentAction::Repeats {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
-        if meaning == AssignmentAction::Opens && !process.shard.has(&partition) {
+        if meaning == AssignmentAction::Opens && !process.shard.has_partition(&partition) {
             self.open_log(node, &partition);
         }
         let process = self.at(node).ok_or(gone)?;
-        if process.fence.only_names_topic(&assigned) {
+        if process.fence.only_adds_topic_id(&assigned) {
             return Ok(());
         }
         let state = assigned.state.clone();
         let led = process
             .shard
-            .with(&partition, move |hosted| take_role(hosted, id, &state));
+            .run_on(&partition, move |hosted| apply_role(hosted, id, &state));
         let led = led.map_err(|e| e.code())?;
-        process.fence.has_become(&assigned);
+        process.fence.record_role(&assigned);
         let leads = assigned.state.leader == id;
         let epoch = assigned.state.leader_epoch;
         if led != leads {
@@ -375,7 +375,7 @@ impl World {
         let partition = &stopped.partition;
         let process = self.at(node).ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         let known = process.fence.check_stop(stopped)?;
-        process.fence.has_stopped(stopped);
+        process.fence.record_stopped(stopped);
         let epoch = known.map_or(stopped.leader_epoch, |known| known.leader_epoch);
         if stopped.delete {
             process.shard.remove(partition);
@@ -390,7 +390,7 @@ impl World {
                 hosted.become_follower(&nobody);
                 Ok(())
             };
-            let _ = process.shard.with(partition, idle);
+            let _ = process.shard.run_on(partition, idle);
         }
         if known.is_some_and(|known| known.leads) {
             self.tell_coordinators(node, partition, epoch, false);

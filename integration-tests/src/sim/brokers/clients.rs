@@ -610,7 +610,7 @@ fn commit(member_id: &str, generation: i32, offset: i64) -> CommitRequest {
             group_instance_id: None,
         },
         producer: None,
-        offsets: vec![(partition, CommittedOffset::bare(offset))],
+        offsets: vec![(partition, CommittedOffset::from_offset(offset))],
     }
 }
 

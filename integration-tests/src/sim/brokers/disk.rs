@@ -42,7 +42,7 @@ pub(super) fn read_log(
 ) -> Vec<u8> {
     let (mut next, mut bytes) = (from, Vec::new());
     while next < to {
-        let plan = shard.with(partition, move |hosted| {
+        let plan = shard.run_on(partition, move |hosted| {
             let (isolation, disk) = (Isolation::LogEnd, Disk::Wait);
             hosted.log.read(next, 1 << 20, isolation, true, disk)
         });
@@ -131,7 +131,7 @@ impl World {
                     if let Some(process) = self.at(index) {
                         process
                             .shard
-                            .host(partition, log, checkpoint.high_watermark);
+                            .add_partition(partition, log, checkpoint.high_watermark);
                     }
                 }
                 Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
@@ -147,11 +147,11 @@ impl World {
         let partitions: Vec<TopicPartition> = process.shard.offsets().into_keys().collect();
         for partition in partitions.iter().filter(|_| is_synced) {
             let sync = move |hosted: &mut Partition| hosted.log.flush(now_ms);
-            let _ = process.shard.with(partition, sync);
+            let _ = process.shard.run_on(partition, sync);
         }
         let last = partitions.into_iter().map(|partition| {
             let with = |hosted: &mut Partition| Ok(hosted.last_active_epoch());
-            let epoch = process.shard.with(&partition, with).ok();
+            let epoch = process.shard.run_on(&partition, with).ok();
             (partition, epoch.unwrap_or(-1))
         });
         process.shared.set_last_epochs(last.collect());
@@ -168,7 +168,7 @@ impl World {
                 let node = &mut self.nodes[index];
                 node.checkpoints.entry(partition.clone()).or_default();
                 if let Some(process) = &mut node.process {
-                    process.shard.host(partition.clone(), log, 0);
+                    process.shard.add_partition(partition.clone(), log, 0);
                 }
             }
             Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
@@ -188,16 +188,18 @@ impl World {
         let Some(process) = &mut node.process else {
             return;
         };
-        for (partition, job) in process.shard.flushes() {
+        for (partition, job) in process.shard.take_flushes() {
             let result = job.run();
-            process.shard.flushed(&partition, job.ticket(), result);
+            process
+                .shard
+                .on_flush_done(&partition, job.ticket(), result);
         }
         for (partition, offsets) in process.shard.offsets() {
             let sole_isr_epoch = |hosted: &mut Partition| Ok(hosted.log.sole_isr_epoch());
             let checkpoint = Checkpoint {
                 sole_isr_epoch: process
                     .shard
-                    .with(&partition, sole_isr_epoch)
+                    .run_on(&partition, sole_isr_epoch)
                     .ok()
                     .flatten(),
                 recovery_point: offsets.recovery_point,
@@ -218,7 +220,7 @@ impl World {
             return;
         };
         let life = process.life;
-        for (partition, job) in process.shard.flushes() {
+        for (partition, job) in process.shard.take_flushes() {
             let synced = Event::Synced {
                 node,
                 life,
@@ -237,7 +239,7 @@ impl World {
     ) {
         let result = job.run();
         if let Some(process) = self.at(node) {
-            process.shard.flushed(partition, job.ticket(), result);
+            process.shard.on_flush_done(partition, job.ticket(), result);
         }
     }
 
@@ -247,7 +249,7 @@ impl World {
         let Some(process) = &mut node.process else {
             return;
         };
-        if !process.shard.was_cut() {
+        if !process.shard.take_was_truncated() {
             return;
         }
         for (partition, offsets) in process.shard.offsets() {

@@ -66,7 +66,7 @@ impl World {
         let in_sync: Vec<usize> = state.isr.iter().map(|id| *id as usize - 1).collect();
         for broker in in_sync {
             let node = &self.nodes[broker];
-            let has_log = |process: &Process| process.shard.has(partition);
+            let has_log = |process: &Process| process.shard.has_partition(partition);
             let is_here = node.process.as_ref().is_some_and(has_log);
             let is_exempt = node.damaged.contains_key(partition) || &*partition.topic == UNCLEAN;
             if !is_here || is_exempt {

@@ -117,7 +117,7 @@ impl World {
             return;
         }
         following.asked.clear();
-        following.fetcher.disconnected();
+        following.fetcher.on_disconnected();
         if let Some(conn) = following.conn.take() {
             self.hang_up(conn);
         }
@@ -162,7 +162,9 @@ impl World {
         if !following.is_connected {
             return;
         }
-        let requests = following.fetcher.next(&mut process.shard, now / MS);
+        let requests = following
+            .fetcher
+            .next_requests(&mut process.shard, now / MS);
         if requests.is_empty() {
             let resumes = following
                 .fetcher
@@ -199,7 +201,7 @@ impl World {
         };
         following.asked.clear();
         following.conn = None;
-        following.fetcher.disconnected();
+        following.fetcher.on_disconnected();
         let pause = (10 * MS) << following.failures.min(7);
         following.failures += 1;
         let at = self.now + pause.min(1000 * MS);
@@ -235,9 +237,11 @@ impl World {
         following.failures = 0;
         let shard = &mut process.shard;
         match answer {
-            Answer::Fetched(answer) => following.fetcher.fetched(answer, shard, now_ms),
+            Answer::Fetched(answer) => following.fetcher.on_fetch_response(answer, shard, now_ms),
             Answer::ToFollower(partition, answer) => {
-                following.fetcher.answered(partition, answer, shard, now_ms);
+                following
+                    .fetcher
+                    .on_offset_answer(partition, answer, shard, now_ms);
             }
             _ => {}
         }
@@ -317,7 +321,7 @@ impl World {
         let Parked { asker, fetch, .. } = parked;
         let found = fetch
             .context
-            .arrange(fetch.wanted, found.unwrap_or_default());
+            .order_results(fetch.wanted, found.unwrap_or_default());
         let answers = found.into_iter().map(|(wanted, found)| Answered {
             data: data_of(wanted.partition, found.result),
             is_idle: found.is_idle,
@@ -393,7 +397,7 @@ impl World {
     pub(super) fn ask_for_isrs(&mut self, node: usize) {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
-        for event in process.shard.isr_events() {
+        for event in process.shard.take_isr_events() {
             if let IsrEvent::Wanted(wanted) = event {
                 process.isr.wanted.push(wanted);
             }
@@ -503,8 +507,8 @@ impl World {
                 partition_epoch: version,
                 isr: state.isr,
             });
-            let outcome = process.shard.with(&partition, move |hosted| {
-                Ok(hosted.isr_answered(&proposal, answer))
+            let outcome = process.shard.run_on(&partition, move |hosted| {
+                Ok(hosted.on_isr_answer(&proposal, answer))
             });
             if let Ok(IsrChangeResult::Again(proposal)) = outcome {
                 again.push(RequestedIsrChange {

@@ -17,7 +17,7 @@ use broker::controller::isr_withdrawal::{Reason, leave_all_isrs};
 use broker::controller::{
     self, BrokerTransport, ControlRequest, LiveBroker, Rules, SubmittedIsrChange,
 };
-use broker::membership::controller_watch::{DeadController, look_up};
+use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, Elected};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
@@ -323,7 +323,7 @@ impl Member {
                     Seen::Connected
                 }
             };
-            next = life.on(seen, self.uptime_ms());
+            next = life.on_event(seen, self.uptime_ms());
         }
     }
 
@@ -378,7 +378,7 @@ impl Member {
                 Input::SessionEnded => return,
                 Input::Changed(path) => self.changed(client, &path, &mut controllership).await,
                 Input::Controller(event) => match &mut controllership {
-                    Controllership::Here(rule) => rule.on(event).await,
+                    Controllership::Here(rule) => rule.handle_event(event).await,
                     _ => Ok(()),
                 },
                 Input::Stand if matches!(controllership, Controllership::Resigned) => {
@@ -429,7 +429,7 @@ impl Member {
             return Ok(());
         }
         match controllership {
-            Controllership::Here(rule) => rule.changed(path).await,
+            Controllership::Here(rule) => rule.on_watch_fired(path).await,
             _ => Ok(()),
         }
     }
@@ -487,7 +487,7 @@ impl Member {
             epoch_version,
         } = elected
         else {
-            if let Ok(Some((controller, _))) = look_up(client).await {
+            if let Ok(Some((controller, _))) = look_up_controller(client).await {
                 self.shared.out(Output::Watch(controller));
             }
             return Ok(Controllership::Elsewhere);
@@ -497,7 +497,7 @@ impl Member {
             shared: self.shared.clone(),
             open: BTreeSet::new(),
         };
-        let active = ActiveController::begin(
+        let active = ActiveController::take_control(
             client.clone(),
             (rules(self.id, epoch), epoch_version),
             Arc::default(),

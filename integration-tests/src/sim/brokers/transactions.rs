@@ -9,9 +9,9 @@ use broker::coordinator::Producer;
 use broker::log::ProducerTxnStatus;
 use broker::names::TopicPartition;
 use broker::shard::{AppendCondition, AppendItem, Partition};
-use broker::txn::by_leader;
 use broker::txn::coordinator::TransactionCoordinator;
 use broker::txn::effect::{Config, InitRequest, Marked, Markers, Order, Reply};
+use broker::txn::group_by_leader;
 use proto::kafka::ErrorCode;
 use proto::records::{BatchHeader, EndTxnMarker, control_batch};
 
@@ -105,7 +105,9 @@ impl World {
             }
             Asked::End(id, producer, commit) => {
                 let token = coordinator.token_of(asker);
-                coordinator.machine.end(now, token, &id, producer, commit);
+                coordinator
+                    .machine
+                    .end_transaction(now, token, &id, producer, commit);
             }
             Asked::Verify(id, producer, partition) => {
                 let machine = &coordinator.machine;
@@ -132,7 +134,7 @@ impl World {
 
     fn send_markers(&mut self, node: usize, markers: &Markers) {
         let Some(process) = self.at(node) else { return };
-        let (leaders, mut failed) = by_leader(&process.image, markers);
+        let (leaders, mut failed) = group_by_leader(&process.image, markers);
         // a broker that has just started knows no partitions, and none of them is deleted
         if process.image.nodes.is_empty() {
             failed.iter_mut().for_each(|one| one.1 = Marked::Unanswered);
@@ -150,7 +152,10 @@ impl World {
     fn marked(&mut self, node: usize, markers: &Markers, results: Vec<(TopicPartition, Marked)>) {
         let now = at(self.now);
         if let Some(process) = self.at(node) {
-            process.transactions.machine.marked(now, markers, results);
+            process
+                .transactions
+                .machine
+                .on_markers_written(now, markers, results);
         }
     }
 
@@ -172,7 +177,7 @@ impl World {
             epoch: header.producer_epoch,
         };
         let stands = move |hosted: &mut Partition| Ok(hosted.log.begin_verification(&header));
-        let standing = process.shard.with(&item.partition, stands);
+        let standing = process.shard.run_on(&item.partition, stands);
         if let Ok(standing) = standing {
             item.provided = AppendCondition::InTransaction(producer.id, standing);
         }

@@ -54,7 +54,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         let served = cluster.connect_broker(broker.node_id).await;
         let served = served.map_or_else(
             |error| format!("ERROR: {error}"),
-            |connection| shown(connection.versions()),
+            |connection| format_versions(connection.versions()),
         );
         let rack = broker.rack.as_deref().unwrap_or("null");
         let (host, port, id) = (&broker.host, broker.port, broker.node_id);
@@ -63,7 +63,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     Ok(0)
 }
 
-fn shown(served: &[(i16, VersionRange)]) -> String {
+fn format_versions(served: &[(i16, VersionRange)]) -> String {
     // name and latest version of what this program knows
     let known = ApiKey::ALL
         .iter()
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn each_request_has_a_line() {
         let range = |min, max| VersionRange { min, max };
-        let text = shown(&[(0, range(0, 99)), (1, range(98, 99)), (999, range(3, 3))]);
+        let text = format_versions(&[(0, range(0, 99)), (1, range(98, 99)), (999, range(3, 3))]);
         let latest = ApiKey::Produce.versions().max;
         for line in [
             &format!("(\n\tProduce(0): 0 to 99 [usable: {latest}],\n"),

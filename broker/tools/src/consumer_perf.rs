@@ -48,10 +48,13 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| test(&options).await).await
+    run_tool(parser, args, async |options: Options| {
+        run_benchmark(&options).await
+    })
+    .await
 }
 
-async fn test(options: &Options) -> Result<i32, Failure> {
+async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     let servers = options.bootstrap_server.as_ref();
     let servers = servers.or(options.broker_list.as_ref());
     let servers =
@@ -71,12 +74,12 @@ async fn test(options: &Options) -> Result<i32, Failure> {
         .unwrap_or("yyyy-MM-dd HH:mm:ss:SSS");
     let dates = DateFormat::new(pattern)?;
     let mut set = Settings::load(options.consumer_config.as_deref(), "consumer.config", &[])?;
-    set.prefer(
+    set.override_with_flag(
         "max.partition.fetch.bytes",
         "fetch-size",
         options.fetch_size,
     );
-    set.unless_set("check.crcs", false);
+    set.set_default("check.crcs", false);
     // the flag's, and not the file's
     set.get("auto.offset.reset");
     let reset = if options.from_latest {
@@ -125,8 +128,11 @@ async fn test(options: &Options) -> Result<i32, Failure> {
     read.rebalancing = millis(consumer.rebalancing());
     Interrupt::close(ended, consumer.close()).await;
     if !options.show_detailed_stats {
-        let (start, end) = (dates.show(begun.time), dates.show(read.time));
-        println!("{start}, {end}, {}", read.since(&begun));
+        let (start, end) = (
+            dates.format_millis(begun.time),
+            dates.format_millis(read.time),
+        );
+        println!("{start}, {end}, {}", read.format_since(&begun));
     }
     if options.print_metrics {
         let rows = [
@@ -160,7 +166,7 @@ impl Progress {
     }
 
     /// The columns behind the times. Totals count from the beginning, rates from `before`.
-    fn since(&self, before: &Self) -> String {
+    fn format_since(&self, before: &Self) -> String {
         let megabytes = |bytes: u64| bytes as f64 / (1 << 20) as f64;
         let seconds = (self.time - before.time).max(1) as f64 / 1000.0;
         let rebalancing = self.rebalancing - before.rebalancing;
@@ -217,7 +223,11 @@ async fn consume(
         if let Some((_, dates)) = interval.filter(|(ms, _)| now - reported.time >= *ms) {
             read.time = now;
             read.rebalancing = millis(consumer.rebalancing());
-            println!("{}, 0, {}", dates.show(now), read.since(&reported));
+            println!(
+                "{}, 0, {}",
+                dates.format_millis(now),
+                read.format_since(&reported)
+            );
             reported = *read;
         }
     }

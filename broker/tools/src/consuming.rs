@@ -14,7 +14,7 @@ use super::Failure;
 use super::settings::Settings;
 
 fn client_options(set: &mut Settings, client_id: &str) -> Result<ClientOptions, Failure> {
-    let request = set.millis("request.timeout.ms", None)?;
+    let request = set.flag_or_key_duration("request.timeout.ms", None)?;
     Ok(ClientOptions {
         client_id: Str::from(set.get("client.id").unwrap_or(client_id)),
         // it tries on
@@ -36,14 +36,20 @@ fn fetch_options(set: &mut Settings) -> Result<FetchOptions, Failure> {
             )));
         }
     };
-    let partition_bytes = set.parsed("max.partition.fetch.bytes")?;
+    let partition_bytes = set.parse_value("max.partition.fetch.bytes")?;
     Ok(FetchOptions {
-        max_wait_ms: set.parsed("fetch.max.wait.ms")?.unwrap_or(base.max_wait_ms),
-        min_bytes: set.parsed("fetch.min.bytes")?.unwrap_or(base.min_bytes),
-        max_bytes: set.parsed("fetch.max.bytes")?.unwrap_or(base.max_bytes),
+        max_wait_ms: set
+            .parse_value("fetch.max.wait.ms")?
+            .unwrap_or(base.max_wait_ms),
+        min_bytes: set
+            .parse_value("fetch.min.bytes")?
+            .unwrap_or(base.min_bytes),
+        max_bytes: set
+            .parse_value("fetch.max.bytes")?
+            .unwrap_or(base.max_bytes),
         max_partition_bytes: partition_bytes.unwrap_or(base.max_partition_bytes),
         read_committed,
-        check_crcs: set.parsed("check.crcs")?.unwrap_or(true),
+        check_crcs: set.parse_value("check.crcs")?.unwrap_or(true),
     })
 }
 
@@ -64,10 +70,10 @@ pub(super) fn consumer_options(
     reset: Reset,
     commits: bool,
 ) -> Result<ConsumerOptions, Failure> {
-    let interval = set.millis("auto.commit.interval.ms", None)?;
-    let commits = set.parsed("enable.auto.commit")?.unwrap_or(commits);
-    let max_age = set.millis("metadata.max.age.ms", None)?;
-    let backoff = set.millis("retry.backoff.ms", None)?;
+    let interval = set.flag_or_key_duration("auto.commit.interval.ms", None)?;
+    let commits = set.parse_value("enable.auto.commit")?.unwrap_or(commits);
+    let max_age = set.flag_or_key_duration("metadata.max.age.ms", None)?;
+    let backoff = set.flag_or_key_duration("retry.backoff.ms", None)?;
     Ok(ConsumerOptions {
         fetch: fetch_options(set)?,
         reset,
@@ -81,7 +87,7 @@ pub(super) fn consumer_options(
 fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Failure> {
     let instance_id = set.get("group.instance.id").map(Str::from);
     let mut time = |key, unset| -> Result<Duration, Failure> {
-        let set = set.millis(key, None)?;
+        let set = set.flag_or_key_duration(key, None)?;
         Ok(set.unwrap_or(Duration::from_millis(unset)))
     };
     Ok(GroupOptions {

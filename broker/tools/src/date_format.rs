@@ -40,11 +40,11 @@ impl DateFormat {
         Ok(Self(parts))
     }
 
-    pub(super) fn show(&self, millis: i64) -> String {
-        self.of(&LocalTime::from_millis(millis))
+    pub(super) fn format_millis(&self, millis: i64) -> String {
+        self.format_time(&LocalTime::from_millis(millis))
     }
 
-    fn of(&self, time: &LocalTime) -> String {
+    fn format_time(&self, time: &LocalTime) -> String {
         let date = time.java_date().to_string();
         let mut words = date.split(' ');
         let (day, month) = (words.next().unwrap_or_default(), words.next());
@@ -77,7 +77,7 @@ impl DateFormat {
                 'S' => time.millis.into(),
                 'a' => return if time.hour < 12 { "AM" } else { "PM" }.to_owned(),
                 'E' => return day.to_owned(),
-                'Z' | 'X' => return offset(time.offset_s, letter, count),
+                'Z' | 'X' => return format_zone_offset(time.offset_s, letter, count),
                 _ => return time.zone.clone(),
             };
             format!("{number:0count$}")
@@ -114,7 +114,7 @@ fn week_year(time: &LocalTime) -> i64 {
 }
 
 /// `+0100`, or as ISO 8601 has it: `+01`, `+0100`, `+01:00`, `Z`.
-fn offset(seconds: i32, letter: char, count: usize) -> String {
+fn format_zone_offset(seconds: i32, letter: char, count: usize) -> String {
     let sign = if seconds < 0 { '-' } else { '+' };
     let minutes = seconds.unsigned_abs() / 60;
     let (hours, minutes) = (minutes / 60, minutes % 60);
@@ -132,7 +132,11 @@ mod tests {
 
     #[test]
     fn patterns_are_those_of_java() {
-        let shown = |pattern: &str| DateFormat::new(pattern).unwrap().show(1_797_884_779_083);
+        let shown = |pattern: &str| {
+            DateFormat::new(pattern)
+                .unwrap()
+                .format_millis(1_797_884_779_083)
+        };
         let time = LocalTime::from_millis(1_797_884_779_083);
         let (date, _) = time
             .to_string()
@@ -156,7 +160,7 @@ mod tests {
                 ..time.clone()
             };
             let format = DateFormat::new("YYYY w W D F u").unwrap();
-            assert_eq!(format.of(&time), expected);
+            assert_eq!(format.format_time(&time), expected);
         }
         for (seconds, pattern, expected) in [
             (3600, "Z X XXX", "+0100 +01 +01:00"),
@@ -167,7 +171,10 @@ mod tests {
                 offset_s: seconds,
                 ..time.clone()
             };
-            assert_eq!(DateFormat::new(pattern).unwrap().of(&time), expected);
+            assert_eq!(
+                DateFormat::new(pattern).unwrap().format_time(&time),
+                expected
+            );
         }
         for (pattern, why) in [
             ("yyyy-MM-dd'T", "Unterminated quote"),

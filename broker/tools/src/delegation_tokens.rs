@@ -77,20 +77,20 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             "Option \"[{action}]\" can't be used with option \"[{unfit}]\""
         )));
     }
-    let owners = principals(&options.owner_principal)?;
-    let renewers = principals(&options.renewer_principal)?;
+    let owners = parse_principals(&options.owner_principal)?;
+    let renewers = parse_principals(&options.renewer_principal)?;
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     let broker = cluster.connect_any().await?;
     match action {
         "create" => create(&broker, options, owners.first(), &renewers).await?,
         "describe" => describe(&broker, &owners).await?,
-        _ => change(&broker, options, action).await?,
+        _ => renew_or_expire(&broker, options, action).await?,
     }
     Ok(0)
 }
 
-fn principals(texts: &[String]) -> Result<Vec<Principal>, Failure> {
+fn parse_principals(texts: &[String]) -> Result<Vec<Principal>, Failure> {
     let parse = |text: &String| {
         Principal::parse(trim(text)).ok_or_else(|| {
             Failure(format!(
@@ -106,8 +106,8 @@ fn list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(", "))
 }
 
-fn date(millis: i64) -> Result<String, Failure> {
-    Ok(DateFormat::new("yyyy-MM-dd'T'HH:mm")?.show(millis))
+fn format_date(millis: i64) -> Result<String, Failure> {
+    Ok(DateFormat::new("yyyy-MM-dd'T'HH:mm")?.format_millis(millis))
 }
 
 fn check(code: ErrorCode) -> Result<(), Failure> {
@@ -128,9 +128,12 @@ fn check(code: ErrorCode) -> Result<(), Failure> {
         }
         ErrorCode::DELEGATION_TOKEN_EXPIRED => "the token has expired: create a new one",
         ErrorCode::INVALID_PRINCIPAL_TYPE => "write each renewer as User:NAME",
-        _ => return Err(Failure::of_code(code, None)),
+        _ => return Err(Failure::from_code(code, None)),
     };
-    Err(Failure(format!("{}: {why}", Failure::of_code(code, None))))
+    Err(Failure(format!(
+        "{}: {why}",
+        Failure::from_code(code, None)
+    )))
 }
 
 async fn create(
@@ -185,7 +188,11 @@ async fn create(
 }
 
 /// Renews or expires a token.
-async fn change(broker: &Connection, options: &Options, action: &str) -> Result<(), Failure> {
+async fn renew_or_expire(
+    broker: &Connection,
+    options: &Options,
+    action: &str,
+) -> Result<(), Failure> {
     let text = trim(options.hmac.as_deref().unwrap_or_default());
     let hmac = STANDARD.decode(text);
     let hmac = hmac.map_err(|_| Failure::new("--hmac is not base64: copy it from --describe"))?;
@@ -212,7 +219,7 @@ async fn change(broker: &Connection, options: &Options, action: &str) -> Result<
     check(code)?;
     println!(
         "Completed {action} operation. New expiry date : {}",
-        date(expiry)?
+        format_date(expiry)?
     );
     Ok(())
 }
@@ -271,9 +278,9 @@ fn print_tokens(tokens: &[DescribedDelegationToken]) -> Result<(), Failure> {
             owner.as_str(),
             requester.as_str(),
             &list(renewers),
-            &date(token.issue_timestamp)?,
-            &date(token.expiry_timestamp)?,
-            &date(token.max_timestamp)?,
+            &format_date(token.issue_timestamp)?,
+            &format_date(token.expiry_timestamp)?,
+            &format_date(token.max_timestamp)?,
         ]);
     }
     Ok(())

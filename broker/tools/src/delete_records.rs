@@ -46,7 +46,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let path = options.offset_json_file.as_deref().unwrap_or_default();
     let text = std::fs::read(path);
     let text = text.map_err(|error| Failure::new(format!("{path}: {error}")))?;
-    let offsets = offsets(&proto::text::decode(&text))?;
+    let offsets = parse_offsets(&proto::text::decode(&text))?;
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     println!("Executing records delete operation");
@@ -58,21 +58,25 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         let name = format!("partition: {topic}-{partition}");
         match begin {
             Ok(begin) => println!("{name}\tlow_watermark: {begin}"),
-            Err(code) => println!("{name}\terror: {}{}", errors::exception(code), remedy(code)),
+            Err(code) => println!(
+                "{name}\terror: {}{}",
+                errors::format_exception(code),
+                advice_for(code)
+            ),
         }
     }
     Ok(0)
 }
 
 /// An addition to the messages of Java's tool.
-fn remedy(code: ErrorCode) -> &'static str {
+fn advice_for(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::POLICY_VIOLATION => " The topic is compacted: its cleanup.policy has no delete.",
         _ => "",
     }
 }
 
-fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let json = json_file::parse(text)?;
     if json.get("partitions").is_none() {
         return Err(Failure::new("Missing partitions field"));
@@ -80,12 +84,12 @@ fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let mut offsets = Vec::new();
     for one in json_file::list(&json, "partitions")? {
         offsets.push((
-            json_file::partition(one)?,
-            json_file::number_of(one, "offset")?,
+            json_file::parse_partition(one)?,
+            json_file::number_field(one, "offset")?,
         ));
     }
     let names: Vec<&TopicPartition> = offsets.iter().map(|(partition, _)| partition).collect();
-    match json_file::duplicates(&names) {
+    match json_file::describe_duplicates(&names) {
         Some(twice) => Err(Failure::new(format!(
             "Offset json file contains duplicate topic partitions: {twice}"
         ))),
@@ -100,7 +104,7 @@ mod tests {
     #[test]
     fn a_file_names_each_partition_once() {
         let one = r#"{"topic":"t","partition":1,"offset":5}"#;
-        let read = offsets(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap();
+        let read = parse_offsets(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap();
         assert_eq!(read, BTreeMap::from([(TopicPartition::new("t", 1), 5)]));
         for (text, why) in [
             (
@@ -121,7 +125,7 @@ mod tests {
                 "Offset json file contains duplicate topic partitions: t-1",
             ),
         ] {
-            assert_eq!(offsets(&text).unwrap_err().0, why);
+            assert_eq!(parse_offsets(&text).unwrap_err().0, why);
         }
     }
 }

@@ -47,7 +47,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
                 "Latency testing requires synchronous acknowledgement. Please use 1 or all",
             ));
         }
-        test(servers, topic, (count, size), acks, file).await
+        run_benchmark(servers, topic, (count, size), acks, file).await
     };
     match test.await {
         Ok(()) => 0,
@@ -55,7 +55,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     }
 }
 
-async fn test(
+async fn run_benchmark(
     servers: &str,
     topic: &str,
     (count, size): (usize, usize),
@@ -63,7 +63,7 @@ async fn test(
     file: Option<&str>,
 ) -> Result<(), Failure> {
     let mut set = Settings::load(file, "properties_file", &[])?;
-    set.prefer("acks", "producer_acks", Some(acks));
+    set.override_with_flag("acks", "producer_acks", Some(acks));
     let producing = producer_options(&mut set)?;
     let client_id = set.get("client.id").unwrap_or("e2e-latency").to_owned();
     set.get("bootstrap.servers");
@@ -75,19 +75,21 @@ async fn test(
         ..ClientOptions::default()
     };
     let mut cluster = Cluster::new(parse_addresses(servers)?, client);
-    let partitions = partitions(&mut cluster, topic).await?;
+    let partitions = ensure_topic(&mut cluster, topic).await?;
     let times: BTreeMap<_, _> = (0..partitions)
         .map(|n| ((Str::from(topic), n), LATEST))
         .collect();
     let mut fetcher = Fetcher::new(cluster, FetchOptions::default());
     for (partition, end) in list_offsets(fetcher.cluster(), &times, 0).await? {
-        let end = end.map_err(|error| Failure::of_code(error, None))?;
+        let end = end.map_err(|error| Failure::from_code(error, None))?;
         fetcher.seek(partition, end);
     }
     let mut latencies = Vec::with_capacity(count.min(1 << 20));
     for number in 0..count {
         let letter = b'A' + (number % 26) as u8;
-        let latency = one(&mut producer, &mut fetcher, Bytes::from(vec![letter; size])).await?;
+        let latency =
+            measure_round_trip(&mut producer, &mut fetcher, Bytes::from(vec![letter; size]))
+                .await?;
         if number % 1000 == 0 {
             println!("{number}\t{}", millis(latency));
         }
@@ -102,7 +104,7 @@ fn millis(time: Duration) -> f64 {
 }
 
 /// Number of the topic's partitions. Creates the topic if it is missing.
-async fn partitions(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> {
+async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> {
     let count = |known: &proto::kafka::messages::metadata::MetadataResponse| {
         let topic = known
             .topics
@@ -136,7 +138,7 @@ async fn partitions(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> 
     let refused = made.topics.iter().find(|topic| topic.error_code.is_some());
     if let Some(topic) = refused {
         println!("Creation of topic {} failed", topic.name);
-        return Err(Failure::of_code(
+        return Err(Failure::from_code(
             topic.error_code,
             topic.error_message.as_ref(),
         ));
@@ -158,7 +160,7 @@ async fn partitions(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> 
 }
 
 /// Sends a record and waits until it is read.
-async fn one(
+async fn measure_round_trip(
     producer: &mut Producer,
     fetcher: &mut Fetcher,
     value: Bytes,

@@ -8,7 +8,8 @@ use broker_common::flags::{flag, options, takes_value};
 use service_common::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
 use super::options::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, items, on_standard_error, parse,
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
+    split_list,
 };
 use super::{Failure, errors};
 
@@ -71,8 +72,8 @@ async fn execute(options: &Options) -> Result<(), Failure> {
             "Missing required option(s) [bootstrap-server]",
         ));
     }
-    let rules = rules(options)?;
-    let time = time(options.time.as_deref().unwrap_or("latest"))?;
+    let rules = parse_rules(options)?;
+    let time = parse_time(options.time.as_deref().unwrap_or("latest"))?;
     let config = options.command_config.as_deref();
     let mut cluster = connect(servers.map(String::as_str), config).await?;
     let metadata = cluster.fetch_metadata(None).await?;
@@ -103,7 +104,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
             Ok(_) => {}
             Err(code) => eprintln!(
                 "Skip getting offsets for topic-partition {name} due to error: {}",
-                errors::exception(code)
+                errors::format_exception(code)
             ),
         }
     }
@@ -113,7 +114,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-fn time(text: &str) -> Result<i64, Failure> {
+fn parse_time(text: &str) -> Result<i64, Failure> {
     let mut known = NAMED_TIMES.iter().filter(|(name, _)| *name == text);
     let time = known.next().map(|(_, time)| *time);
     time.or_else(|| text.parse().ok()).ok_or_else(|| {
@@ -171,19 +172,19 @@ impl Rule {
     }
 }
 
-fn rules(options: &Options) -> Result<Vec<Rule>, Failure> {
+fn parse_rules(options: &Options) -> Result<Vec<Rule>, Failure> {
     if let Some(list) = &options.topic_partitions {
         if options.topic.is_some() || options.partitions.is_some() {
             return Err(Failure::new(
                 "--topic-partitions cannot be used with --topic or --partitions",
             ));
         }
-        return items(list).map(Rule::parse).collect();
+        return split_list(list).map(Rule::parse).collect();
     }
     let partitions = match options.partitions.as_deref().unwrap_or_default() {
         "" => Partitions::All,
         list => {
-            let ids: Result<_, _> = items(list).map(str::parse).collect();
+            let ids: Result<_, _> = split_list(list).map(str::parse).collect();
             Partitions::Some(ids.map_err(|_| {
                 Failure::new(format!(
                     "--partitions expects a comma separated list of numeric partition ids, but received: {list}"
@@ -202,7 +203,7 @@ mod tests {
 
     fn allowed(line: &str) -> Result<String, String> {
         let options = Options::parse(line.split_whitespace().map(str::to_owned)).unwrap();
-        let rules = rules(&options).map_err(|failure| failure.0)?;
+        let rules = parse_rules(&options).map_err(|failure| failure.0)?;
         let all = ["a", "b"]
             .into_iter()
             .flat_map(|topic| (0..5).map(move |p| (topic, p)));
@@ -236,9 +237,9 @@ mod tests {
 
     #[test]
     fn times_have_names_or_are_numbers() {
-        assert_eq!(time("earliest").unwrap(), -2);
-        assert_eq!(time("-1").unwrap(), -1);
-        assert_eq!(time("1700000000000").unwrap(), 1_700_000_000_000);
-        assert!(time("yesterday").is_err());
+        assert_eq!(parse_time("earliest").unwrap(), -2);
+        assert_eq!(parse_time("-1").unwrap(), -1);
+        assert_eq!(parse_time("1700000000000").unwrap(), 1_700_000_000_000);
+        assert!(parse_time("yesterday").is_err());
     }
 }

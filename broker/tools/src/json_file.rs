@@ -13,12 +13,14 @@ use super::Failure;
 /// The file's text. Its `version` is 1, or is not there.
 pub(super) fn parse(text: &str) -> Result<Value, Failure> {
     let json: Value = serde_json::from_str(text).map_err(|error| {
-        let why = reason(text, &error);
+        let why = explain_parse_error(text, &error);
         Failure(format!("The input string is not a valid JSON: {why}"))
     })?;
     match json.get("version") {
         None => Ok(json),
-        Some(version) if whole(version) == Some(1) || version.as_str() == Some("1") => Ok(json),
+        Some(version) if as_integer(version) == Some(1) || version.as_str() == Some("1") => {
+            Ok(json)
+        }
         Some(other) => Err(Failure::new(format!(
             "Not supported version field value {other}"
         ))),
@@ -26,7 +28,7 @@ pub(super) fn parse(text: &str) -> Result<Value, Failure> {
 }
 
 /// The parser's message with its place, and what to write where people often write something else.
-fn reason(text: &str, error: &serde_json::Error) -> String {
+fn explain_parse_error(text: &str, error: &serde_json::Error) -> String {
     if trim(text).is_empty() {
         return "the file is empty".to_owned();
     }
@@ -55,7 +57,7 @@ pub(super) fn list<'a>(json: &'a Value, key: &str) -> Result<&'a [Value], Failur
 
 /// The list under a key that may be left out, but not misspelt.
 pub(super) fn list_if_any<'a>(json: &'a Value, key: &str) -> Result<Option<&'a [Value]>, Failure> {
-    match (json.get(key), misspelt(json, key)) {
+    match (json.get(key), find_misspelt_key(json, key)) {
         (Some(_), _) => list(json, key).map(Some),
         (None, Some(written)) => Err(Failure(format!(
             "No such field exists: `{written}`: write `{key}`"
@@ -65,7 +67,7 @@ pub(super) fn list_if_any<'a>(json: &'a Value, key: &str) -> Result<Option<&'a [
 }
 
 /// The key that was written for this one.
-fn misspelt<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
+fn find_misspelt_key<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
     let keys = json.as_object()?.keys();
     let mut keys = keys.map(String::as_str);
     keys.find(|written| nearest_key(written, std::iter::once(key)).is_some())
@@ -88,36 +90,36 @@ fn field<'a>(json: &'a Value, key: &str) -> Result<&'a Value, Failure> {
     json.get(key).ok_or_else(missing)
 }
 
-pub(super) fn text<'a>(json: &'a Value, key: &str) -> Result<&'a str, Failure> {
+pub(super) fn string_field<'a>(json: &'a Value, key: &str) -> Result<&'a str, Failure> {
     let value = field(json, key)?;
     let wrong = || Failure::new(format!("Expected `String` value, received {value}"));
     value.as_str().ok_or_else(wrong)
 }
 
 /// A whole number. Programs that know fractions alone write 1 as 1.0.
-fn whole(value: &Value) -> Option<i64> {
+fn as_integer(value: &Value) -> Option<i64> {
     // beyond it not every number is one of these
     let is_whole = |number: &f64| number.fract() == 0.0 && number.abs() < 9e15;
     let of_fraction = || value.as_f64().filter(is_whole).map(|number| number as i64);
     value.as_i64().or_else(of_fraction)
 }
 
-pub(super) fn number<T: TryFrom<i64>>(value: &Value) -> Result<T, Failure> {
-    let number = whole(value).and_then(|number| T::try_from(number).ok());
+pub(super) fn parse_number<T: TryFrom<i64>>(value: &Value) -> Result<T, Failure> {
+    let number = as_integer(value).and_then(|number| T::try_from(number).ok());
     number.ok_or_else(|| Failure::new(format!("Expected `Number` value, received {value}")))
 }
 
-pub(super) fn number_of(json: &Value, key: &str) -> Result<i64, Failure> {
-    number(field(json, key)?)
+pub(super) fn number_field(json: &Value, key: &str) -> Result<i64, Failure> {
+    parse_number(field(json, key)?)
 }
 
-pub(super) fn partition(json: &Value) -> Result<TopicPartition, Failure> {
-    let partition = number(field(json, "partition")?)?;
-    Ok(TopicPartition::new(text(json, "topic")?, partition))
+pub(super) fn parse_partition(json: &Value) -> Result<TopicPartition, Failure> {
+    let partition = parse_number(field(json, "partition")?)?;
+    Ok(TopicPartition::new(string_field(json, "topic")?, partition))
 }
 
 /// Returns the duplicates as text.
-pub(super) fn duplicates<T: Ord + ToString>(all: &[T]) -> Option<String> {
+pub(super) fn describe_duplicates<T: Ord + ToString>(all: &[T]) -> Option<String> {
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<&T> = all.iter().filter(|one| !seen.insert(*one)).collect();
     let twice: Vec<String> = twice.into_iter().map(ToString::to_string).collect();
@@ -168,8 +170,8 @@ mod tests {
             assert_eq!(read.unwrap_err().0, why);
         }
         assert_eq!(list_if_any(&json, "partitions").unwrap(), None);
-        assert_eq!(number::<i32>(&Value::from(2.0)).unwrap(), 2);
-        assert!(number::<i32>(&Value::from(2.5)).is_err());
+        assert_eq!(parse_number::<i32>(&Value::from(2.0)).unwrap(), 2);
+        assert!(parse_number::<i32>(&Value::from(2.5)).is_err());
         assert_eq!(
             parse(r#"{"version":"2"}"#).unwrap_err().0,
             "Not supported version field value \"2\""

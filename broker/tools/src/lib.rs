@@ -63,7 +63,7 @@ impl Failure {
     }
 
     /// A broker's error code, with its message.
-    pub fn of_code(code: ErrorCode, message: Option<&Str>) -> Self {
+    pub fn from_code(code: ErrorCode, message: Option<&Str>) -> Self {
         match message {
             Some(message) => Self(message.to_string()),
             None => Self(code.name().unwrap_or("UNKNOWN_SERVER_ERROR").to_owned()),

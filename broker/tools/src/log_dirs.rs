@@ -9,7 +9,9 @@ use proto::kafka::messages::describe_log_dirs::{
 use serde_json::{Value, json};
 use service_common::kafka_client::Cluster;
 
-use super::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, items, run_tool};
+use super::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool, split_list,
+};
 use super::{Failure, errors};
 
 const ABOUT: &str = "This tool helps to query log directory usage on the specified brokers.";
@@ -36,42 +38,42 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     let live: BTreeSet<i32> = cluster.brokers().iter().map(|b| b.node_id).collect();
-    let named = named(options.broker_list.as_deref().unwrap_or_default())?;
+    let named = parse_broker_ids(options.broker_list.as_deref().unwrap_or_default())?;
     let unknown: Vec<&i32> = named.difference(&live).collect();
     if !unknown.is_empty() {
         return Err(Failure(format!(
             "ERROR: The given brokers do not exist from --broker-list: {}. Current existent brokers: {}",
-            joined(unknown),
-            joined(&live)
+            join_ids(unknown),
+            join_ids(&live)
         )));
     }
     println!("Querying brokers for log directories information");
     let asked = if named.is_empty() { live } else { named };
     let topics = options.topic_list.as_deref().unwrap_or_default();
-    let topics: BTreeSet<&str> = items(topics).collect();
+    let topics: BTreeSet<&str> = split_list(topics).collect();
     let mut brokers = Vec::with_capacity(asked.len());
     for id in &asked {
         let dirs = describe(&mut cluster, *id).await?;
-        let dirs: Vec<Value> = dirs.iter().map(|dir| shown(dir, &topics)).collect();
+        let dirs: Vec<Value> = dirs.iter().map(|dir| dir_json(dir, &topics)).collect();
         brokers.push(json!({ "broker": id, "logDirs": dirs }));
     }
     println!(
         "Received log directory information from brokers {}",
-        joined(&asked)
+        join_ids(&asked)
     );
     println!("{}", json!({ "brokers": brokers, "version": 1 }));
     Ok(0)
 }
 
-fn named(list: &str) -> Result<BTreeSet<i32>, Failure> {
-    let ids = items(list).map(|id| {
+fn parse_broker_ids(list: &str) -> Result<BTreeSet<i32>, Failure> {
+    let ids = split_list(list).map(|id| {
         let wrong = |_| Failure::new(format!("For input string: \"{id}\""));
         id.parse().map_err(wrong)
     });
     ids.collect()
 }
 
-fn joined<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
+fn join_ids<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
     let ids: Vec<String> = ids.into_iter().map(i32::to_string).collect();
     ids.join(",")
 }
@@ -84,13 +86,13 @@ pub(super) async fn describe(
     let request = DescribeLogDirsRequest::default();
     let response = cluster.connect_broker(broker).await?.call(&request).await?;
     if response.error_code.is_some() {
-        return Err(Failure(errors::exception(response.error_code)));
+        return Err(Failure(errors::format_exception(response.error_code)));
     }
     Ok(response.results)
 }
 
 /// With the keys in the order that Java's have.
-fn shown(dir: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Value {
+fn dir_json(dir: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Value {
     let is_wanted =
         |topic: &&DescribeLogDirsTopic| topics.is_empty() || topics.contains(&*topic.name);
     let partitions = dir.topics.iter().filter(is_wanted).flat_map(|topic| {
@@ -104,7 +106,7 @@ fn shown(dir: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Value {
             })
         })
     });
-    let error = errors::class(dir.error_code);
+    let error = errors::exception_class(dir.error_code);
     json!({
         "partitions": partitions.collect::<Vec<_>>(),
         "error": error,

@@ -92,7 +92,7 @@ fn parse_strictly<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
 }
 
 /// The items of a list that is typed or built by a loop. Allows blanks around its commas, and a trailing comma.
-pub fn items(list: &str) -> impl Iterator<Item = &str> {
+pub fn split_list(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(trim).filter(|item| !item.is_empty())
 }
 
@@ -114,8 +114,8 @@ impl AdminClient {
     ) -> Result<Self, Failure> {
         let mut set = Settings::load(config, "command-config", &[])?;
         set.get("bootstrap.servers");
-        let api_timeout = set.millis("default.api.timeout.ms", None)?;
-        let request = set.millis("request.timeout.ms", None)?;
+        let api_timeout = set.flag_or_key_duration("default.api.timeout.ms", None)?;
+        let request = set.flag_or_key_duration("request.timeout.ms", None)?;
         let mut options = ClientOptions {
             client_id: Str::from(set.get("client.id").unwrap_or("adminclient-1")),
             connect_timeout: timeout.min(ClientOptions::default().connect_timeout),
@@ -171,8 +171,8 @@ mod tests {
 
     #[test]
     fn lists_may_end_with_a_comma() {
-        assert_eq!(items("1, 2,,").collect::<Vec<_>>(), ["1", "2"]);
-        assert_eq!(items("").count(), 0);
+        assert_eq!(split_list("1, 2,,").collect::<Vec<_>>(), ["1", "2"]);
+        assert_eq!(split_list("").count(), 0);
     }
 
     #[test]

@@ -53,7 +53,10 @@ options! {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| test(&options).await).await
+    run_tool(parser, args, async |options: Options| {
+        run_benchmark(&options).await
+    })
+    .await
 }
 
 /// Payload of the records.
@@ -64,7 +67,7 @@ enum Payload {
 }
 
 impl Payload {
-    fn of(options: &Options) -> Result<Self, Failure> {
+    fn from_options(options: &Options) -> Result<Self, Failure> {
         const WAYS: &str = "--record-size --payload-file --payload-monotonic";
         match (
             options.record_size,
@@ -133,8 +136,8 @@ fn split(text: &Bytes, delimiter: &[u8]) -> Vec<Bytes> {
     parts
 }
 
-async fn test(options: &Options) -> Result<i32, Failure> {
-    let payload = Payload::of(options)?;
+async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
+    let payload = Payload::from_options(options)?;
     let file = options.producer_config.as_deref();
     if file.is_none() && options.producer_props.is_empty() {
         return Err(Failure::new(
@@ -153,7 +156,7 @@ async fn test(options: &Options) -> Result<i32, Failure> {
         None => None,
         Some(ms) => {
             let flag = options.transactional_id.as_ref();
-            set.prefer("transactional.id", "transactional-id", flag);
+            set.override_with_flag("transactional.id", "transactional-id", flag);
             let id = set.get("transactional.id").unwrap_or(TRANSACTIONAL_ID);
             let id = id.to_owned();
             let transactions = transaction_options(&mut set, &id, &producing)?;

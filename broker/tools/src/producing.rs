@@ -49,8 +49,9 @@ pub(super) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
     for key in ["linger.ms", "metadata.max.age.ms"] {
         set.get(key);
     }
-    let mut time =
-        |key, unset| -> Result<Duration, Failure> { Ok(set.millis(key, None)?.unwrap_or(unset)) };
+    let mut time = |key, unset| -> Result<Duration, Failure> {
+        Ok(set.flag_or_key_duration(key, None)?.unwrap_or(unset))
+    };
     Ok(ProducerOptions {
         acks,
         compression,
@@ -58,10 +59,12 @@ pub(super) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         request_timeout: time("request.timeout.ms", base.request_timeout)?,
         max_block: time("max.block.ms", base.max_block)?,
         delivery_timeout: time("delivery.timeout.ms", base.delivery_timeout)?,
-        batch_size: set.parsed("batch.size")?.unwrap_or(base.batch_size),
-        buffer_memory: set.parsed("buffer.memory")?.unwrap_or(base.buffer_memory),
-        retries: set.parsed("retries")?.unwrap_or(base.retries),
-        idempotence: set.parsed("enable.idempotence")?.unwrap_or(acks == -1),
+        batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
+        buffer_memory: set
+            .parse_value("buffer.memory")?
+            .unwrap_or(base.buffer_memory),
+        retries: set.parse_value("retries")?.unwrap_or(base.retries),
+        idempotence: set.parse_value("enable.idempotence")?.unwrap_or(acks == -1),
         keep_acked: false,
     })
 }
@@ -82,7 +85,7 @@ pub(super) fn transaction_options(
             "Cannot set a transactional.id without also enabling idempotence.",
         ));
     }
-    let timeout = set.millis("transaction.timeout.ms", None)?;
+    let timeout = set.flag_or_key_duration("transaction.timeout.ms", None)?;
     Ok(TransactionOptions {
         transactional_id: transactional_id.into(),
         transaction_timeout: timeout.unwrap_or(Duration::from_secs(60)),

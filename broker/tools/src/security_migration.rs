@@ -120,13 +120,13 @@ async fn set_acls(
     let set = paths.iter().map(|path| async move {
         match client.set_acl(path, &acl_of(path), -1).await {
             // Brokers delete znodes meanwhile.
-            Err(error) if znodes::is(&error, ErrorCode::NoNode) => Ok(()),
-            Err(error) if znodes::is(&error, ErrorCode::InvalidAcl) => Err(Failure(
+            Err(error) if znodes::has_code(&error, ErrorCode::NoNode) => Ok(()),
+            Err(error) if znodes::has_code(&error, ErrorCode::InvalidAcl) => Err(Failure(
                 "ZooKeeper does not know this tool as a user: name the JAAS file of the brokers by \
                  -Djava.security.auth.login.config=FILE in KAFKA_OPTS, or their certificate in --zk-tls-config-file"
                     .to_owned(),
             )),
-            Err(error) if znodes::is(&error, ErrorCode::NoAuth) => Err(Failure(format!(
+            Err(error) if znodes::has_code(&error, ErrorCode::NoAuth) => Err(Failure(format!(
                 "{path} belongs to another user: log in as that one, or as a superuser of ZooKeeper"
             ))),
             Err(error) => Err(error.into()),

@@ -86,14 +86,14 @@ impl Settings {
                 settings.values.insert(property.key.clone(), (value, place));
             }
         }
-        for (key, value) in key_values(pairs)? {
+        for (key, value) in parse_key_values(pairs)? {
             settings.values.insert(key, (value, format!("--{flag}")));
         }
         Ok(settings)
     }
 
     /// Sets a key over the file: a flag was given.
-    pub fn prefer(&mut self, key: &str, flag: &str, value: Option<impl ToString>) {
+    pub fn override_with_flag(&mut self, key: &str, flag: &str, value: Option<impl ToString>) {
         if let Some(value) = value {
             let value = (value.to_string(), format!("--{flag}"));
             self.values.insert(key.to_owned(), value);
@@ -101,7 +101,7 @@ impl Settings {
     }
 
     /// The value where neither the file nor a flag has one.
-    pub fn unless_set(&mut self, key: &str, value: impl ToString) {
+    pub fn set_default(&mut self, key: &str, value: impl ToString) {
         let value = || (value.to_string(), "default".to_owned());
         self.values.entry(key.to_owned()).or_insert_with(value);
     }
@@ -112,12 +112,16 @@ impl Settings {
     }
 
     /// The value of a flag where it was given, else of the key (Java: `maybeMergeOptions`).
-    pub fn merge<T: FromStr>(&mut self, key: &str, flag: Option<T>) -> Result<Option<T>, Failure> {
-        let set = self.parsed(key)?;
+    pub fn flag_or_key<T: FromStr>(
+        &mut self,
+        key: &str,
+        flag: Option<T>,
+    ) -> Result<Option<T>, Failure> {
+        let set = self.parse_value(key)?;
         Ok(flag.or(set))
     }
 
-    pub fn parsed<T: FromStr>(&mut self, key: &str) -> Result<Option<T>, Failure> {
+    pub fn parse_value<T: FromStr>(&mut self, key: &str) -> Result<Option<T>, Failure> {
         self.used.insert(key.to_owned());
         let Some((value, place)) = self.values.get(key) else {
             return Ok(None);
@@ -142,8 +146,12 @@ impl Settings {
         })
     }
 
-    pub fn millis(&mut self, key: &str, flag: Option<u64>) -> Result<Option<Duration>, Failure> {
-        Ok(self.merge(key, flag)?.map(Duration::from_millis))
+    pub fn flag_or_key_duration(
+        &mut self,
+        key: &str,
+        flag: Option<u64>,
+    ) -> Result<Option<Duration>, Failure> {
+        Ok(self.flag_or_key(key, flag)?.map(Duration::from_millis))
     }
 
     /// Names the keys that nothing has asked for. Returns the protection of connections (`security.protocol`).
@@ -162,8 +170,8 @@ impl Settings {
             )));
         };
         let security = Security {
-            tls: has_tls.then(|| self.connector()).transpose()?,
-            login: has_login.then(|| self.login()).transpose()?,
+            tls: has_tls.then(|| self.tls_connector()).transpose()?,
+            login: has_login.then(|| self.read_login()).transpose()?,
         };
         for warning in &self.warnings {
             tracing::warn!("{warning}");
@@ -177,7 +185,7 @@ impl Settings {
     }
 
     /// The user of `sasl.jaas.config`, or else of the section `KafkaClient` in the JAAS file.
-    fn login(&mut self) -> Result<Arc<Login>, Failure> {
+    fn read_login(&mut self) -> Result<Arc<Login>, Failure> {
         const KEY: &str = "sasl.jaas.config";
         let is_default = self.get("sasl.mechanism").is_none();
         let name = self.get("sasl.mechanism").unwrap_or("GSSAPI");
@@ -216,7 +224,7 @@ impl Settings {
     }
 
     /// Reads the key stores that the `ssl.` keys name.
-    fn connector(&mut self) -> Result<Arc<Connector>, Failure> {
+    fn tls_connector(&mut self) -> Result<Arc<Connector>, Failure> {
         // the type of a store is seen in its bytes, and both versions of TLS are spoken
         for key in ["ssl.keystore.type", "ssl.truststore.type", "ssl.protocol"] {
             self.get(key);
@@ -236,7 +244,7 @@ impl Settings {
 }
 
 /// Java: `CommandLineUtils.parseKeyValueArgs`, with an empty value for a key alone.
-pub fn key_values(pairs: &[String]) -> Result<Vec<(String, String)>, Failure> {
+pub fn parse_key_values(pairs: &[String]) -> Result<Vec<(String, String)>, Failure> {
     let split = |pair: &String| {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         if key.is_empty() {
@@ -261,14 +269,14 @@ mod tests {
         let mut settings =
             Settings::load(path.to_str(), "producer-property", &["acks=all".to_owned()]).unwrap();
         assert_eq!(settings.get("acks"), Some("all"));
-        let error = settings.parsed::<u64>("linger.ms").unwrap_err().0;
+        let error = settings.parse_value::<u64>("linger.ms").unwrap_err().0;
         assert!(error.ends_with("client.properties, line 2)"), "{error}");
-        assert_eq!(settings.merge("linger.ms", Some(5)).ok(), None);
+        assert_eq!(settings.flag_or_key("linger.ms", Some(5)).ok(), None);
         settings.finish().unwrap();
         let pairs = ["enable.idempotence=TRUE", "security.protocol=plaintext"];
         let mut settings = Settings::load(None, "property", &pairs.map(str::to_owned)).unwrap();
         assert_eq!(
-            settings.parsed::<bool>("enable.idempotence").unwrap(),
+            settings.parse_value::<bool>("enable.idempotence").unwrap(),
             Some(true)
         );
         settings.finish().unwrap();

@@ -125,7 +125,7 @@ async fn execute(command: &str, options: &Options) -> Result<(), Failure> {
 }
 
 /// Java: `printErrorAndExit`, but for the advice at its end.
-fn because(what: &str, why: impl std::fmt::Display) -> Failure {
+fn failure_with_cause(what: &str, why: impl std::fmt::Display) -> Failure {
     Failure(format!("{what}: {why}"))
 }
 
@@ -150,11 +150,12 @@ fn print_table(headers: &[&str], rows: &[Vec<String>]) {
 }
 
 /// Of all brokers, each with those that it coordinates.
-async fn listed(
+async fn list_transactions(
     cluster: &mut Cluster,
     request: &ListTransactionsRequest,
 ) -> Result<Vec<(i32, Listed)>, Failure> {
-    let failed = |why: &dyn std::fmt::Display| because("Failed to list transactions", why);
+    let failed =
+        |why: &dyn std::fmt::Display| failure_with_cause("Failed to list transactions", why);
     let brokers: Vec<i32> = cluster
         .brokers()
         .iter()
@@ -177,7 +178,7 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
         duration_filter: options.duration_filter.unwrap_or(-1),
         ..ListTransactionsRequest::default()
     };
-    let rows = listed(cluster, &request)
+    let rows = list_transactions(cluster, &request)
         .await?
         .into_iter()
         .map(|(broker, one)| {
@@ -199,7 +200,7 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
 }
 
 /// Returns the state of a transactional id and its coordinator; `None`: it knows none.
-async fn state_of(
+async fn fetch_state(
     cluster: &mut Cluster,
     id: &str,
 ) -> Result<Option<(i32, TransactionState)>, Failure> {
@@ -243,14 +244,14 @@ fn partitions_of(state: &TransactionState) -> Vec<TopicPartition> {
 async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let id = options.transactional_id.as_deref().unwrap_or_default();
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
-    let state = state_of(cluster, id)
+    let state = fetch_state(cluster, id)
         .await
-        .map_err(|why| because(&what, why))?;
+        .map_err(|why| failure_with_cause(&what, why))?;
     let Some((coordinator, state)) = state else {
         let why = format!(
             "DescribeTransactions request for transactionalId `{id}` failed because the ID could not be found"
         );
-        return Err(because(&what, why));
+        return Err(failure_with_cause(&what, why));
     };
     let begun = Some(state.transaction_start_time_ms).filter(|begun| *begun >= 0);
     let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |n| n.to_string());
@@ -291,7 +292,7 @@ fn partition(options: &Options) -> TopicPartition {
 }
 
 /// Returns the leader of a partition, or the requested replica.
-async fn replica(
+async fn choose_broker(
     cluster: &mut Cluster,
     of: &TopicPartition,
     named: Option<i32>,
@@ -325,7 +326,7 @@ async fn replica(
 }
 
 /// The active producers of these partitions, as that broker knows them.
-async fn producers(
+async fn fetch_producers(
     cluster: &mut Cluster,
     broker: i32,
     partitions: &[TopicPartition],
@@ -369,14 +370,14 @@ async fn producers(
 async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let partition = partition(options);
     let asked = async {
-        let replica = replica(cluster, &partition, options.broker_id).await?;
-        producers(cluster, replica, std::slice::from_ref(&partition)).await
+        let replica = choose_broker(cluster, &partition, options.broker_id).await?;
+        fetch_producers(cluster, replica, std::slice::from_ref(&partition)).await
     };
     let found = asked.await.map_err(|why| {
         let replica = options
             .broker_id
             .map_or("leader".to_owned(), |id| format!("broker {id}"));
-        because(
+        failure_with_cause(
             &format!("Failed to describe producers for partition {partition} on {replica}"),
             why,
         )
@@ -407,7 +408,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
 async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let partition = partition(options);
     let missing = |name: &str| Failure(format!("Missing required argument --{name}"));
-    let leader = replica(cluster, &partition, None).await?;
+    let leader = choose_broker(cluster, &partition, None).await?;
     let (producer_id, producer_epoch, coordinator_epoch) = match (
         options.start_offset,
         options.producer_id,
@@ -428,9 +429,9 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
             (id, epoch, of_coordinator)
         }
         (Some(begun), _) => {
-            let all = producers(cluster, leader, std::slice::from_ref(&partition)).await;
+            let all = fetch_producers(cluster, leader, std::slice::from_ref(&partition)).await;
             let all = all.map_err(|why| {
-                because(
+                failure_with_cause(
                     &format!("Failed to validate producer state for partition {partition}"),
                     why,
                 )
@@ -469,7 +470,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
     let mut written = topics.flat_map(|topic| &topic.partitions);
     match written.find(|one| one.error_code.is_some()) {
         None => Ok(()),
-        Some(one) => Err(because(
+        Some(one) => Err(failure_with_cause(
             &format!("Failed to abort transaction of producer {producer_id} on {partition}"),
             errors::message(one.error_code, None),
         )),
@@ -477,7 +478,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
 }
 
 /// The partitions that are searched, by the broker that is asked for them.
-async fn searched(
+async fn partitions_to_search(
     cluster: &mut Cluster,
     options: &Options,
 ) -> Result<BTreeMap<i32, Vec<TopicPartition>>, CallError> {
@@ -523,24 +524,26 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
         .unwrap_or(15)
         .saturating_mul(60_000);
     let mut open = Vec::new();
-    for (broker, partitions) in searched(cluster, options).await? {
+    for (broker, partitions) in partitions_to_search(cluster, options).await? {
         for some in partitions.chunks(MAX_PARTITIONS_PER_REQUEST) {
-            let active = producers(cluster, broker, some).await.map_err(|why| {
-                let count = some.len();
-                because(
-                    &format!(
-                        "Failed to describe producers for {count} partitions on broker {broker}"
-                    ),
-                    why,
-                )
-            })?;
+            let active = fetch_producers(cluster, broker, some)
+                .await
+                .map_err(|why| {
+                    let count = some.len();
+                    failure_with_cause(
+                        &format!(
+                            "Failed to describe producers for {count} partitions on broker {broker}"
+                        ),
+                        why,
+                    )
+                })?;
             let now = now_ms();
             open.extend(active.into_iter().filter(|(_, state)| {
                 state.current_txn_start_offset >= 0 && now - state.last_timestamp > longest
             }));
         }
     }
-    let expected = expected(cluster, &open).await?;
+    let expected = known_transactions(cluster, &open).await?;
     open.retain(|(partition, state)| !expected.contains(&(state.producer_id, partition.clone())));
     let rows = open.iter().map(|(partition, state)| {
         vec![
@@ -569,7 +572,7 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
 }
 
 /// Where coordinators know of these producers' transactions.
-async fn expected(
+async fn known_transactions(
     cluster: &mut Cluster,
     open: &[(TopicPartition, ProducerState)],
 ) -> Result<BTreeSet<(i64, TopicPartition)>, Failure> {
@@ -582,8 +585,8 @@ async fn expected(
         producer_id_filters: ids.into_iter().collect(),
         ..ListTransactionsRequest::default()
     };
-    for (_, one) in listed(cluster, &request).await? {
-        if let Some((_, state)) = state_of(cluster, &one.transactional_id).await? {
+    for (_, one) in list_transactions(cluster, &request).await? {
+        if let Some((_, state)) = fetch_state(cluster, &one.transactional_id).await? {
             let partitions = partitions_of(&state).into_iter();
             expected.extend(partitions.map(|partition| (one.producer_id, partition)));
         }

@@ -24,7 +24,7 @@ impl From<Error> for Failure {
     }
 }
 
-pub fn is(error: &Error, code: ErrorCode) -> bool {
+pub fn has_code(error: &Error, code: ErrorCode) -> bool {
     error.code() == Some(code)
 }
 
@@ -74,7 +74,7 @@ pub async fn connect_with(
 pub async fn children(client: &ZkClient, path: &str, watch: bool) -> Result<Vec<String>, Failure> {
     match client.get_children(path, watch).await {
         Ok((names, _)) => Ok(names),
-        Err(error) if is(&error, ErrorCode::NoNode) => Ok(Vec::new()),
+        Err(error) if has_code(&error, ErrorCode::NoNode) => Ok(Vec::new()),
         Err(error) => Err(error.into()),
     }
 }
@@ -83,7 +83,7 @@ pub async fn children(client: &ZkClient, path: &str, watch: bool) -> Result<Vec<
 pub async fn read(client: &ZkClient, path: &str, watch: bool) -> Result<Option<Vec<u8>>, Failure> {
     match client.get_data(path, watch).await {
         Ok((data, _)) => Ok(Some(data.map(|d| d.to_vec()).unwrap_or_default())),
-        Err(error) if is(&error, ErrorCode::NoNode) => Ok(None),
+        Err(error) if has_code(&error, ErrorCode::NoNode) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
@@ -111,9 +111,9 @@ pub async fn delete_tree(client: &ZkClient, path: &str) -> Result<(), Failure> {
         if below.is_empty() {
             match client.delete(&path, -1).await {
                 Ok(()) => {}
-                Err(error) if is(&error, ErrorCode::NoNode) => {}
+                Err(error) if has_code(&error, ErrorCode::NoNode) => {}
                 // Another client has created a child meanwhile.
-                Err(error) if is(&error, ErrorCode::NotEmpty) => continue,
+                Err(error) if has_code(&error, ErrorCode::NotEmpty) => continue,
                 Err(error) => return Err(error.into()),
             }
             left.pop();

@@ -49,12 +49,12 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         &options.deny_principal,
         &options.principal,
     ];
-    if let Err(text) = Options::principals(names.into_iter().flatten()) {
-        return failed(&text);
+    if let Err(text) = Options::parse_principals(names.into_iter().flatten()) {
+        return print_failure(&text);
     }
     let mistake = match () {
-        () if options.add => options.added().err(),
-        () if options.remove => options.wanted().err(),
+        () if options.add => options.acls_to_add().err(),
+        () if options.remove => options.requested_acls().err(),
         () => options.resources().err(),
     };
     if let Some(mistake) = mistake {
@@ -62,11 +62,11 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     }
     match execute(&options).await {
         Ok(()) => 0,
-        Err(failure) => failed(&failure.0),
+        Err(failure) => print_failure(&failure.0),
     }
 }
 
-fn failed(why: &str) -> i32 {
+fn print_failure(why: &str) -> i32 {
     println!("Error while executing ACL command: {why}");
     1
 }
@@ -106,11 +106,11 @@ type Found = BTreeMap<Resource, Vec<AclEntry>>;
 impl Store {
     async fn execute(&mut self, options: &Options) -> Result<(), Failure> {
         if options.add {
-            for (resource, entries) in options.added().map_err(Failure)? {
+            for (resource, entries) in options.acls_to_add().map_err(Failure)? {
                 println!(
                     "Adding ACLs for resource `{}`: {}",
-                    shown(&resource),
-                    lines(&entries)
+                    format_resource(&resource),
+                    format_entries(&entries)
                 );
                 self.add(&resource, &Vec::from_iter(entries)).await?;
             }
@@ -118,22 +118,23 @@ impl Store {
         }
         if options.remove {
             return self
-                .remove(options.wanted().map_err(Failure)?, options.force)
+                .remove(options.requested_acls().map_err(Failure)?, options.force)
                 .await;
         }
         let resources = options.resources().map_err(Failure)?;
-        let mut filters: Vec<AclFilter> = resources.iter().map(|one| filter(one, None)).collect();
+        let mut filters: Vec<AclFilter> =
+            resources.iter().map(|one| acl_filter(one, None)).collect();
         if filters.is_empty() {
             filters.push(AclFilter {
                 name: None,
-                ..filter(&everything(), None)
+                ..acl_filter(&any_resource(), None)
             });
         }
         let mut found = Found::new();
         for filter in &filters {
             found.extend(self.find(filter).await?);
         }
-        let principals = Options::principals(&options.principal).map_err(Failure)?;
+        let principals = Options::parse_principals(&options.principal).map_err(Failure)?;
         if principals.is_empty() {
             print_found(&found, None);
         }
@@ -146,26 +147,26 @@ impl Store {
 
     async fn remove(&mut self, wanted: Wanted, is_forced: bool) -> Result<(), Failure> {
         for (resource, entries) in wanted {
-            let name = shown(&resource);
+            let name = format_resource(&resource);
             let question = if entries.is_empty() {
                 format!(
                     "Are you sure you want to delete all ACLs for resource filter `{name}`? (y/n)"
                 )
             } else {
-                let entries = lines(&entries);
+                let entries = format_entries(&entries);
                 format!(
                     "Are you sure you want to remove ACLs: {entries} from resource filter `{name}`? (y/n)"
                 )
             };
-            if !is_forced && !confirms(&question) {
+            if !is_forced && !ask_confirmation(&question) {
                 continue;
             }
             let mut filters: Vec<AclFilter> = entries
                 .iter()
-                .map(|entry| filter(&resource, Some(entry)))
+                .map(|entry| acl_filter(&resource, Some(entry)))
                 .collect();
             if filters.is_empty() {
-                filters.push(filter(&resource, None));
+                filters.push(acl_filter(&resource, None));
             }
             self.delete(&filters).await?;
         }
@@ -287,12 +288,12 @@ fn check<'a>(results: impl Iterator<Item = (ErrorCode, Option<&'a Str>)>) -> Res
     }
 }
 
-fn everything() -> Resource {
+fn any_resource() -> Resource {
     Resource::new(ResourceType::Any, PatternType::Any, "")
 }
 
 /// Finds one entry of the resources, or all.
-fn filter(resource: &Resource, entry: Option<&AclEntry>) -> AclFilter {
+fn acl_filter(resource: &Resource, entry: Option<&AclEntry>) -> AclFilter {
     AclFilter {
         resource_type: resource.resource_type,
         pattern_type: resource.pattern_type,
@@ -304,7 +305,7 @@ fn filter(resource: &Resource, entry: Option<&AclEntry>) -> AclFilter {
     }
 }
 
-fn confirms(question: &str) -> bool {
+fn ask_confirmation(question: &str) -> bool {
     println!("{question}");
     let mut answer = String::new();
     let read = std::io::stdin().read_line(&mut answer);
@@ -312,7 +313,7 @@ fn confirms(question: &str) -> bool {
 }
 
 /// `ResourcePattern.toString`
-fn shown(resource: &Resource) -> impl Display + use<> {
+fn format_resource(resource: &Resource) -> impl Display + use<> {
     format!(
         "ResourcePattern(resourceType={}, name={}, patternType={})",
         resource.resource_type.constant_name(),
@@ -322,7 +323,7 @@ fn shown(resource: &Resource) -> impl Display + use<> {
 }
 
 /// `AccessControlEntry.toString`, a line each between Java's blanks.
-fn lines<'a>(entries: impl IntoIterator<Item = &'a AclEntry>) -> String {
+fn format_entries<'a>(entries: impl IntoIterator<Item = &'a AclEntry>) -> String {
     let line = |entry: &AclEntry| {
         format!(
             "\t(principal={}, host={}, operation={}, permissionType={})",
@@ -343,8 +344,8 @@ fn print_found(found: &Found, principal: Option<&Principal>) {
         if !entries.is_empty() {
             println!(
                 "Current ACLs for resource `{}`: {}",
-                shown(resource),
-                lines(entries)
+                format_resource(resource),
+                format_entries(entries)
             );
         }
     }

@@ -144,13 +144,13 @@ impl Options {
         });
         let mut all: BTreeSet<Resource> = all.collect();
         if pattern_type == PatternType::Literal && (self.cluster || self.idempotent) {
-            all.insert(cluster());
+            all.insert(cluster_resource());
         }
         Ok(all)
     }
 
     /// ACLs that are to be added or removed.
-    pub(super) fn wanted(&self) -> Result<Wanted, String> {
+    pub(super) fn requested_acls(&self) -> Result<Wanted, String> {
         use Operation::{All, Create, Describe, IdempotentWrite, Read, Write};
         let resources = self.resources()?;
         if resources.is_empty() {
@@ -198,7 +198,7 @@ impl Options {
             }
         }
         if self.idempotent {
-            wanted.insert(cluster(), self.entries(&[IdempotentWrite])?);
+            wanted.insert(cluster_resource(), self.entries(&[IdempotentWrite])?);
         }
         for (resource, entries) in &wanted {
             check_operations(resource.resource_type, entries)?;
@@ -207,8 +207,8 @@ impl Options {
     }
 
     /// ACLs for `--add`, which needs principals and refuses filters.
-    pub(super) fn added(&self) -> Result<Wanted, String> {
-        let wanted = self.wanted()?;
+    pub(super) fn acls_to_add(&self) -> Result<Wanted, String> {
+        let wanted = self.requested_acls()?;
         let is_filter =
             |one: &Resource| matches!(one.pattern_type, PatternType::Any | PatternType::Match);
         if let Some(filter) = wanted.keys().find(|resource| is_filter(resource)) {
@@ -226,7 +226,7 @@ impl Options {
         Ok(wanted)
     }
 
-    pub(super) fn principals<'a>(
+    pub(super) fn parse_principals<'a>(
         names: impl IntoIterator<Item = &'a String>,
     ) -> Result<Vec<Principal>, String> {
         let principal = |name: &String| {
@@ -250,7 +250,7 @@ impl Options {
             } else {
                 hosts
             };
-            for principal in Self::principals(principals)? {
+            for principal in Self::parse_principals(principals)? {
                 for &operation in operations {
                     all.extend(hosts.iter().map(|host| AclEntry {
                         principal: principal.clone(),
@@ -265,7 +265,7 @@ impl Options {
     }
 }
 
-fn cluster() -> Resource {
+fn cluster_resource() -> Resource {
     Resource::new(
         ResourceType::Cluster,
         PatternType::Literal,

@@ -103,7 +103,7 @@ impl Brokers {
         }
     }
 
-    async fn leader(&mut self, partition: &TopicPartition) -> Result<Connection, Setback> {
+    async fn connect_leader(&mut self, partition: &TopicPartition) -> Result<Connection, Setback> {
         if !self.leaders.contains_key(partition) {
             let name = &partition.0;
             for topic in self
@@ -123,13 +123,13 @@ impl Brokers {
         Ok(self.cluster.connect_broker(leader).await?)
     }
 
-    async fn coordinator(&mut self, group: &str) -> Result<Connection, Setback> {
+    async fn connect_coordinator(&mut self, group: &str) -> Result<Connection, Setback> {
         let found = self.cluster.find_coordinator(group, Duration::ZERO).await?;
         found.map_err(|(code, _)| code.into())
     }
 
     /// Returns the metadata of one topic, or of all.
-    pub(super) async fn metadata(
+    pub(super) async fn fetch_metadata(
         &mut self,
         topic: Option<&str>,
     ) -> Result<MetadataResponse, Failure> {
@@ -146,7 +146,7 @@ impl Brokers {
         .await
     }
 
-    pub(super) async fn configs(
+    pub(super) async fn fetch_configs(
         &mut self,
         topic: &str,
     ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
@@ -163,7 +163,7 @@ impl Brokers {
     }
 
     /// Returns the offset of `EARLIEST`, or the high watermark for `LATEST`.
-    pub(super) async fn offset(
+    pub(super) async fn fetch_offset(
         &mut self,
         partition: &TopicPartition,
         timestamp: i64,
@@ -182,7 +182,7 @@ impl Brokers {
             ..Default::default()
         };
         self.retry(async |this| {
-            let response = this.leader(partition).await?.call(&request).await?;
+            let response = this.connect_leader(partition).await?.call(&request).await?;
             let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
             let answer = answers.next().ok_or(NO_ANSWER)?;
             check(answer.error_code)?;
@@ -215,7 +215,7 @@ impl Brokers {
             ..Default::default()
         };
         self.retry(async |this| {
-            let leader = this.leader(partition).await?;
+            let leader = this.connect_leader(partition).await?;
             let version = leader.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
             let response = leader.call_with_version(version, &request).await?;
             check(response.error_code)?;
@@ -232,7 +232,7 @@ impl Brokers {
         .await
     }
 
-    pub(super) async fn groups(&mut self) -> Result<BTreeSet<Str>, Failure> {
+    pub(super) async fn list_groups(&mut self) -> Result<BTreeSet<Str>, Failure> {
         self.retry(async |this| {
             let mut groups = BTreeSet::new();
             for broker in this.cluster.fetch_metadata(Some(&[])).await?.brokers {
@@ -246,12 +246,12 @@ impl Brokers {
         .await
     }
 
-    pub(super) async fn committed(
+    pub(super) async fn fetch_committed(
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         self.retry(async |this| {
-            let coordinator = this.coordinator(group).await?;
+            let coordinator = this.connect_coordinator(group).await?;
             Ok(fetch_committed(&coordinator, group, None, false).await??)
         })
         .await
@@ -263,7 +263,7 @@ impl Brokers {
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), Failure> {
         self.retry(async |this| {
-            let coordinator = this.coordinator(group).await?;
+            let coordinator = this.connect_coordinator(group).await?;
             let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
             match refused.first().map(|(_, code)| *code) {
                 None => Ok(()),
@@ -292,7 +292,7 @@ impl Brokers {
             codes.any(|code| code == ErrorCode::NOT_CONTROLLER)
         });
         let result = answered.await?.topics.pop();
-        result.ok_or_else(|| Failure::of_code(NO_ANSWER, None))
+        result.ok_or_else(|| Failure::from_code(NO_ANSWER, None))
     }
 
     /// Returns the id and epoch of an idempotent producer.
@@ -330,7 +330,7 @@ impl Brokers {
             ..Default::default()
         };
         self.retry(async |this| {
-            let response = this.leader(partition).await?.call(&request).await?;
+            let response = this.connect_leader(partition).await?.call(&request).await?;
             let topics = response.responses.iter();
             let answer = topics.flat_map(|topic| &topic.partition_responses).next();
             let answer = answer.ok_or(NO_ANSWER)?;

@@ -41,20 +41,20 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn take(dir: &Path, partition: &Partition) -> Result<Self, Failure> {
+    pub(super) fn scan(dir: &Path, partition: &Partition) -> Result<Self, Failure> {
         let mut survey = Self::default();
         // first offset and number of records, by producer
         let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
         let mut scratch = Vec::new();
         let mut reader = Reader::open(dir, partition)?;
-        while let Some(batch) = reader.advance()? {
+        while let Some(batch) = reader.next_batch()? {
             let header = batch.header;
             if header.is_control() {
                 let marker = records(&batch, 0, &mut scratch)?.next().transpose()?;
                 let kind = marker.as_ref().map(ControlType::from_record).transpose()?;
                 // Compaction empties a marker only after it has removed the transaction's records.
                 if let Some(transaction) = open.remove(&header.producer_id) {
-                    survey.end(transaction, kind == Some(ControlType::Commit));
+                    survey.end_transaction(transaction, kind == Some(ControlType::Commit));
                 }
                 continue;
             }
@@ -73,12 +73,12 @@ impl Survey {
             }
         }
         for transaction in open.into_values() {
-            survey.end(transaction, false);
+            survey.end_transaction(transaction, false);
         }
         Ok(survey)
     }
 
-    fn end(&mut self, (first_offset, count): (i64, u64), is_committed: bool) {
+    fn end_transaction(&mut self, (first_offset, count): (i64, u64), is_committed: bool) {
         if is_committed {
             self.records += count;
         } else {

@@ -60,7 +60,7 @@ pub(super) async fn run(
     backup: &mut Backup,
     filter: Option<&TopicFilter>,
 ) -> Result<i32, Failure> {
-    let metadata = brokers.metadata(None).await?;
+    let metadata = brokers.fetch_metadata(None).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
     let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
     let mut topics = metadata.topics;
@@ -83,7 +83,7 @@ pub(super) async fn run(
         bytes: 0,
     };
     if topics.is_empty() && filter.is_some() {
-        run.report("--topic", &Failure::new("no topic matches it"));
+        run.report_failure("--topic", &Failure::new("no topic matches it"));
     }
     run.copy_all(&topics).await?;
     run.backup.save()?;
@@ -121,28 +121,30 @@ fn check_cluster(backup: &mut Backup, id: Option<&str>) -> Result<(), Failure> {
 }
 
 impl Run<'_> {
-    fn report(&mut self, part: &str, failure: &Failure) {
+    fn report_failure(&mut self, part: &str, failure: &Failure) {
         eprintln!("{part}: {failure}");
         self.failures += 1;
     }
 
     /// Reports the failure of a part of the backup. The other parts continue.
-    fn note<T>(&mut self, part: &str, result: Result<T, Failure>) -> Option<T> {
-        result.map_err(|failure| self.report(part, &failure)).ok()
+    fn ok_or_report<T>(&mut self, part: &str, result: Result<T, Failure>) -> Option<T> {
+        result
+            .map_err(|failure| self.report_failure(part, &failure))
+            .ok()
     }
 
     async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), Failure> {
         let mut offsets_topic = None;
         if let Some(topic) = topics.iter().find(|topic| name_of(topic) == OFFSETS_TOPIC) {
             let source = self.inspect(topic).await;
-            offsets_topic = self.note(OFFSETS_TOPIC, source);
+            offsets_topic = self.ok_or_report(OFFSETS_TOPIC, source);
         }
         self.read_groups().await;
         let earlier_failures = self.failures;
         let mut since_save = Clock::start();
         for topic in topics.iter().filter(|one| name_of(one) != OFFSETS_TOPIC) {
             let source = self.inspect(topic).await;
-            if let Some(source) = self.note(name_of(topic), source) {
+            if let Some(source) = self.ok_or_report(name_of(topic), source) {
                 self.copy_topic(source).await?;
             }
             if since_save.uptime_ms() >= SAVE_INTERVAL_MS {
@@ -159,10 +161,13 @@ impl Run<'_> {
     }
 
     async fn read_groups(&mut self) {
-        let groups = self.brokers.groups().await;
-        for group in self.note("The list of groups", groups).unwrap_or_default() {
-            let offsets = self.brokers.committed(&group).await;
-            let offsets = self.note(&format!("Group {group:?}"), offsets);
+        let groups = self.brokers.list_groups().await;
+        for group in self
+            .ok_or_report("The list of groups", groups)
+            .unwrap_or_default()
+        {
+            let offsets = self.brokers.fetch_committed(&group).await;
+            let offsets = self.ok_or_report(&format!("Group {group:?}"), offsets);
             for ((topic, partition), offset) in offsets.unwrap_or_default() {
                 let of_topic = self.groups.entry(topic).or_default();
                 let of_group = of_topic.entry(group.to_string()).or_default();
@@ -174,10 +179,10 @@ impl Run<'_> {
     async fn inspect(&mut self, topic: &MetadataResponseTopic) -> Result<Source, Failure> {
         let name = name_of(topic);
         if !names::TopicPartition::new(name, 0).is_valid_folder_name() {
-            return Err(Failure::of_code(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
+            return Err(Failure::from_code(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
         }
         if topic.partitions.is_empty() {
-            return Err(Failure::of_code(topic.error_code, None));
+            return Err(Failure::from_code(topic.error_code, None));
         }
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
@@ -190,7 +195,7 @@ impl Run<'_> {
             replicas: partitions.iter().map(|p| p.replica_nodes.clone()).collect(),
             ranges: Vec::new(),
         };
-        for config in self.brokers.configs(name).await? {
+        for config in self.brokers.fetch_configs(name).await? {
             let Some(value) = config.value else { continue };
             source.is_compacted |= config.name == "cleanup.policy" && value.contains("compact");
             // Brokers before 1.1 name no source.
@@ -200,32 +205,32 @@ impl Run<'_> {
             }
         }
         for index in 0..partitions.len() {
-            let range = self.range(&source.partition(index)).await;
-            let range = self.note(&format!("{name}-{index}"), range);
+            let range = self.offset_range(&source.partition(index)).await;
+            let range = self.ok_or_report(&format!("{name}-{index}"), range);
             source.ranges.push(range);
         }
         Ok(source)
     }
 
-    async fn range(&mut self, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
-        let start = self.brokers.offset(partition, EARLIEST).await?;
-        Ok(start..self.brokers.offset(partition, LATEST).await?)
+    async fn offset_range(&mut self, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
+        let start = self.brokers.fetch_offset(partition, EARLIEST).await?;
+        Ok(start..self.brokers.fetch_offset(partition, LATEST).await?)
     }
 
     /// Returns the generation that `source` continues, or a new one.
     async fn generation_of(&mut self, source: &mut Source) -> Result<Topic, Failure> {
         let mut generation = 1;
-        if let Some(known) = self.backup.newest(&source.name).cloned() {
+        if let Some(known) = self.backup.newest_generation(&source.name).cloned() {
             generation = known.generation + 1;
             if known.state != State::Replaced {
-                let Some(why) = self.difference(&known, source).await else {
+                let Some(why) = self.mismatch_reason(&known, source).await else {
                     return Ok(known);
                 };
                 println!(
                     "{} {why}. The backup keeps its former records as generation {}.",
                     known.name, known.generation
                 );
-                self.backup.retire(known)?;
+                self.backup.retire_topic(known)?;
             }
         }
         Ok(Topic {
@@ -236,14 +241,14 @@ impl Run<'_> {
     }
 
     /// Returns why `source` does not continue the logs of `known`.
-    async fn difference(&mut self, known: &Topic, source: &mut Source) -> Option<String> {
+    async fn mismatch_reason(&mut self, known: &Topic, source: &mut Source) -> Option<String> {
         let has_other_id = known.id.is_some() && source.id.is_some() && known.id != source.id;
         if has_other_id || source.ranges.len() < known.partitions.len() {
             return Some("was deleted and created again".to_owned());
         }
         for (index, partition) in known.partitions.iter().enumerate() {
-            let continues = self.continues(source, index, partition).await;
-            match self.note(&format!("{}-{index}", known.name), continues) {
+            let continues = self.has_last_batch(source, index, partition).await;
+            match self.ok_or_report(&format!("{}-{index}", known.name), continues) {
                 Some(true) => {}
                 Some(false) => {
                     return Some(format!(
@@ -257,7 +262,7 @@ impl Run<'_> {
     }
 
     /// Whether the leader still has the backup's last batch, as far as retention and compaction have left it.
-    async fn continues(
+    async fn has_last_batch(
         &mut self,
         source: &Source,
         index: usize,
@@ -278,7 +283,7 @@ impl Run<'_> {
             return Ok(true);
         };
         let batch = Batch::first(&bytes).map_err(|error| Failure(error.to_string()))?;
-        let header = batch.ok_or_else(no_whole_batch)?.header;
+        let header = batch.ok_or_else(no_whole_batch_error)?.header;
         Ok(match header.next_offset() == tail.next_offset {
             true if source.is_compacted => header.leader_epoch == tail.leader_epoch,
             true => header.crc == tail.crc,
@@ -296,7 +301,7 @@ impl Run<'_> {
             let mut copied = None;
             if let Some(range) = range {
                 let result = self.copy_partition(&before, index, range.clone()).await;
-                copied = self.note(&format!("{}-{index}", source.name), result);
+                copied = self.ok_or_report(&format!("{}-{index}", source.name), result);
             }
             if copied.is_none() {
                 self.roll_back(&before, index);
@@ -309,7 +314,7 @@ impl Run<'_> {
         }
         // Fetches name the topic, so they may have reached a new topic of that name.
         let is_unchanged = self.check_unchanged(&source).await;
-        if self.note(&source.name, is_unchanged).is_none() {
+        if self.ok_or_report(&source.name, is_unchanged).is_none() {
             (0..count).for_each(|index| self.roll_back(&before, index));
             return Ok(());
         }
@@ -323,7 +328,7 @@ impl Run<'_> {
         }
         self.topics += 1;
         self.bytes += topic.bytes() - before.bytes();
-        self.backup.put(Topic {
+        self.backup.put_topic(Topic {
             state: State::Current,
             time_ms: source.time_ms,
             configs: source.configs,
@@ -333,7 +338,7 @@ impl Run<'_> {
     }
 
     async fn check_unchanged(&mut self, source: &Source) -> Result<(), Failure> {
-        let metadata = self.brokers.metadata(Some(&source.name)).await?;
+        let metadata = self.brokers.fetch_metadata(Some(&source.name)).await?;
         let mut topics = metadata.topics.iter();
         match topics.any(|topic| !topic.partitions.is_empty() && id_of(topic) == source.id) {
             true => Ok(()),
@@ -375,21 +380,21 @@ impl Run<'_> {
             }
             let fetched = self.brokers.fetch(&partition, position, MAX_FETCH_BYTES);
             let Some(bytes) = fetched.await? else {
-                range.start = self.brokers.offset(&partition, EARLIEST).await?;
+                range.start = self.brokers.fetch_offset(&partition, EARLIEST).await?;
                 if range.start <= position {
-                    return Err(Failure::of_code(ErrorCode::OFFSET_OUT_OF_RANGE, None));
+                    return Err(Failure::from_code(ErrorCode::OFFSET_OUT_OF_RANGE, None));
                 }
                 continue;
             };
             append(&mut writer, &bytes, range.end)?;
             if writer.partition.end_offset == position {
-                return Err(no_whole_batch());
+                return Err(no_whole_batch_error());
             }
         }
     }
 }
 
-fn no_whole_batch() -> Failure {
+fn no_whole_batch_error() -> Failure {
     Failure::new("the leader sent no whole batch")
 }
 

@@ -97,7 +97,7 @@ pub(super) struct Tail {
 }
 
 /// Names the file in an error.
-pub(super) fn at(path: &Path) -> impl FnOnce(io::Error) -> Failure {
+pub(super) fn error_at(path: &Path) -> impl FnOnce(io::Error) -> Failure {
     move |error| Failure(format!("{}: {error}", path.display()))
 }
 
@@ -125,11 +125,11 @@ impl Backup {
     /// Opens a backup, or begins one in an empty folder. From here on, only their owner can read new files.
     pub(super) fn open_to_write(dir: &Path) -> Result<Self, Failure> {
         umask(Mode::S_IRWXG | Mode::S_IRWXO);
-        fs::create_dir_all(dir).map_err(at(dir))?;
+        fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
         let found = read(dir)?;
         if found.is_none() {
-            let mut entries = fs::read_dir(dir).map_err(at(dir))?.flatten();
+            let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
             let is_foreign = |name: &str| !["lost+found", UNFINISHED_MANIFEST].contains(&name);
             if entries.any(|entry| is_foreign(&entry.file_name().to_string_lossy())) {
                 return Err(Failure(format!(
@@ -172,18 +172,18 @@ impl Backup {
             fs::rename(&unfinished, &path)?;
             folders::sync(&self.dir)
         };
-        write().map_err(at(&path))
+        write().map_err(error_at(&path))
     }
 
     /// Returns the newest generation of a topic.
-    pub(super) fn newest(&self, name: &str) -> Option<&Topic> {
+    pub(super) fn newest_generation(&self, name: &str) -> Option<&Topic> {
         let topics = &self.manifest.topics;
         let end = topics.partition_point(|topic| topic.name.as_str() <= name);
         topics[..end].last().filter(|topic| topic.name == name)
     }
 
     /// Adds a topic to the manifest in memory, or replaces its entry.
-    pub(super) fn put(&mut self, topic: Topic) {
+    pub(super) fn put_topic(&mut self, topic: Topic) {
         let topics = &mut self.manifest.topics;
         let key = (&topic.name, topic.generation);
         match topics.binary_search_by(|other| (&other.name, other.generation).cmp(&key)) {
@@ -193,9 +193,9 @@ impl Backup {
     }
 
     /// Moves the logs of a topic to `replaced`, which frees its name.
-    pub(super) fn retire(&mut self, mut topic: Topic) -> Result<(), Failure> {
+    pub(super) fn retire_topic(&mut self, mut topic: Topic) -> Result<(), Failure> {
         topic.state = State::Moving;
-        self.put(topic);
+        self.put_topic(topic);
         self.save()?;
         self.finish_moves()
     }
@@ -208,22 +208,22 @@ impl Backup {
             .collect();
         for mut topic in moving {
             let home = self.replaced_dir(&topic);
-            fs::create_dir_all(&home).map_err(at(&home))?;
+            fs::create_dir_all(&home).map_err(error_at(&home))?;
             for index in 0..topic.partitions.len() {
                 let from = self.partition_dir(&topic, index);
                 if !from.starts_with(&home) && from.exists() {
                     let to = home.join(format!("{}-{index}", topic.name));
-                    fs::rename(&from, to).map_err(at(&from))?;
+                    fs::rename(&from, to).map_err(error_at(&from))?;
                 }
             }
             let changed = home.ancestors().take(3).map(Path::to_owned);
             for dir in changed.chain([self.dir.join(LOGS)]) {
                 if dir.exists() {
-                    folders::sync(&dir).map_err(at(&dir))?;
+                    folders::sync(&dir).map_err(error_at(&dir))?;
                 }
             }
             topic.state = State::Replaced;
-            self.put(topic);
+            self.put_topic(topic);
             self.save()?;
         }
         Ok(())
@@ -246,7 +246,7 @@ impl Backup {
 }
 
 fn lock(dir: &Path, kind: FlockArg) -> Result<Option<Flock<File>>, Failure> {
-    match Flock::lock(File::open(dir).map_err(at(dir))?, kind) {
+    match Flock::lock(File::open(dir).map_err(error_at(dir))?, kind) {
         Ok(lock) => Ok(Some(lock)),
         Err((_, Errno::EWOULDBLOCK)) => Err(Failure(format!(
             "{} is in use by another backup or restore",
@@ -266,7 +266,7 @@ fn read(dir: &Path) -> Result<Option<Manifest>, Failure> {
     let path = dir.join(MANIFEST);
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(at(&path))?,
+        read => read.map_err(error_at(&path))?,
     };
     let refused = |why: String| Failure(format!("{}: {why}", path.display()));
     let damaged = |error: serde_json::Error| refused(error.to_string());

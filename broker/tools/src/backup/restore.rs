@@ -19,7 +19,7 @@ use super::manifest::{Backup, Topic};
 use super::segments::Reader;
 use super::{Options, connect, describe};
 use crate::Failure;
-use crate::settings::key_values;
+use crate::settings::parse_key_values;
 
 /// Bytes of a produced batch before compression, unless one record is larger.
 const MAX_BATCH_BYTES: usize = 512 << 10;
@@ -48,7 +48,7 @@ struct Plan<'a> {
 }
 
 pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Result<i32, Failure> {
-    let topic = choose(backup, name, options.generation)?;
+    let topic = choose_topic(backup, name, options.generation)?;
     let name = options.new_name.as_deref().unwrap_or(name);
     if is_internal(name) {
         return Err(Failure(format!(
@@ -67,12 +67,12 @@ pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Resul
         effective: BTreeMap::new(),
         surveys: Vec::new(),
     };
-    plan.configs.extend(key_values(&options.config)?);
+    plan.configs.extend(parse_key_values(&options.config)?);
     let mut brokers = connect(options).await?;
     plan.validate(&mut brokers).await?;
     for (index, partition) in topic.partitions.iter().enumerate() {
         let dir = backup.partition_dir(topic, index);
-        plan.surveys.push(Survey::take(&dir, partition)?);
+        plan.surveys.push(Survey::scan(&dir, partition)?);
     }
     plan.print();
     if !options.execute {
@@ -82,7 +82,7 @@ pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Resul
     plan.execute(&mut brokers).await
 }
 
-fn choose<'a>(
+fn choose_topic<'a>(
     backup: &'a Backup,
     name: &str,
     generation: Option<u32>,
@@ -109,12 +109,12 @@ fn choose<'a>(
 }
 
 impl Plan<'_> {
-    fn number(&self, key: &str) -> Option<i64> {
+    fn config_number(&self, key: &str) -> Option<i64> {
         self.effective.get(key)?.trim().parse().ok()
     }
 
     /// Returns the keys that have another value during the restore.
-    fn suspended(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+    fn suspended_keys(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let differs =
             |(key, value): &(&str, &str)| self.effective.get(*key).is_some_and(|set| set != *value);
         WHILE_RESTORING.into_iter().filter(differs)
@@ -147,7 +147,7 @@ impl Plan<'_> {
             ErrorCode::INVALID_REPLICATION_FACTOR => " Set another with --replication-factor.",
             _ => "",
         };
-        let why = Failure::of_code(result.error_code, result.error_message.as_ref());
+        let why = Failure::from_code(result.error_code, result.error_message.as_ref());
         Err(Failure(format!(
             "Cannot create {}: {}.{advice}",
             self.name,
@@ -165,7 +165,7 @@ impl Plan<'_> {
         }
         self.effective.extend(self.configs.clone());
         let replicas = i64::from(self.replication_factor);
-        match self.number("min.insync.replicas") {
+        match self.config_number("min.insync.replicas") {
             Some(needed) if needed > replicas && replicas > 0 => Err(Failure(format!(
                 "{replicas} replica(s) accept no records with min.insync.replicas={needed}. Add --config \
                  min.insync.replicas={replicas}"
@@ -182,7 +182,7 @@ impl Plan<'_> {
         for (key, value) in &self.configs {
             println!("set {key}={value}");
         }
-        for (key, value) in self.suspended() {
+        for (key, value) in self.suspended_keys() {
             println!("set {key}={value} until the records are restored");
         }
         for (index, survey) in self.surveys.iter().enumerate() {
@@ -199,7 +199,7 @@ impl Plan<'_> {
         if policy.is_some_and(|policy| !policy.contains("delete")) {
             return;
         }
-        let limit = |key| self.number(key).filter(|limit| *limit >= 0);
+        let limit = |key| self.config_number(key).filter(|limit| *limit >= 0);
         let oldest = self.surveys.iter().filter_map(|s| s.oldest_timestamp).min();
         let largest = self.topic.partitions.iter().map(|p| p.bytes as i64).max();
         for (key, reached) in [
@@ -218,7 +218,7 @@ impl Plan<'_> {
     async fn execute(&self, brokers: &mut Brokers) -> Result<i32, Failure> {
         let producer = brokers.producer_id().await?;
         let mut configs = self.configs.clone();
-        for (key, value) in self.suspended() {
+        for (key, value) in self.suspended_keys() {
             configs.insert(key.to_owned(), value.to_owned());
         }
         self.create(brokers, &configs, false).await?;
@@ -237,7 +237,7 @@ impl Plan<'_> {
         println!("Restored {total} record(s) to {name}.");
         let mut code = self.commit_groups(brokers, &translated).await;
         let original = |(key, _): (&'static str, _)| (key, self.configs.get(key).cloned());
-        let changes: Vec<_> = self.suspended().map(original).collect();
+        let changes: Vec<_> = self.suspended_keys().map(original).collect();
         if !changes.is_empty() {
             if let Err(why) = brokers.alter_configs(name, changes).await {
                 eprintln!("{name} still has the timestamp keys of the restore: {why}");
@@ -261,7 +261,7 @@ impl Plan<'_> {
         let mut translated = BTreeMap::new();
         // Half of the limits leaves room for records that grow by compression.
         let limits = ["max.message.bytes", "segment.bytes"].into_iter();
-        let limits = limits.filter_map(|key| usize::try_from(self.number(key)? / 2).ok());
+        let limits = limits.filter_map(|key| usize::try_from(self.config_number(key)? / 2).ok());
         let mut sender = Sender {
             brokers,
             partition: (self.name.clone(), index as i32),
@@ -273,7 +273,7 @@ impl Plan<'_> {
         let mut filter = self.surveys[index].filter();
         let mut reader = Reader::open(&self.backup.partition_dir(self.topic, index), partition)?;
         let mut scratch = Vec::new();
-        while let Some(batch) = reader.advance()? {
+        while let Some(batch) = reader.next_batch()? {
             if !filter.is_restored(&batch) {
                 continue;
             }
@@ -289,8 +289,13 @@ impl Plan<'_> {
         }
         sender.flush().await?;
         let end = sender.next_offset;
-        if sender.brokers.offset(&sender.partition, LATEST).await? > end {
-            return Err(other_writer());
+        if sender
+            .brokers
+            .fetch_offset(&sender.partition, LATEST)
+            .await?
+            > end
+        {
+            return Err(other_writer_error());
         }
         translated.extend(committed.into_iter().map(|offset| (offset, end)));
         Ok(translated)
@@ -324,7 +329,7 @@ impl Plan<'_> {
     }
 }
 
-fn other_writer() -> Failure {
+fn other_writer_error() -> Failure {
     Failure::new("another client has written to the partition. Stop the topic's producers")
 }
 
@@ -376,7 +381,7 @@ impl Sender<'_> {
         let expected = self.next_offset - i64::from(builder.count());
         let batch = builder.build()?.into();
         match self.brokers.produce(&self.partition, batch).await? {
-            Some(offset) if offset != expected => Err(other_writer()),
+            Some(offset) if offset != expected => Err(other_writer_error()),
             _ => Ok(()),
         }
     }

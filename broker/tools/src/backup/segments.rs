@@ -18,7 +18,7 @@ use proto::records::{
 };
 use service_common::folders;
 
-use super::manifest::{Partition, Tail, at};
+use super::manifest::{Partition, Tail, error_at};
 use crate::Failure;
 
 const MAX_SEGMENT_BYTES: u64 = 128 << 20;
@@ -85,7 +85,7 @@ impl<'a> Writer<'a> {
             file: None,
             has_new_files: false,
         };
-        writer.roll_back(topic_id).map_err(at(dir))?;
+        writer.roll_back(topic_id).map_err(error_at(dir))?;
         Ok(writer)
     }
 
@@ -124,7 +124,7 @@ impl<'a> Writer<'a> {
     }
 
     pub(super) fn append(&mut self, batch: &Batch<'_>) -> Result<(), Failure> {
-        self.write(batch).map_err(at(self.dir))
+        self.write(batch).map_err(error_at(self.dir))
     }
 
     fn write(&mut self, batch: &Batch<'_>) -> io::Result<()> {
@@ -177,7 +177,7 @@ impl<'a> Writer<'a> {
     /// Continues at `offset`, as the leader has deleted the records before it.
     pub(super) fn skip_to(&mut self, offset: i64) -> Result<(), Failure> {
         // The markers of open transactions may be among those records. A later one must not commit them.
-        for marker in self.abort_markers().map_err(at(self.dir))? {
+        for marker in self.abort_markers().map_err(error_at(self.dir))? {
             match Batch::first(&marker) {
                 Ok(Some(batch)) if batch.header.offset < offset => self.append(&batch)?,
                 _ => break,
@@ -219,7 +219,7 @@ impl<'a> Writer<'a> {
 
     /// Syncs, writes the closing segment, and returns the entry for the manifest.
     pub(super) fn finish(mut self) -> Result<Partition, Failure> {
-        self.close().map_err(at(self.dir))?;
+        self.close().map_err(error_at(self.dir))?;
         Ok(self.partition)
     }
 
@@ -248,7 +248,7 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn open(dir: &Path, partition: &Partition) -> Result<Self, Failure> {
-        let mut segments = counted_segments(dir, partition).map_err(at(dir))?;
+        let mut segments = counted_segments(dir, partition).map_err(error_at(dir))?;
         segments.reverse();
         Ok(Self {
             segments,
@@ -258,9 +258,9 @@ impl Reader {
         })
     }
 
-    pub(super) fn advance(&mut self) -> Result<Option<Batch<'_>>, Failure> {
-        let filled = self.fill();
-        if !filled.map_err(at(&self.path))? {
+    pub(super) fn next_batch(&mut self) -> Result<Option<Batch<'_>>, Failure> {
+        let filled = self.read_batch_bytes();
+        if !filled.map_err(error_at(&self.path))? {
             return Ok(None);
         }
         let path = self.path.display();
@@ -272,7 +272,7 @@ impl Reader {
     }
 
     /// Reads the bytes of the next batch. Returns false after the last one.
-    fn fill(&mut self) -> io::Result<bool> {
+    fn read_batch_bytes(&mut self) -> io::Result<bool> {
         loop {
             if let Some(file) = self.file.as_mut().filter(|file| file.limit() > 0) {
                 self.buffer.clear();

@@ -25,7 +25,7 @@ pub(super) use self::options::Options;
 use self::options::{Entities, Kind};
 use self::resource::Resource;
 use super::Failure;
-use super::options::{AdminClient, Tool, items, on_standard_error, parse};
+use super::options::{AdminClient, Tool, on_standard_error, parse, split_list};
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
 
@@ -54,7 +54,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         Ok(entities) => entities,
         Err(why) => return on_standard_error(&why),
     };
-    let changes = match changes(&options) {
+    let changes = match parse_changes(&options) {
         Ok(changes) => changes,
         Err(failure) => return on_standard_error(&failure.0),
     };
@@ -108,7 +108,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         Kind::BrokerLogger => Resource::BrokerLogger,
         Kind::User | Kind::Client | Kind::Ip if options.alter => {
             quotas::alter(&mut cluster, entities, changes).await?;
-            completed(entities);
+            print_completed(entities);
             return Ok(());
         }
         Kind::User | Kind::Client | Kind::Ip => {
@@ -122,12 +122,12 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
     };
     if options.alter {
         alter(&mut cluster, resource, &entities.names[0], changes).await?;
-        completed(entities);
+        print_completed(entities);
         return Ok(());
     }
     let names = match entities.names.first() {
         Some(name) => vec![name.clone()],
-        None => all(&mut cluster, kind).await?,
+        None => list_entities(&mut cluster, kind).await?,
     };
     for name in names {
         let whose = kind.to_string();
@@ -144,13 +144,13 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
             .iter()
             .filter(|c| options.all || is_own(c, resource, &name))
         {
-            println!("  {}", line(config));
+            println!("  {}", format_config(config));
         }
     }
     Ok(())
 }
 
-fn completed(entities: &Entities) {
+fn print_completed(entities: &Entities) {
     let kind = entities.kind().to_string();
     match entities.names.first().map(String::as_str) {
         None | Some("") => println!("Completed updating default config for {kind} in the cluster."),
@@ -161,7 +161,7 @@ fn completed(entities: &Entities) {
     }
 }
 
-async fn all(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
+async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
     if kind == Kind::Topic {
         let topics = cluster.fetch_metadata(None).await?.topics.into_iter();
         let mut names: Vec<String> = topics.filter_map(|t| Some(t.name?.to_string())).collect();
@@ -187,14 +187,14 @@ const SOURCES: [&str; 8] = [
     "DYNAMIC_CLIENT_METRICS_CONFIG",
 ];
 
-fn source(number: i8) -> &'static str {
+fn source_name(number: i8) -> &'static str {
     let number = usize::try_from(number).unwrap_or(0);
     SOURCES.get(number).copied().unwrap_or("UNKNOWN")
 }
 
 /// Whether it was set for this entity itself.
 fn is_own(config: &DescribeConfigsResourceResult, resource: Resource, name: &str) -> bool {
-    let source = source(config.config_source);
+    let source = source_name(config.config_source);
     match resource {
         Resource::Topic => source == "DYNAMIC_TOPIC_CONFIG",
         Resource::Broker if name.is_empty() => source == "DYNAMIC_DEFAULT_BROKER_CONFIG",
@@ -203,11 +203,11 @@ fn is_own(config: &DescribeConfigsResourceResult, resource: Resource, name: &str
     }
 }
 
-fn line(config: &DescribeConfigsResourceResult) -> String {
+fn format_config(config: &DescribeConfigsResourceResult) -> String {
     let value = |value: &Option<Str>| value.as_deref().unwrap_or("null").to_owned();
     let synonyms = config.synonyms.iter().map(|synonym| {
         let (name, value) = (&synonym.name, value(&synonym.value));
-        format!("{}:{name}={value}", source(synonym.source))
+        format!("{}:{name}={value}", source_name(synonym.source))
     });
     let synonyms: Vec<String> = synonyms.collect();
     format!(
@@ -249,7 +249,7 @@ async fn alter(
     Ok(resource::alter(cluster, resource, name, added.chain(deleted)).await?)
 }
 
-fn changes(options: &Options) -> Result<Changes, Failure> {
+fn parse_changes(options: &Options) -> Result<Changes, Failure> {
     let mut changes = Changes::default();
     if let Some(path) = &options.add_config_file {
         let text = std::fs::read(path).map_err(|e| Failure::new(format!("{path}: {e}")))?;
@@ -258,15 +258,18 @@ fn changes(options: &Options) -> Result<Changes, Failure> {
         changes.added.extend(pairs);
     }
     if let Some(text) = &options.add_config {
-        changes.added.extend(pairs(text)?);
+        changes.added.extend(parse_pairs(text)?);
     }
-    let deleted = options.delete_config.iter().flat_map(|keys| items(keys));
+    let deleted = options
+        .delete_config
+        .iter()
+        .flat_map(|keys| split_list(keys));
     changes.deleted = deleted.map(str::to_owned).collect();
     Ok(changes)
 }
 
 /// `k1=v1,k2=[v1,v2]`: commas and equals signs between brackets belong to the value.
-fn pairs(text: &str) -> Result<Vec<(String, String)>, Failure> {
+fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, Failure> {
     let mut depth = 0;
     let items = text.split(|c| {
         match c {
@@ -307,14 +310,14 @@ mod tests {
 
     #[test]
     fn brackets_keep_a_value_together() {
-        let read = pairs("a=1, b = [2,3],c=").unwrap();
+        let read = parse_pairs("a=1, b = [2,3],c=").unwrap();
         let read: Vec<(&str, &str)> = read.iter().map(|(k, v)| (&**k, &**v)).collect();
         assert_eq!(read, [("a", "1"), ("b", "2,3"), ("c", "")]);
-        assert_eq!(pairs("a=1,").unwrap().len(), 1);
-        let why = pairs("cleanup.policy=compact,delete").unwrap_err().0;
+        assert_eq!(parse_pairs("a=1,").unwrap().len(), 1);
+        let why = parse_pairs("cleanup.policy=compact,delete").unwrap_err().0;
         assert!(why.ends_with("cleanup.policy=[compact,delete]"), "{why}");
         for wrong in ["a", "a=1,b", "a=1=2"] {
-            assert!(pairs(wrong).is_err(), "{wrong}");
+            assert!(parse_pairs(wrong).is_err(), "{wrong}");
         }
     }
 }

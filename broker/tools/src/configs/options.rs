@@ -91,7 +91,7 @@ impl Entities {
 
 impl Options {
     /// The flags that name kind and entity in one.
-    fn named(&self) -> Vec<(Kind, String)> {
+    fn shorthand_entities(&self) -> Vec<(Kind, String)> {
         let names = [
             (Kind::Topic, &self.topic),
             (Kind::Client, &self.client),
@@ -116,7 +116,7 @@ impl Options {
     }
 
     fn entities(&self) -> Result<Entities, String> {
-        let named = self.named();
+        let named = self.shorthand_entities();
         let is_typed = !self.entity_type.is_empty() || !self.entity_name.is_empty();
         if !named.is_empty() && (is_typed || self.entity_default) {
             return Err(

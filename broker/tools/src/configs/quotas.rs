@@ -62,7 +62,7 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
     let response = cluster.connect_any().await?.call(&request).await?;
     if response.error_code.is_some() {
         let why = response.error_message.as_ref();
-        return Err(Failure::of_code(response.error_code, why));
+        return Err(Failure::from_code(response.error_code, why));
     }
     Ok(response.entries.unwrap_or_default())
 }
@@ -75,18 +75,18 @@ pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Resu
             .collect();
         println!(
             "Quota configs for {} are {}",
-            whose(&entry.entity),
+            describe_entity(&entry.entity),
             values.join(", ")
         );
     }
     let is_default = entities.names.iter().any(String::is_empty);
     if entities.kinds == [Kind::User] && !is_default {
-        credentials(cluster, &entities.names).await?;
+        print_credentials(cluster, &entities.names).await?;
     }
     Ok(())
 }
 
-fn whose(entity: &[EntityData]) -> String {
+fn describe_entity(entity: &[EntityData]) -> String {
     let part = |(key, text): (&str, &str)| {
         let found = entity.iter().find(|part| &*part.entity_type == key)?;
         Some(match &found.entity_name {
@@ -103,7 +103,7 @@ fn whose(entity: &[EntityData]) -> String {
     parts.join(", ")
 }
 
-async fn credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Failure> {
+async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Failure> {
     let named = users.iter().map(|name| UserName {
         name: name.as_str().into(),
         ..UserName::default()
@@ -115,7 +115,7 @@ async fn credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Fail
     let response = cluster.connect_any().await?.call(&request).await?;
     if response.error_code.is_some() {
         let why = response.error_message.as_ref();
-        return Err(Failure::of_code(response.error_code, why));
+        return Err(Failure::from_code(response.error_code, why));
     }
     for result in response.results {
         let user = &result.user;
@@ -206,7 +206,9 @@ pub(super) async fn alter(
     let response = cluster.connect_any().await?.call(&request).await?;
     let mut failed = response.entries.iter();
     match failed.find(|entry| entry.error_code.is_some()) {
-        Some(entry) => Err(Failure::of_code(entry.error_code, entry.error_message.as_ref()).into()),
+        Some(entry) => {
+            Err(Failure::from_code(entry.error_code, entry.error_message.as_ref()).into())
+        }
         None => Ok(()),
     }
 }
@@ -251,7 +253,7 @@ async fn alter_credentials(
     let mut failed = response.results.iter();
     match failed.find(|result| result.error_code.is_some()) {
         Some(result) => {
-            Err(Failure::of_code(result.error_code, result.error_message.as_ref()).into())
+            Err(Failure::from_code(result.error_code, result.error_message.as_ref()).into())
         }
         None => Ok(()),
     }
@@ -269,6 +271,9 @@ mod tests {
             ..EntityData::default()
         };
         let both = [part("client-id", None), part("user", Some("u"))];
-        assert_eq!(whose(&both), "user-principal 'u', the default client-id");
+        assert_eq!(
+            describe_entity(&both),
+            "user-principal 'u', the default client-id"
+        );
     }
 }

@@ -24,7 +24,7 @@ pub(crate) enum Resource {
 }
 
 /// A broker's own configuration is that broker's to tell and to change.
-async fn in_charge(
+async fn connect_to_owner(
     cluster: &mut Cluster,
     resource: Resource,
     name: &str,
@@ -37,7 +37,7 @@ async fn in_charge(
 
 /// Some errors come with an empty message, which says nothing.
 fn failure(error: ErrorCode, message: Option<&Str>) -> Failure {
-    Failure::of_code(error, message.filter(|message| !message.is_empty()))
+    Failure::from_code(error, message.filter(|message| !message.is_empty()))
 }
 
 pub(crate) async fn describe(
@@ -54,7 +54,7 @@ pub(crate) async fn describe(
         include_synonyms: true,
         ..DescribeConfigsRequest::default()
     };
-    let connection = in_charge(cluster, resource, name).await?;
+    let connection = connect_to_owner(cluster, resource, name).await?;
     let mut configs = Vec::new();
     for result in connection.call(&request).await?.results {
         if result.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
@@ -92,7 +92,7 @@ pub(crate) async fn alter<K: Into<Str>>(
         }],
         ..IncrementalAlterConfigsRequest::default()
     };
-    let connection = in_charge(cluster, resource, name).await?;
+    let connection = connect_to_owner(cluster, resource, name).await?;
     let response = connection.call(&request).await?;
     let mut failed = response.responses.iter();
     match failed.find(|one| one.error_code.is_some()) {

@@ -13,10 +13,10 @@ use service_common::zk_client::ZkClient;
 
 use super::credentials::NewCredential;
 use super::options::{Entities, Kind};
-use super::zookeeper::{check_deleted, failed};
+use super::zookeeper::{check_deleted, to_failure};
 use super::{Changes, End};
 
-pub(super) async fn through(
+pub(super) async fn describe_or_alter(
     client: &ZkClient,
     access: &ZkAccess,
     is_alter: bool,
@@ -41,11 +41,11 @@ pub(super) async fn through(
             quotas::list_entity_paths(client, &kind.to_string(), &names).await
         }
     };
-    let mut paths = paths.map_err(|e| failed(ZkError::from(e)))?;
+    let mut paths = paths.map_err(|e| to_failure(ZkError::from(e)))?;
     paths.sort();
     for path in paths {
-        let whose = whose(&path);
-        let mut configs = access.read_config(&path).await.map_err(failed)?;
+        let whose = describe_entity(&path);
+        let mut configs = access.read_config(&path).await.map_err(to_failure)?;
         if !is_alter {
             // a user may be there only for the clients below
             if !configs.is_empty() || !entities.names.is_empty() {
@@ -62,7 +62,10 @@ pub(super) async fn through(
         check_added(entities.kind(), &added)?;
         configs.extend(added);
         configs.retain(|key, _| !changes.deleted.contains(key));
-        access.set_quotas(&path, &configs).await.map_err(failed)?;
+        access
+            .set_quotas(&path, &configs)
+            .await
+            .map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())
@@ -83,7 +86,7 @@ fn take_credentials(added: &mut BTreeMap<String, String>) -> Result<BTreeMap<Str
 }
 
 /// As Java calls it.
-fn whose(path: &str) -> String {
+fn describe_entity(path: &str) -> String {
     let parts = quotas::split_entity_path(path)
         .into_iter()
         .map(|(kind, name)| {
@@ -142,7 +145,7 @@ mod tests {
             ),
             ("clients/c", "client-id 'c'"),
         ] {
-            assert_eq!(whose(path), words);
+            assert_eq!(describe_entity(path), words);
         }
     }
 

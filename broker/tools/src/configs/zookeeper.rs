@@ -11,7 +11,7 @@ use super::options::{Entities, Kind};
 use super::{Changes, End};
 use crate::{Failure, znodes};
 
-pub(super) fn failed(error: ZkError) -> Failure {
+pub(super) fn to_failure(error: ZkError) -> Failure {
     Failure::new(error.to_string())
 }
 
@@ -30,12 +30,12 @@ pub(super) async fn execute(
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
     let timeout = znodes::CONNECT_TIMEOUT;
     let (client, _events) = znodes::connect_with(tls_file, hosts, timeout, refusal).await?;
-    let done = through(&client, is_alter, entities, changes).await;
+    let done = describe_or_alter(&client, is_alter, entities, changes).await;
     client.close().await;
     done
 }
 
-async fn through(
+async fn describe_or_alter(
     client: &ZkClient,
     is_alter: bool,
     entities: &Entities,
@@ -45,7 +45,8 @@ async fn through(
     let access = ZkAccess::default();
     access.set(Some(client.clone()));
     if matches!(kind, Kind::User | Kind::Client | Kind::Ip) {
-        return super::zk_quotas::through(client, &access, is_alter, entities, &changes).await;
+        return super::zk_quotas::describe_or_alter(client, &access, is_alter, entities, &changes)
+            .await;
     }
     let names = match entities.names.first().map(String::as_str) {
         Some("") => vec![paths::DEFAULT_ENTITY.to_owned()],
@@ -64,7 +65,7 @@ async fn through(
             (Kind::Topic, name) => format!("topic '{name}'"),
             (_, name) => format!("{kind} '{name}'"),
         };
-        let mut configs = access.read_config(&path).await.map_err(failed)?;
+        let mut configs = access.read_config(&path).await.map_err(to_failure)?;
         if !is_alter {
             let pairs: Vec<String> = configs.iter().map(|(k, v)| format!("{k}={v}")).collect();
             println!("Configs for {whose} are {}", pairs.join(","));
@@ -80,7 +81,10 @@ async fn through(
         if kind == Kind::Topic {
             TopicConfig::validate(&configs).map_err(|why| End::Refused(why.to_string()))?;
         }
-        access.set_config(&path, &configs).await.map_err(failed)?;
+        access
+            .set_config(&path, &configs)
+            .await
+            .map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())

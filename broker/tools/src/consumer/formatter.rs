@@ -22,7 +22,7 @@ enum Deserializer {
 }
 
 impl Deserializer {
-    fn named(class: &str) -> Option<Self> {
+    fn from_class_name(class: &str) -> Option<Self> {
         let short = class.strip_prefix("org.apache.kafka.common.serialization.")?;
         Some(match short {
             "StringDeserializer" => Self::Text,
@@ -133,7 +133,7 @@ impl Formatter {
     ) -> Result<Self, Failure> {
         let class = class.unwrap_or("DefaultMessageFormatter");
         let short = class.rsplit(['.', '$']).next().unwrap_or(class);
-        let internal = Internal::named(class);
+        let internal = Internal::from_class_name(class);
         let shape = match short {
             // What the logging one writes besides goes to a log that tools do not keep.
             "DefaultMessageFormatter" | "LoggingMessageFormatter" => Shape::Columns,
@@ -177,7 +177,7 @@ impl Formatter {
         };
         let deserializer = |key: &str| {
             let class = properties.get(key)?;
-            let known = Deserializer::named(class);
+            let known = Deserializer::from_class_name(class);
             if known.is_none() {
                 tracing::error!("Unable to instantiate a deserializer from {class}");
             }

@@ -55,11 +55,11 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     if let Some(connect) = &options.zookeeper {
         return zookeeper::consume(options, connect).await;
     }
-    let mut shown = Shown::new(formatter(options)?, options);
-    let mut consumer = consumer(options).await?;
+    let mut shown = Shown::new(build_formatter(options)?, options);
+    let mut consumer = build_consumer(options).await?;
     let mut interrupt = Interrupt::listen()?;
     let mut code = 0;
-    let work = show_all(&mut consumer, &mut shown, options.timeout_ms);
+    let work = print_messages(&mut consumer, &mut shown, options.timeout_ms);
     let ended = interrupt.run_until_signal(work).await;
     // As in Java only what can't be shown is a failure of the program.
     match &ended {
@@ -108,7 +108,7 @@ impl Shown {
     }
 
     /// Takes a message; breaks after the last one, and when one can't be shown.
-    fn show(&mut self, message: &Delivered<'_>) -> ControlFlow<()> {
+    fn print_message(&mut self, message: &Delivered<'_>) -> ControlFlow<()> {
         self.count += 1;
         let begin = self.out.len();
         if let Err(failure) = self.formatter.write(message, &mut self.out) {
@@ -119,7 +119,7 @@ impl Shown {
             }
             tracing::error!("Error processing message, skipping this message: {failure}");
         }
-        if self.out.len() > 1 << 16 && !write_out(&mut self.out) || !self.wants_more() {
+        if self.out.len() > 1 << 16 && !write_stdout(&mut self.out) || !self.wants_more() {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -127,7 +127,7 @@ impl Shown {
 }
 
 /// Shows messages until enough are, none came in time, or one can't be shown: that one's failure.
-async fn show_all(
+async fn print_messages(
     consumer: &mut Consumer,
     shown: &mut Shown,
     timeout_ms: Option<i64>,
@@ -142,8 +142,8 @@ async fn show_all(
                 .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
                 .map_err(failed)?,
         };
-        let drained = consumer.drain_records(|message| shown.show(&message));
-        let written = write_out(&mut shown.out);
+        let drained = consumer.drain_records(|message| shown.print_message(&message));
+        let written = write_stdout(&mut shown.out);
         if shown.failure.is_some() {
             return Ok(shown.failure.take());
         }
@@ -155,7 +155,7 @@ async fn show_all(
 }
 
 /// Writes the output. Returns whether it still has a reader.
-fn write_out(out: &mut Vec<u8>) -> bool {
+fn write_stdout(out: &mut Vec<u8>) -> bool {
     let mut stdout = std::io::stdout().lock();
     let result = stdout.write_all(out).and_then(|()| stdout.flush());
     out.clear();
@@ -165,7 +165,7 @@ fn write_out(out: &mut Vec<u8>) -> bool {
     result.is_ok()
 }
 
-fn formatter(options: &Options) -> Result<Formatter, Failure> {
+fn build_formatter(options: &Options) -> Result<Formatter, Failure> {
     let file = options.formatter_config.as_deref();
     let mut set = Settings::load_as_written(file, "property", &options.property)?;
     let mut properties = HashMap::new();
@@ -191,7 +191,7 @@ fn formatter(options: &Options) -> Result<Formatter, Failure> {
     Formatter::new(class, &properties, options.zookeeper.is_some())
 }
 
-async fn consumer(options: &Options) -> Result<Consumer, Failure> {
+async fn build_consumer(options: &Options) -> Result<Consumer, Failure> {
     let file = options.consumer_config.as_deref();
     let in_file = match file {
         Some(_) => Settings::load(file, "consumer.config", &[])?
@@ -244,7 +244,7 @@ fn own_options(
     has_group: bool,
 ) -> Result<ConsumerOptions, Failure> {
     let isolation = options.isolation_level.as_ref();
-    set.prefer("isolation.level", "isolation-level", isolation);
+    set.override_with_flag("isolation.level", "isolation-level", isolation);
     let reset = match set.get("auto.offset.reset") {
         Some(other) if options.from_beginning && other != "earliest" => {
             return Err(Failure::new(format!(

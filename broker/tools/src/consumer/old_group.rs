@@ -17,7 +17,7 @@ use service_common::zk_client::ZkClient;
 
 use crate::Failure;
 use crate::options::TopicFilter;
-use crate::znodes::{self, is};
+use crate::znodes::{self, has_code};
 
 /// The topics that a consumer wants.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
-    pub(super) fn has(&self, topic: &str) -> bool {
+    pub(super) fn includes(&self, topic: &str) -> bool {
         !is_internal(topic)
             && match self {
                 Self::Only(filter, _) => filter.allows(topic),
@@ -52,7 +52,7 @@ impl Wanted {
 }
 
 /// The threads of one registered consumer on each of these topics; none where it can't be read.
-fn threads(
+fn consumer_threads(
     consumer: &str,
     registration: &[u8],
     topics: &BTreeSet<String>,
@@ -81,7 +81,7 @@ fn threads(
 }
 
 /// Of one topic's partitions the share of `me` among the threads.
-fn share(partitions: &[i32], threads: &BTreeSet<String>, me: &str) -> Vec<i32> {
+fn range_assignment(partitions: &[i32], threads: &BTreeSet<String>, me: &str) -> Vec<i32> {
     let Some(rank) = threads.iter().position(|t| t == me) else {
         return Vec::new();
     };
@@ -134,17 +134,22 @@ impl OldGroup {
     }
 
     /// Puts the znode and what is missing above it.
-    async fn put(&self, path: &str, data: &[u8], mode: CreateMode) -> Result<(), Error> {
+    async fn create_with_parents(
+        &self,
+        path: &str,
+        data: &[u8],
+        mode: CreateMode,
+    ) -> Result<(), Error> {
         let acl = [OwnedAcl::OPEN];
         match self.zookeeper.create(path, Some(data), &acl, mode).await {
-            Err(error) if is(&error, ErrorCode::NoNode) => {}
+            Err(error) if has_code(&error, ErrorCode::NoNode) => {}
             done => return done.map(drop),
         }
         let persistent = CreateMode::Persistent;
         for (at, _) in path.match_indices('/').skip(1) {
             let above = &path[..at];
             match self.zookeeper.create(above, None, &acl, persistent).await {
-                Err(error) if !is(&error, ErrorCode::NodeExists) => return Err(error),
+                Err(error) if !has_code(&error, ErrorCode::NodeExists) => return Err(error),
                 _ => {}
             }
         }
@@ -155,7 +160,8 @@ impl OldGroup {
     pub(super) async fn register(&self, now_ms: i64) -> Result<(), Failure> {
         let path = self.path(&format!("ids/{}", self.consumer));
         let data = self.wanted.registration(now_ms);
-        self.put(&path, &data, CreateMode::Ephemeral).await?;
+        self.create_with_parents(&path, &data, CreateMode::Ephemeral)
+            .await?;
         Ok(())
     }
 
@@ -177,7 +183,7 @@ impl OldGroup {
     pub(super) async fn rebalance(&mut self) -> Result<Vec<TopicPartition>, Failure> {
         const REBALANCE_BACKOFF: Duration = Duration::from_millis(500);
         loop {
-            let mine = self.my_share().await?;
+            let mine = self.own_assignment().await?;
             let lost: Vec<TopicPartition> = self
                 .owned
                 .iter()
@@ -192,16 +198,19 @@ impl OldGroup {
         }
     }
 
-    async fn my_share(&self) -> Result<Vec<TopicPartition>, Failure> {
+    async fn own_assignment(&self) -> Result<Vec<TopicPartition>, Failure> {
         let ids = self.path("ids");
         let all = self.children(paths::TOPICS, true).await?;
-        let topics: BTreeSet<String> = all.into_iter().filter(|t| self.wanted.has(t)).collect();
+        let topics: BTreeSet<String> = all
+            .into_iter()
+            .filter(|t| self.wanted.includes(t))
+            .collect();
         let mut by_topic: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for consumer in self.children(&ids, true).await? {
             let Some(data) = self.read(&format!("{ids}/{consumer}"), false).await? else {
                 continue;
             };
-            for (topic, thread) in threads(&consumer, &data, &topics) {
+            for (topic, thread) in consumer_threads(&consumer, &data, &topics) {
                 by_topic.entry(topic).or_default().insert(thread);
             }
         }
@@ -216,7 +225,7 @@ impl OldGroup {
             let partitions: Vec<i32> = assignment.partitions.into_keys().collect();
             let name = Str::from(&topic);
             mine.extend(
-                share(&partitions, &threads, &me)
+                range_assignment(&partitions, &threads, &me)
                     .into_iter()
                     .map(|p| (name.clone(), p)),
             );
@@ -232,11 +241,14 @@ impl OldGroup {
                 continue;
             }
             let path = self.owner_path(partition);
-            match self.put(&path, me.as_bytes(), CreateMode::Ephemeral).await {
+            match self
+                .create_with_parents(&path, me.as_bytes(), CreateMode::Ephemeral)
+                .await
+            {
                 Ok(()) => {
                     self.owned.insert(partition.clone());
                 }
-                Err(error) if is(&error, ErrorCode::NodeExists) => return Ok(false),
+                Err(error) if has_code(&error, ErrorCode::NodeExists) => return Ok(false),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -250,7 +262,7 @@ impl OldGroup {
                 .delete(&self.owner_path(&partition), -1)
                 .await
             {
-                Err(error) if !is(&error, ErrorCode::NoNode) => return Err(error.into()),
+                Err(error) if !has_code(&error, ErrorCode::NoNode) => return Err(error.into()),
                 _ => {}
             }
             self.owned.remove(&partition);
@@ -258,7 +270,7 @@ impl OldGroup {
         Ok(())
     }
 
-    pub(super) async fn committed(
+    pub(super) async fn committed_offset(
         &self,
         partition: &TopicPartition,
     ) -> Result<Option<i64>, Failure> {
@@ -275,15 +287,15 @@ impl OldGroup {
         let data = text.as_bytes();
         match self.zookeeper.set_data(&path, Some(data), -1).await {
             Ok(_) => Ok(()),
-            Err(error) if is(&error, ErrorCode::NoNode) => {
-                Ok(self.put(&path, data, CreateMode::Persistent).await?)
-            }
+            Err(error) if has_code(&error, ErrorCode::NoNode) => Ok(self
+                .create_with_parents(&path, data, CreateMode::Persistent)
+                .await?),
             Err(error) => Err(error.into()),
         }
     }
 
     /// Deletes what ZooKeeper holds of the group.
-    pub(super) async fn forget(&self) -> Result<(), Failure> {
+    pub(super) async fn delete_group(&self) -> Result<(), Failure> {
         let path = format!("{}/{}", paths::CONSUMERS, self.group);
         znodes::delete_tree(&self.zookeeper, &path).await
     }
@@ -300,7 +312,7 @@ mod tests {
     #[test]
     fn registrations_of_every_kind_count() {
         let topics = BTreeSet::from(["a".to_owned(), "b".to_owned()]);
-        let of = |text: &str| threads("c", text.as_bytes(), &topics);
+        let of = |text: &str| consumer_threads("c", text.as_bytes(), &topics);
         let named = |topic: &str, thread: &str| (topic.to_owned(), thread.to_owned());
         let fixed =
             r#"{"version":1,"subscription":{"a":2,"x":1},"pattern":"static","timestamp":"1"}"#;
@@ -314,15 +326,15 @@ mod tests {
             String::from_utf8(ours.clone()).unwrap(),
             r#"{"version":1,"subscription":{"a|b":1},"pattern":"white_list","timestamp":"5"}"#
         );
-        assert_eq!(threads("c", &ours, &topics).len(), 2);
+        assert_eq!(consumer_threads("c", &ours, &topics).len(), 2);
     }
 
     #[test]
     fn shares_are_ranges() {
         let threads = BTreeSet::from(["x-0", "y-0"].map(str::to_owned));
-        assert_eq!(share(&[0, 1, 2], &threads, "x-0"), [0, 1]);
-        assert_eq!(share(&[0, 1, 2], &threads, "y-0"), [2]);
-        assert_eq!(share(&[0], &threads, "y-0"), [0; 0]);
-        assert_eq!(share(&[0], &threads, "z-0"), [0; 0]);
+        assert_eq!(range_assignment(&[0, 1, 2], &threads, "x-0"), [0, 1]);
+        assert_eq!(range_assignment(&[0, 1, 2], &threads, "y-0"), [2]);
+        assert_eq!(range_assignment(&[0], &threads, "y-0"), [0; 0]);
+        assert_eq!(range_assignment(&[0], &threads, "z-0"), [0; 0]);
     }
 }

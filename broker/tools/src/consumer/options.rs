@@ -4,7 +4,7 @@ use broker_common::flags::{flag, options, takes_value};
 
 use crate::Failure;
 use crate::options::BOOTSTRAP_SERVER;
-use crate::settings::key_values;
+use crate::settings::parse_key_values;
 
 pub(super) const ABOUT: &str =
     "This tool helps to read data from Kafka topics and outputs it to standard output.";
@@ -155,7 +155,7 @@ impl Options {
 
     /// The one group that flag, property and file may name; `in_file` is the file's.
     pub(super) fn group_id(&self, in_file: Option<&str>) -> Result<Option<String>, Failure> {
-        let properties = key_values(&self.consumer_property)?;
+        let properties = parse_key_values(&self.consumer_property)?;
         let in_property = properties
             .iter()
             .rev()

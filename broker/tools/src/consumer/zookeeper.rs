@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::old_group::{OldGroup, Wanted};
 use super::options::Options;
-use super::{Shown, formatter, write_out};
+use super::{Shown, build_formatter, write_stdout};
 use crate::Failure;
 use crate::options::TopicFilter;
 use crate::settings::Settings;
@@ -51,13 +51,13 @@ struct Plan {
     client_id: String,
 }
 
-fn plan(options: &Options) -> Result<Plan, Failure> {
+fn build_plan(options: &Options) -> Result<Plan, Failure> {
     let file = options.consumer_config.as_deref();
     let mut set = Settings::load(file, "consumer-property", &options.consumer_property)?;
     let named = options.group_id(set.get("group.id"))?;
     let base = FetchOptions::default();
-    let interval = set.millis("auto.commit.interval.ms", None)?;
-    let commits = set.parsed("auto.commit.enable")?.unwrap_or(true);
+    let interval = set.flag_or_key_duration("auto.commit.interval.ms", None)?;
+    let commits = set.parse_value("auto.commit.enable")?.unwrap_or(true);
     if set.get("offsets.storage").is_some_and(|s| s != "zookeeper") {
         return Err(Failure::new(
             "offsets.storage: only zookeeper with --zookeeper; for offsets in Kafka use \
@@ -72,14 +72,16 @@ fn plan(options: &Options) -> Result<Plan, Failure> {
         own_group: named.is_none(),
         group: named.unwrap_or_else(super::random_group),
         session_timeout: set
-            .millis("zookeeper.session.timeout.ms", None)?
+            .flag_or_key_duration("zookeeper.session.timeout.ms", None)?
             .unwrap_or(Duration::from_secs(6)),
         commit_interval: commits.then(|| interval.unwrap_or(Duration::from_secs(60))),
         fetch: FetchOptions {
-            max_wait_ms: set.parsed("fetch.wait.max.ms")?.unwrap_or(100),
-            min_bytes: set.parsed("fetch.min.bytes")?.unwrap_or(base.min_bytes),
+            max_wait_ms: set.parse_value("fetch.wait.max.ms")?.unwrap_or(100),
+            min_bytes: set
+                .parse_value("fetch.min.bytes")?
+                .unwrap_or(base.min_bytes),
             max_partition_bytes: set
-                .parsed("fetch.message.max.bytes")?
+                .parse_value("fetch.message.max.bytes")?
                 .unwrap_or(base.max_partition_bytes),
             ..base
         },
@@ -92,7 +94,7 @@ fn plan(options: &Options) -> Result<Plan, Failure> {
     Ok(plan)
 }
 
-fn wanted(options: &Options) -> Result<Wanted, Failure> {
+fn topic_selection(options: &Options) -> Result<Wanted, Failure> {
     let only = options.topic.as_ref().or(options.include.as_ref());
     match (only.or(options.whitelist.as_ref()), &options.blacklist) {
         (Some(text), None) => Ok(Wanted::Only(TopicFilter::new(text)?, text.clone())),
@@ -104,13 +106,13 @@ fn wanted(options: &Options) -> Result<Wanted, Failure> {
 }
 
 pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Failure> {
-    let mut shown = Shown::new(formatter(options)?, options);
-    let (wanted, plan) = (wanted(options)?, plan(options)?);
+    let mut shown = Shown::new(build_formatter(options)?, options);
+    let (wanted, plan) = (topic_selection(options)?, build_plan(options)?);
     let refusal = format!("Unable to connect to zookeeper server {connect}");
     let (zookeeper, events) = znodes::connect(connect, plan.session_timeout, &refusal).await?;
     let group = OldGroup::new(zookeeper, &plan.group, consumer_id(&plan.group), wanted);
     if options.delete_consumer_offsets {
-        group.forget().await?;
+        group.delete_group().await?;
     } else if options.from_beginning && group.has_offsets().await? {
         return Err(Failure::new(format!(
             "Found previous offset information for this group {}. Please use \
@@ -173,12 +175,12 @@ impl OldConsumer {
         let mut last_commit = Instant::now();
         while shown.wants_more() {
             let before = shown.count;
-            self.step().await?;
+            self.poll_once().await?;
             let flow = self
                 .fetcher
-                .drain_records(&mut |message| shown.show(&message))
+                .drain_records(&mut |message| shown.print_message(&message))
                 .map_err(|e| Failure::new(e.to_string()))?;
-            let written = write_out(&mut shown.out);
+            let written = write_stdout(&mut shown.out);
             if let Some(failure) = shown.failure.take() {
                 return Err(failure);
             }
@@ -206,7 +208,7 @@ impl OldConsumer {
         let mut done = self.commit().await;
         if own_group {
             // No consumer returns to a group with a random name.
-            done = done.and(self.group.forget().await);
+            done = done.and(self.group.delete_group().await);
         }
         if let Err(failure) = done {
             tracing::warn!("{failure}");
@@ -215,7 +217,7 @@ impl OldConsumer {
     }
 
     /// One answer, one change of the group, or a short while.
-    async fn step(&mut self) -> Result<(), Failure> {
+    async fn poll_once(&mut self) -> Result<(), Failure> {
         let started = self.fetcher.start().await;
         // Leaders that can't be had yet are looked for again in the next step.
         if let Some(error) = started.err().or(self.fetcher.take_unreachable()) {
@@ -228,7 +230,7 @@ impl OldConsumer {
             event = self.events.recv() => self.on_event(event).await,
             answer = timeout(RETRY_BACKOFF, self.fetcher.receive()) => {
                 for trouble in answer.unwrap_or_default() {
-                    self.resolve(trouble).await?;
+                    self.handle_fetch_error(trouble).await?;
                 }
                 Ok(())
             }
@@ -262,7 +264,7 @@ impl OldConsumer {
             // What we have read of a partition that stays ours is later than what is committed.
             let known = match self.fetcher.positions().get(&partition) {
                 Some(position) => Some(*position),
-                None => self.group.committed(&partition).await?,
+                None => self.group.committed_offset(&partition).await?,
             };
             match known {
                 Some(offset) => positions.insert(partition, offset),
@@ -289,7 +291,7 @@ impl OldConsumer {
                             offsets.insert(partition, offset.max(0));
                         }
                         Err(error) if error.is_retriable() => {}
-                        Err(error) => return Err(Failure::of_code(error, None)),
+                        Err(error) => return Err(Failure::from_code(error, None)),
                     }
                 }
             }
@@ -300,9 +302,9 @@ impl OldConsumer {
         Ok(offsets)
     }
 
-    async fn resolve(&mut self, trouble: Trouble) -> Result<(), Failure> {
+    async fn handle_fetch_error(&mut self, trouble: Trouble) -> Result<(), Failure> {
         match trouble {
-            Trouble::Refused(_, error) => Err(Failure::of_code(error, None)),
+            Trouble::Refused(_, error) => Err(Failure::from_code(error, None)),
             Trouble::OutOfRange(partition, _) => {
                 let times = BTreeMap::from([(partition, self.reset)]);
                 for (partition, offset) in self.offsets_at(times).await? {

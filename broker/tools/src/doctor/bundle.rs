@@ -53,7 +53,7 @@ pub(super) fn write(archive: &str, facts: &Facts, findings: &[Finding]) -> Resul
     let folder = std::env::temp_dir().join(&name);
     // fails where somebody has put something of that name there
     DirBuilder::new().mode(0o700).create(&folder)?;
-    let written = fill(&folder, facts, findings).and_then(|()| {
+    let written = write_files(&folder, facts, findings).and_then(|()| {
         let mut tar = Command::new("tar");
         tar.arg("-czf")
             .arg(archive)
@@ -70,7 +70,7 @@ pub(super) fn write(archive: &str, facts: &Facts, findings: &[Finding]) -> Resul
     written
 }
 
-fn fill(folder: &Path, facts: &Facts, findings: &[Finding]) -> Result<(), Failure> {
+fn write_files(folder: &Path, facts: &Facts, findings: &[Finding]) -> Result<(), Failure> {
     let json = |value: Result<String, serde_json::Error>| value.map_err(|e| Failure(e.to_string()));
     let machines = json(serde_json::to_string_pretty(&facts.machines))?;
     fs::write(folder.join("machines.json"), machines)?;

@@ -81,7 +81,7 @@ impl ConfigFile {
     }
 
     /// Whether the key has this value, in any case.
-    pub(super) fn is(&self, key: &str, word: &str) -> bool {
+    pub(super) fn has_value(&self, key: &str, word: &str) -> bool {
         let value = self.value(key);
         value.is_some_and(|value| value.eq_ignore_ascii_case(word))
     }
@@ -359,7 +359,7 @@ impl Facts {
     }
 
     /// Whether the member has answered any of the machines.
-    pub(super) fn serves(&self, member: &Member) -> bool {
+    pub(super) fn has_answered(&self, member: &Member) -> bool {
         let mut all = self.machines.iter().flat_map(|one| &one.ensemble.members);
         all.any(|one| one.address == member.address && one.mode.is_some())
     }

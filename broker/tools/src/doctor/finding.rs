@@ -46,15 +46,15 @@ impl Finding {
         Self::new(Level::Warning, sentence, command)
     }
 
-    pub(super) fn on(mut self, machine: &Machine) -> Self {
+    pub(super) fn on_machine(mut self, machine: &Machine) -> Self {
         self.machine = Some(machine.name.clone()).filter(|name| !name.is_empty());
         self
     }
 
-    pub(super) fn at(mut self, machine: &Machine, file: &ConfigFile, key: &str) -> Self {
+    pub(super) fn at_key(mut self, machine: &Machine, file: &ConfigFile, key: &str) -> Self {
         self.file = Some(file.path.clone());
         self.line = file.line(key).filter(|line| *line > 0);
-        self.on(machine)
+        self.on_machine(machine)
     }
 
     /// Two lines: what is wrong and where, and the command.

@@ -29,7 +29,7 @@ const MAX_COMPARED_FILES: usize = 10_000;
 const LOW_VOLTAGE: u64 = 0x1_0001;
 
 /// The configuration of the installation that this program belongs to.
-pub(crate) fn installed() -> Vec<String> {
+pub(crate) fn installed_config_paths() -> Vec<String> {
     let program = std::env::current_exe().and_then(|path| path.canonicalize());
     let Ok(program) = program else {
         return Vec::new();
@@ -53,7 +53,7 @@ fn read(path: &str) -> Result<Properties, Failure> {
 }
 
 /// A `zoo.cfg`, `server.properties` or `myid`, by its name and its keys.
-pub(crate) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
+pub(crate) fn read_config_file(path: &str) -> Result<ConfigFile, Failure> {
     if Path::new(path)
         .file_name()
         .is_some_and(|name| name == "myid")
@@ -91,7 +91,7 @@ pub(crate) fn config_file(path: &str) -> Result<ConfigFile, Failure> {
 }
 
 /// Reads this machine, and asks ZooKeeper as these files name it.
-pub(super) async fn look(paths: &[String]) -> Result<Machine, Failure> {
+pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
     let root = Path::new("/");
     let mut machine = Machine {
         name: service_common::names::host_name(),
@@ -99,14 +99,14 @@ pub(super) async fn look(paths: &[String]) -> Result<Machine, Failure> {
         installed_ms_ago: installed_ms_ago().unwrap_or(0),
         disk_errors: disk_errors(root),
         oom_kills: oom_kills(root),
-        low_voltage: low_voltage(root),
+        low_voltage: had_low_voltage(root),
         link_mbits: storage::link_mbits(root),
         ..Machine::default()
     };
     for path in paths {
-        let mut file = config_file(path)?;
-        file.refusal = refusal(&file).map(without_secret);
-        match server_of(&file) {
+        let mut file = read_config_file(path)?;
+        file.refusal = startup_error(&file).map(without_secret);
+        match find_server_process(&file) {
             Some(server) => {
                 add_options(&mut file, server.pid);
                 machine.servers.push(server);
@@ -120,10 +120,10 @@ pub(super) async fn look(paths: &[String]) -> Result<Machine, Failure> {
         machine.certificates.extend(certificates);
         match file.kind {
             Kind::ZooKeeper if machine.ensemble.members.is_empty() => {
-                machine.ensemble = zookeeper::ensemble(&file, &with_secrets).await;
+                machine.ensemble = zookeeper::inspect_ensemble(&file, &with_secrets).await;
             }
             Kind::Broker if machine.deletions.is_empty() => {
-                machine.deletions = zookeeper::deletions(&file).await;
+                machine.deletions = zookeeper::read_pending_deletions(&file).await;
             }
             _ => {}
         }
@@ -146,11 +146,11 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
         None => "dataDir",
     };
     for (key, path) in file.data_folders() {
-        let mut folder = folder_at(&path);
+        let mut folder = inspect_folder(&path);
         let path = Path::new(&path);
         if key == "dataDir" {
             let myid = path.join("myid").display().to_string();
-            machine.files.extend(config_file(&myid).ok());
+            machine.files.extend(read_config_file(&myid).ok());
         }
         if let Some(folder) = &mut folder {
             folder.snapshot_bytes = storage::snapshot_bytes(path);
@@ -194,7 +194,7 @@ fn without_secret(message: String) -> String {
 }
 
 /// Why a server does not start with this file.
-fn refusal(file: &ConfigFile) -> Option<String> {
+fn startup_error(file: &ConfigFile) -> Option<String> {
     let server = match file.kind {
         Kind::Broker => "broker",
         Kind::ZooKeeper | Kind::MyId => "zk-server",
@@ -213,7 +213,7 @@ fn refusal(file: &ConfigFile) -> Option<String> {
 }
 
 /// The process that was started with this file.
-fn server_of(file: &ConfigFile) -> Option<Server> {
+fn find_server_process(file: &ConfigFile) -> Option<Server> {
     let wanted = Path::new(&file.path).canonicalize().ok()?;
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
     let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -233,15 +233,16 @@ fn server_of(file: &ConfigFile) -> Option<Server> {
             is_replaced: name != "java" && program.to_string_lossy().ends_with(" (deleted)"),
             name,
             pid,
-            swapped_kb: line_of(&folder.join("status"), "VmSwap:").unwrap_or(0),
-            open_file_limit: line_of(&folder.join("limits"), "Max open files").unwrap_or(u64::MAX),
+            swapped_kb: read_number_after(&folder.join("status"), "VmSwap:").unwrap_or(0),
+            open_file_limit: read_number_after(&folder.join("limits"), "Max open files")
+                .unwrap_or(u64::MAX),
         })
     });
     servers.next()
 }
 
 /// The first number behind the name of a line.
-fn line_of(path: &Path, name: &str) -> Option<u64> {
+fn read_number_after(path: &Path, name: &str) -> Option<u64> {
     let text = std::fs::read_to_string(path).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()
@@ -282,7 +283,7 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
     taken.collect()
 }
 
-fn folder_at(path: &str) -> Option<Folder> {
+fn inspect_folder(path: &str) -> Option<Folder> {
     let folder = Path::new(path);
     let existing = folder.ancestors().find(|parent| parent.exists())?;
     let volume = rustix::fs::statvfs(existing).ok()?;
@@ -293,7 +294,7 @@ fn folder_at(path: &str) -> Option<Folder> {
         free_bytes: bytes(volume.f_bavail),
         is_volatile: service_common::folders::is_tmpfs(folder) || folder.starts_with("/tmp"),
         foreign: foreign_files(folder),
-        card: storage::card_writes(Path::new("/"), existing.metadata().ok()?.dev()),
+        card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),
         ..Folder::default()
     })
 }
@@ -362,10 +363,10 @@ fn disk_errors(root: &Path) -> Vec<(String, u64)> {
 }
 
 fn oom_kills(root: &Path) -> u64 {
-    line_of(&root.join("proc/vmstat"), "oom_kill ").unwrap_or(0)
+    read_number_after(&root.join("proc/vmstat"), "oom_kill ").unwrap_or(0)
 }
 
-fn low_voltage(root: &Path) -> bool {
+fn had_low_voltage(root: &Path) -> bool {
     let path = root.join("sys/devices/platform/soc/soc:firmware/get_throttled");
     let flags = std::fs::read_to_string(path).unwrap_or_default();
     u64::from_str_radix(flags.trim(), 16).is_ok_and(|flags| flags & LOW_VOLTAGE != 0)
@@ -383,7 +384,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         };
-        assert!(!low_voltage(dir.path()) && disk_errors(dir.path()).is_empty());
+        assert!(!had_low_voltage(dir.path()) && disk_errors(dir.path()).is_empty());
         write("sys/fs/ext4/mmcblk0p2/errors_count", "3\n");
         write("sys/fs/ext4/sda1/errors_count", "0\n");
         write("sys/fs/ext4/features/x", "");
@@ -394,26 +395,26 @@ mod tests {
         );
         assert_eq!(disk_errors(dir.path()), [("mmcblk0p2".to_owned(), 3)]);
         assert_eq!(oom_kills(dir.path()), 2);
-        assert!(low_voltage(dir.path()));
+        assert!(had_low_voltage(dir.path()));
         write(
             "sys/devices/platform/soc/soc:firmware/get_throttled",
             "20000\n",
         );
-        assert!(!low_voltage(dir.path()));
+        assert!(!had_low_voltage(dir.path()));
     }
 
     #[test]
     fn folder_on_disk_is_described_and_passwords_stay_out() {
         let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
-        let folder = folder_at(dir.path().to_str().unwrap()).unwrap();
+        let folder = inspect_folder(dir.path().to_str().unwrap()).unwrap();
         assert!(folder.total_bytes >= folder.free_bytes && folder.total_bytes > 0);
         assert_eq!(folder.foreign, None);
         let path = dir.path().join("server.properties");
         std::fs::write(&path, "broker.id=1\nssl.key.password=geheim\n").unwrap();
-        let file = config_file(path.to_str().unwrap()).unwrap();
+        let file = read_config_file(path.to_str().unwrap()).unwrap();
         assert_eq!(file.kind, Kind::Broker);
         assert_eq!(file.value("ssl.key.password"), Some("[hidden]"));
         std::fs::write(&path, "a=b\n").unwrap();
-        assert!(config_file(path.to_str().unwrap()).is_err());
+        assert!(read_config_file(path.to_str().unwrap()).is_err());
     }
 }

@@ -87,7 +87,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         eprintln!("--wait needs --restart with the id of a broker, and no --files");
         return NOT_LOOKED;
     }
-    match look(&options).await {
+    match collect_facts(&options).await {
         Ok(facts) => {
             let findings = checks::run(&facts);
             print(&findings, options.json);
@@ -112,7 +112,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 /// Prints the facts of this machine alone, for a doctor on another one.
 async fn print_facts(options: &Options) -> i32 {
-    match here(options).await.and_then(|machine| {
+    match inspect_local_machine(options).await.and_then(|machine| {
         serde_json::to_string(&machine).map_err(|error| Failure(error.to_string()))
     }) {
         Ok(facts) => {
@@ -126,9 +126,9 @@ async fn print_facts(options: &Options) -> i32 {
     }
 }
 
-async fn here(options: &Options) -> Result<Machine, Failure> {
+async fn inspect_local_machine(options: &Options) -> Result<Machine, Failure> {
     let paths = match options.config.as_slice() {
-        [] => machine::installed(),
+        [] => machine::installed_config_paths(),
         named => named.to_vec(),
     };
     if paths.is_empty() && options.bootstrap_server.is_none() {
@@ -137,12 +137,15 @@ async fn here(options: &Options) -> Result<Machine, Failure> {
              cluster with --bootstrap-server HOST:9092",
         ));
     }
-    machine::look(&paths).await
+    machine::inspect(&paths).await
 }
 
-async fn look(options: &Options) -> Result<Facts, Failure> {
+async fn collect_facts(options: &Options) -> Result<Facts, Failure> {
     if !options.files.is_empty() {
-        let files = options.files.iter().map(|path| machine::config_file(path));
+        let files = options
+            .files
+            .iter()
+            .map(|path| machine::read_config_file(path));
         let machine = Machine {
             files: files.collect::<Result<_, _>>()?,
             ..Machine::default()
@@ -159,9 +162,9 @@ async fn look(options: &Options) -> Result<Facts, Failure> {
                 .split(',')
                 .map(str::trim)
                 .filter(|host| !host.is_empty());
-            hosts.map(remote::look).collect::<Result<_, _>>()?
+            hosts.map(remote::inspect_host).collect::<Result<_, _>>()?
         }
-        None => vec![here(options).await?],
+        None => vec![inspect_local_machine(options).await?],
     };
     let mut facts = Facts {
         machines,
@@ -207,7 +210,7 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let brokers = facts.files(Kind::Broker);
     let own = brokers.filter_map(|(machine, file)| {
         // what listens everywhere is asked by the name of its machine
-        let address = servers::bootstrap(file)?;
+        let address = servers::bootstrap_address(file)?;
         let port = address
             .strip_prefix("localhost:")
             .filter(|_| options.ssh.is_some());
@@ -221,7 +224,7 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let config = options.command_config.as_deref();
     let is_protected = |(_, file): (_, &facts::ConfigFile)| servers::is_protected(file);
     let needs_keys = config.is_none() && facts.files(Kind::Broker).any(is_protected);
-    let answers = servers::kafka(&address, config).await;
+    let answers = servers::query_kafka(&address, config).await;
     facts.kafka = Some(answers.map_err(|why| match needs_keys {
         true => Unanswered::NoKeys(address),
         false => why,

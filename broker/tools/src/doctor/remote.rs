@@ -31,24 +31,27 @@ pub(crate) fn ssh(host: &str, command: &str) -> Result<Output, Failure> {
 }
 
 /// Where this installation has the script; the other machines have it there as well.
-pub(crate) fn script(name: &str) -> Result<String, Failure> {
+pub(crate) fn script_path(name: &str) -> Result<String, Failure> {
     let program = std::env::current_exe()?.canonicalize()?;
     let home = program
         .ancestors()
         .nth(2)
         .unwrap_or(Path::new("/opt/kafka"));
     let script = home.join("bin").join(name).display().to_string();
-    Ok(quote(&script))
+    Ok(shell_quote(&script))
 }
 
 /// Quotes one word for the shell of the other machine.
-pub(crate) fn quote(word: &str) -> String {
+pub(crate) fn shell_quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', "'\\''"))
 }
 
 /// The facts of a machine, its clock in the time of this one.
-pub(super) fn look(host: &str) -> Result<Machine, Failure> {
-    let facts = ssh(host, &format!("{} --facts", script("kafka-doctor.sh")?))?;
+pub(super) fn inspect_host(host: &str) -> Result<Machine, Failure> {
+    let facts = ssh(
+        host,
+        &format!("{} --facts", script_path("kafka-doctor.sh")?),
+    )?;
     let facts = serde_json::from_slice(&facts.stdout);
     let mut machine: Machine =
         facts.map_err(|error| Failure(format!("the answer of {host} cannot be read: {error}")))?;

@@ -34,7 +34,7 @@ const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 
 /// A name by which this machine reaches a server that listens on `host`.
-pub(super) fn reachable(host: &str) -> &str {
+pub(super) fn connectable_host(host: &str) -> &str {
     if host.is_empty() || service_common::listen::is_every_interface(host) {
         "localhost"
     } else {
@@ -62,7 +62,7 @@ pub(super) fn is_protected(file: &ConfigFile) -> bool {
 }
 
 /// Where a broker of this machine listens: without TLS and logins where it does.
-pub(super) fn bootstrap(file: &ConfigFile) -> Option<String> {
+pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
     if file.kind != Kind::Broker {
         return None;
     }
@@ -73,7 +73,7 @@ pub(super) fn bootstrap(file: &ConfigFile) -> Option<String> {
         .rsplit_once("://")
         .map_or(listener, |(_, address)| address);
     let (host, port) = address.rsplit_once(':')?;
-    Some(format!("{}:{}", reachable(host), port.trim()))
+    Some(format!("{}:{}", connectable_host(host), port.trim()))
 }
 
 impl From<CallError> for Unanswered {
@@ -86,7 +86,7 @@ impl From<CallError> for Unanswered {
 }
 
 /// `config` is the file with the keys of a client.
-pub(super) async fn kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Unanswered> {
+pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Unanswered> {
     let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT);
     let client = client.map_err(|failure| Unanswered::Refused(failure.0))?;
     let mut cluster = Cluster::new(client.addresses, client.options);
@@ -95,7 +95,7 @@ pub(super) async fn kafka(servers: &str, config: Option<&str>) -> Result<Kafka, 
     let brokers = metadata.brokers.iter();
     let mut kafka = Kafka {
         brokers: brokers.map(|one| (one.node_id, address(one))).collect(),
-        topics: metadata.topics.iter().map(topic).collect(),
+        topics: metadata.topics.iter().map(to_topic).collect(),
         ..Kafka::default()
     };
     let probes = kafka.brokers.values().map(|address| is_open(address));
@@ -113,7 +113,7 @@ fn address(broker: &MetadataResponseBroker) -> String {
     format!("{}:{}", broker.host, broker.port)
 }
 
-fn topic(topic: &MetadataResponseTopic) -> Topic {
+fn to_topic(topic: &MetadataResponseTopic) -> Topic {
     let partitions = topic.partitions.iter().map(|one| Partition {
         index: one.partition_index,
         leader: one.leader_id,
@@ -146,7 +146,7 @@ async fn add_settings(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), Ca
     for topic in &mut kafka.topics {
         match results.get(topic.name.as_str()) {
             Some(found) if found.error_code == ErrorCode::NONE => {
-                topic.settings = Some(settings(found));
+                topic.settings = Some(fetch_topic_configs(found));
             }
             Some(found) if found.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
                 kafka.forbidden_topics.insert(topic.name.clone());
@@ -157,7 +157,7 @@ async fn add_settings(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), Ca
     Ok(())
 }
 
-fn settings(found: &DescribeConfigsResult) -> TopicSettings {
+fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
     let value = |key: &str| {
         let config = found.configs.iter().find(|config| *config.name == *key)?;
         config.value.as_deref()

@@ -38,7 +38,7 @@ pub(super) fn sync_ms(folder: &Path) -> Option<u64> {
 }
 
 /// Name of a device that is an SD card, and the bytes written to it a day since the boot.
-pub(super) fn card_writes(root: &Path, device: u64) -> Option<(String, u64)> {
+pub(super) fn sd_card_daily_writes(root: &Path, device: u64) -> Option<(String, u64)> {
     let link = format!("sys/dev/block/{}:{}", major(device), minor(device));
     let folder = root.join(link).canonicalize().ok()?;
     let name = folder.file_name()?.to_str()?;
@@ -98,11 +98,11 @@ mod tests {
         }
         let (card, disk) = (rustix::fs::makedev(179, 2), rustix::fs::makedev(8, 1));
         write("proc/uptime", "60.50 100.00\n");
-        assert_eq!(card_writes(root, card), None);
+        assert_eq!(sd_card_daily_writes(root, card), None);
         write("proc/uptime", "7200.50 100.00\n");
         let expected = ("mmcblk0p2".to_owned(), 1024 * DAY_SECONDS);
-        assert_eq!(card_writes(root, card), Some(expected));
-        assert_eq!(card_writes(root, disk), None);
+        assert_eq!(sd_card_daily_writes(root, card), Some(expected));
+        assert_eq!(sd_card_daily_writes(root, disk), None);
 
         for (name, speed) in [("eth0", "1000\n"), ("eth1", "-1\n"), ("tap0", "10\n")] {
             write(&format!("sys/class/net/{name}/speed"), speed);

@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::certificates::zookeeper_stores;
 use super::checks::is_elsewhere;
 use super::facts::{ConfigFile, Deletion, Ensemble, LAG_TRANSACTIONS, Member, Tree, Znode};
-use super::servers::reachable;
+use super::servers::connectable_host;
 use crate::znodes;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -55,7 +55,7 @@ fn address(host: &str, port: u16) -> String {
 }
 
 /// The ports of a `zoo.cfg` for clients with TLS, or for those without.
-fn targets(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
+fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
     let (port_key, host_key) = match has_tls {
         true => ("secureClientPort", "secureClientPortAddress"),
         false => ("clientPort", "clientPortAddress"),
@@ -63,7 +63,7 @@ fn targets(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
     let port = file.value(port_key).and_then(|port| port.parse().ok());
     let servers = file.ensemble().servers;
     if servers.is_empty() {
-        let host = reachable(file.value(host_key).unwrap_or_default());
+        let host = connectable_host(file.value(host_key).unwrap_or_default());
         let alone = port.map(|port| Target {
             host: host.to_owned(),
             port,
@@ -90,12 +90,12 @@ fn targets(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
 
 /// Whether the members can be asked only with TLS: they have no other port, or one for their own machines.
 fn needs_tls(file: &ConfigFile) -> bool {
-    let plain = targets(file, false);
+    let plain = client_ports(file, false);
     let is_private = file
         .value("clientPortAddress")
         .is_some_and(|host| !is_elsewhere(host));
     let is_apart = plain.iter().any(|target| is_elsewhere(&target.host));
-    !targets(file, true).is_empty() && (plain.is_empty() || is_private && is_apart)
+    !client_ports(file, true).is_empty() && (plain.is_empty() || is_private && is_apart)
 }
 
 /// Whether a connection can be made from this machine.
@@ -116,7 +116,7 @@ enum Answer {
     Refused(String),
 }
 
-async fn ask(target: &Target, tls: Option<&Connector>) -> Answer {
+async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
     let connecting = TcpStream::connect(address(&target.host, target.port));
     let Ok(Ok(socket)) = timeout(ANSWER_TIMEOUT, connecting).await else {
         return Answer::Closed;
@@ -151,14 +151,20 @@ async fn ask(target: &Target, tls: Option<&Connector>) -> Answer {
     })
 }
 
-async fn ask_all(targets: &[Target], tls: Option<&Connector>) -> Vec<Answer> {
-    join_bounded(targets.iter().map(|target| ask(target, tls)).collect()).await
+async fn query_servers(targets: &[Target], tls: Option<&Connector>) -> Vec<Answer> {
+    join_bounded(
+        targets
+            .iter()
+            .map(|target| query_server(target, tls))
+            .collect(),
+    )
+    .await
 }
 
 /// Transactions of the leader's epoch that each member is behind. The leader is asked first, so that writes in between
 /// do not count.
-async fn lags(leader: &Target, targets: &[Target], tls: Option<&Connector>) -> Vec<u64> {
-    let Answer::Serves { zxid: latest, .. } = ask(leader, tls).await else {
+async fn measure_lags(leader: &Target, targets: &[Target], tls: Option<&Connector>) -> Vec<u64> {
+    let Answer::Serves { zxid: latest, .. } = query_server(leader, tls).await else {
         return vec![0; targets.len()];
     };
     let epoch_start = latest >> 32 << 32;
@@ -166,10 +172,10 @@ async fn lags(leader: &Target, targets: &[Target], tls: Option<&Connector>) -> V
         Answer::Serves { zxid, .. } => latest.saturating_sub(epoch_start.max(*zxid)),
         _ => 0,
     };
-    ask_all(targets, tls).await.iter().map(lag).collect()
+    query_servers(targets, tls).await.iter().map(lag).collect()
 }
 
-async fn member(target: &Target, answer: &Answer) -> Member {
+async fn to_member(target: &Target, answer: &Answer) -> Member {
     let mut member = Member {
         address: address(&target.host, target.port),
         ..Member::default()
@@ -194,7 +200,7 @@ async fn member(target: &Target, answer: &Answer) -> Member {
 }
 
 /// The ensemble of a `zoo.cfg` as this machine sees it. With TLS the doctor shows the certificate of the server.
-pub(super) async fn ensemble(file: &ConfigFile, properties: &Properties) -> Ensemble {
+pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties) -> Ensemble {
     let refused = |why: String| Ensemble {
         refusal: Some(why),
         ..Ensemble::default()
@@ -211,20 +217,20 @@ pub(super) async fn ensemble(file: &ConfigFile, properties: &Properties) -> Ense
         Err(why) => return refused(why),
     };
     let tls = connector.as_deref();
-    let targets = targets(file, tls.is_some());
-    let answers = ask_all(&targets, tls).await;
+    let targets = client_ports(file, tls.is_some());
+    let answers = query_servers(&targets, tls).await;
     for answer in &answers {
         if let Answer::Refused(why) = answer {
             return refused(why.clone());
         }
     }
     let each = targets.iter().zip(&answers);
-    let mut members = join_bounded(each.map(|(to, answer)| member(to, answer)).collect()).await;
+    let mut members = join_bounded(each.map(|(to, answer)| to_member(to, answer)).collect()).await;
     if let Some(leader) = members.iter().position(Member::is_leader) {
-        let first = lags(&targets[leader], &targets, tls).await;
+        let first = measure_lags(&targets[leader], &targets, tls).await;
         if first.iter().any(|lag| *lag >= LAG_TRANSACTIONS) {
             sleep(LAG_DURATION).await;
-            let second = lags(&targets[leader], &targets, tls).await;
+            let second = measure_lags(&targets[leader], &targets, tls).await;
             for (member, (first, second)) in members.iter_mut().zip(first.into_iter().zip(second)) {
                 member.lag = first.min(second);
             }
@@ -232,7 +238,7 @@ pub(super) async fn ensemble(file: &ConfigFile, properties: &Properties) -> Ense
     }
     let serving = members.iter().find(|member| member.mode.is_some());
     let tree = match serving {
-        Some(member) => tree(&member.address, connector).await,
+        Some(member) => inspect_tree(&member.address, connector).await,
         None => Ok(None),
     };
     Ensemble {
@@ -243,7 +249,7 @@ pub(super) async fn ensemble(file: &ConfigFile, properties: &Properties) -> Ense
 }
 
 /// A session with the login that `KAFKA_OPTS` names. `None`: no server answers.
-async fn session(
+async fn open_session(
     mut config: ClientConfig,
     tls_file: Option<&str>,
 ) -> Result<Option<ZkClient>, String> {
@@ -257,10 +263,10 @@ async fn session(
 }
 
 /// The error is the reason why the doctor may not read the root.
-async fn tree(server: &str, tls: Option<Arc<Connector>>) -> Result<Option<Tree>, String> {
+async fn inspect_tree(server: &str, tls: Option<Arc<Connector>>) -> Result<Option<Tree>, String> {
     let mut config = ClientConfig::new(server, SESSION_TIMEOUT);
     config.tls = tls;
-    let Some(client) = session(config, None).await? else {
+    let Some(client) = open_session(config, None).await? else {
         return Ok(None);
     };
     let mut tree = Tree::default();
@@ -268,7 +274,9 @@ async fn tree(server: &str, tls: Option<Arc<Connector>>) -> Result<Option<Tree>,
     let read = timeout(READ_TIMEOUT, read_tree(&client, &mut tree)).await;
     let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
     match read {
-        Ok(Err(error)) if !znodes::is(&error, ErrorCode::ConnectionLoss) => Err(error.to_string()),
+        Ok(Err(error)) if !znodes::has_code(&error, ErrorCode::ConnectionLoss) => {
+            Err(error.to_string())
+        }
         _ => Ok(Some(tree)),
     }
 }
@@ -311,13 +319,13 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
 
 /// Topics that are marked for deletion in the ZooKeeper of a `server.properties`. Other checks report a ZooKeeper that
 /// does not answer.
-pub(super) async fn deletions(file: &ConfigFile) -> Vec<Deletion> {
+pub(super) async fn read_pending_deletions(file: &ConfigFile) -> Vec<Deletion> {
     let Some(connect) = file.value("zookeeper.connect") else {
         return Vec::new();
     };
-    let has_tls = file.is("zookeeper.ssl.client.enable", "true");
+    let has_tls = file.has_value("zookeeper.ssl.client.enable", "true");
     let config = ClientConfig::new(connect, SESSION_TIMEOUT);
-    let Ok(Some(client)) = session(config, has_tls.then_some(file.path.as_str())).await else {
+    let Ok(Some(client)) = open_session(config, has_tls.then_some(file.path.as_str())).await else {
         return Vec::new();
     };
     let read = timeout(READ_TIMEOUT, read_deletions(&client)).await;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use broker_common::log_files::{AbortedTxn, EpochEntry, ProducerEntry};
 
 use super::records::LogFile;
-use super::{Options, Stop, absolute, base_of, read};
+use super::{Options, Stop, absolute, base_offset_of, read};
 use crate::Failure;
 
 type Pairs = Vec<(i64, i64)>;
@@ -50,7 +50,7 @@ fn offset_entries(base: i64, bytes: &[u8]) -> Vec<(i64, u64)> {
     used.map(|(_, entry)| entry).collect()
 }
 
-fn beside(path: &Path, extension: &str) -> PathBuf {
+fn sibling_path(path: &Path, extension: &str) -> PathBuf {
     path.with_extension(extension)
 }
 
@@ -65,7 +65,7 @@ impl Indexes {
 
     /// As a broker's start does it.
     fn check(&self, path: &Path, bytes: &[u8], size: usize, last: Option<i64>) -> Result<(), Stop> {
-        let (name, base) = (absolute(path), base_of(path)?);
+        let (name, base) = (absolute(path), base_offset_of(path)?);
         if bytes.len() % size != 0 {
             return Err(Stop::File(Failure(format!(
                 "Index file {name} is corrupt, found {} bytes which is neither positive nor a multiple of {size}",
@@ -81,8 +81,12 @@ impl Indexes {
         }
     }
 
-    pub(super) fn offsets(&mut self, path: &Path, out: &mut impl Write) -> Result<(), Stop> {
-        let (base, bytes) = (base_of(path)?, read(path)?);
+    pub(super) fn dump_offset_index(
+        &mut self,
+        path: &Path,
+        out: &mut impl Write,
+    ) -> Result<(), Stop> {
+        let (base, bytes) = (base_offset_of(path)?, read(path)?);
         let entries = offset_entries(base, &bytes);
         if entries.is_empty() {
             writeln!(out, "{} is empty.", path.display())?;
@@ -94,9 +98,11 @@ impl Indexes {
             writeln!(out, "{} passed sanity check.", path.display())?;
             return Ok(());
         }
-        let data = Batches::open(&beside(path, "log"))?;
+        let data = Batches::open(&sibling_path(path, "log"))?;
         for (offset, position) in entries {
-            let found = data.at(position).map_or(-1, |batch| batch.last_offset);
+            let found = data
+                .batch_at(position)
+                .map_or(-1, |batch| batch.last_offset);
             if found != offset {
                 let all = self.offsets.entry(absolute(path)).or_default();
                 all.push((offset, found));
@@ -108,8 +114,12 @@ impl Indexes {
         Ok(())
     }
 
-    pub(super) fn times(&mut self, path: &Path, out: &mut impl Write) -> Result<(), Stop> {
-        let (base, bytes) = (base_of(path)?, read(path)?);
+    pub(super) fn dump_time_index(
+        &mut self,
+        path: &Path,
+        out: &mut impl Write,
+    ) -> Result<(), Stop> {
+        let (base, bytes) = (base_offset_of(path)?, read(path)?);
         let decode = |entry: &[u8; 12]| {
             let time = entry
                 .first_chunk()
@@ -125,8 +135,8 @@ impl Indexes {
             writeln!(out, "{} passed sanity check.", path.display())?;
             return Ok(());
         }
-        let positions = offset_entries(base, &read(&beside(path, "index"))?);
-        let data = Batches::open(&beside(path, "log"))?;
+        let positions = offset_entries(base, &read(&sibling_path(path, "index"))?);
+        let data = Batches::open(&sibling_path(path, "log"))?;
         let (name, mut before) = (absolute(path), -1);
         for (time, offset) in entries {
             let near = positions
@@ -134,7 +144,7 @@ impl Indexes {
                 .rev()
                 .find(|(indexed, _)| *indexed <= offset);
             let position = near.map_or(0, |(_, position)| *position);
-            match data.with(offset, position) {
+            match data.find_by_offset(offset, position) {
                 Some(batch) if batch.last_offset == offset => {
                     if batch.newest != time {
                         let all = self.times.entry(name.clone()).or_default();
@@ -159,7 +169,7 @@ impl Indexes {
         Ok(())
     }
 
-    pub(super) fn report(&self) {
+    pub(super) fn print_mismatches(&self) {
         for (name, pairs) in &self.offsets {
             eprintln!("Mismatches in :{name}");
             for (index, log) in pairs.iter().rev() {
@@ -203,7 +213,7 @@ impl Batches {
         let mut file = LogFile::open(path, u64::MAX)?;
         let (mut position, mut all) = (0, Vec::new());
         // what follows damage has no position that counts
-        while let Ok(Some(batch)) = file.next() {
+        while let Ok(Some(batch)) = file.next_batch() {
             all.push(Indexed {
                 position,
                 last_offset: batch.header.last_offset(),
@@ -214,7 +224,7 @@ impl Batches {
         Ok(Self(all))
     }
 
-    fn at(&self, position: u64) -> Option<Indexed> {
+    fn batch_at(&self, position: u64) -> Option<Indexed> {
         let found = self
             .0
             .binary_search_by_key(&position, |batch| batch.position);
@@ -222,14 +232,14 @@ impl Batches {
     }
 
     /// The first from there on that reaches the offset.
-    fn with(&self, offset: i64, position: u64) -> Option<Indexed> {
+    fn find_by_offset(&self, offset: i64, position: u64) -> Option<Indexed> {
         let from = self.0.partition_point(|batch| batch.position < position);
         let mut rest = self.0[from..].iter();
         rest.find(|batch| batch.last_offset >= offset).copied()
     }
 }
 
-pub(super) fn aborted(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
+pub(super) fn dump_txn_index(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
     for one in AbortedTxn::parse_all(&read(path)?) {
         writeln!(
             out,
@@ -240,7 +250,7 @@ pub(super) fn aborted(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
     Ok(())
 }
 
-pub(super) fn producers(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
+pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
     let producers = match ProducerEntry::parse_all(&read(path)?) {
         Ok(producers) => producers,
         Err(why) => {
@@ -276,7 +286,7 @@ pub(super) fn producers(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
 }
 
 /// Java's tool has no output for this file.
-pub(super) fn epochs(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
+pub(super) fn dump_leader_epochs(path: &Path, out: &mut impl Write) -> Result<(), Stop> {
     let corrupt = |why| Stop::File(Failure(format!("{}: {why}", path.display())));
     for entry in EpochEntry::parse_all(&read(path)?).map_err(corrupt)? {
         writeln!(

@@ -16,7 +16,7 @@ use broker_common::flags::{flag, may_take, options, takes_value};
 use self::indexes::Indexes;
 use self::records::{Decoder, Shown};
 use super::Failure;
-use super::options::{ALWAYS, Parser, items, run_tool};
+use super::options::{ALWAYS, Parser, run_tool, split_list};
 
 const ABOUT: &str = "This tool helps to parse a log file and dump its contents to the console, useful for debugging a \
                      seemingly corrupt log segment.";
@@ -79,22 +79,22 @@ impl From<io::Error> for Stop {
     }
 }
 
-fn of_file(path: &Path) -> impl Fn(io::Error) -> Stop + '_ {
+fn file_error(path: &Path) -> impl Fn(io::Error) -> Stop + '_ {
     |error| Stop::File(Failure(format!("{}: {error}", path.display())))
 }
 
 fn open(path: &Path) -> Result<File, Stop> {
-    File::open(path).map_err(of_file(path))
+    File::open(path).map_err(file_error(path))
 }
 
 /// Small files.
 fn read(path: &Path) -> Result<Vec<u8>, Stop> {
-    std::fs::read(path).map_err(of_file(path))
+    std::fs::read(path).map_err(file_error(path))
 }
 
 /// The offset that a file is named after.
-fn base_of(path: &Path) -> Result<i64, Stop> {
-    path.metadata().map_err(of_file(path))?;
+fn base_offset_of(path: &Path) -> Result<i64, Stop> {
+    path.metadata().map_err(file_error(path))?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let number = name.split('.').next().unwrap_or_default();
     let wrong = |_| Stop::File(Failure(format!("For input string: \"{number}\"")));
@@ -105,7 +105,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
     let shown = Shown {
         records: options.deep_iteration || decoder_is_named(options) || options.print_data_log,
         contents: (decoder_is_named(options) || options.print_data_log)
-            .then(|| Decoder::of(options))
+            .then(|| Decoder::from_options(options))
             .transpose()
             .map_err(Stop::File)?,
         metadata: !options.skip_record_metadata,
@@ -114,17 +114,19 @@ fn dump(options: &Options) -> Result<(), Stop> {
     let mut out = BufWriter::new(io::stdout().lock());
     let mut indexes = Indexes::new(options);
     let mut gaps = Vec::new();
-    for name in options.files.iter().flat_map(|files| items(files)) {
+    for name in options.files.iter().flat_map(|files| split_list(files)) {
         let path = Path::new(name);
         writeln!(out, "Dumping {name}")?;
         let extension = path.extension().and_then(|extension| extension.to_str());
         match extension {
             Some("log") => gaps.push((path, records::dump(path, &shown, &mut out)?)),
-            Some("index") => indexes.offsets(path, &mut out)?,
-            Some("timeindex") => indexes.times(path, &mut out)?,
-            Some("txnindex") => indexes::aborted(path, &mut out)?,
-            Some("snapshot") => indexes::producers(path, &mut out)?,
-            None if name.ends_with("leader-epoch-checkpoint") => indexes::epochs(path, &mut out)?,
+            Some("index") => indexes.dump_offset_index(path, &mut out)?,
+            Some("timeindex") => indexes.dump_time_index(path, &mut out)?,
+            Some("txnindex") => indexes::dump_txn_index(path, &mut out)?,
+            Some("snapshot") => indexes::dump_producer_snapshot(path, &mut out)?,
+            None if name.ends_with("leader-epoch-checkpoint") => {
+                indexes::dump_leader_epochs(path, &mut out)?
+            }
             _ => {
                 out.flush()?;
                 eprintln!("Ignoring unknown file {name}");
@@ -132,7 +134,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
         }
     }
     out.flush()?;
-    indexes.report();
+    indexes.print_mismatches();
     for (path, gaps) in gaps.iter().filter(|(_, gaps)| !gaps.is_empty()) {
         eprintln!("Non-consecutive offsets in {}", absolute(path));
         for (first, second) in gaps.iter().rev() {

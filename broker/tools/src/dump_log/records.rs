@@ -10,7 +10,7 @@ use proto::records::{
     Batch, BatchHeader, ControlType, EndTxnMarker, Record, RecordsError, TimestampType, V2_OVERHEAD,
 };
 
-use super::{Options, Stop, base_of, of_file, open};
+use super::{Options, Stop, base_offset_of, file_error, open};
 use crate::Failure;
 use crate::internal::dumped;
 
@@ -26,7 +26,7 @@ pub(super) enum Class {
 }
 
 impl Class {
-    fn named(class: Option<&str>) -> Result<Self, Failure> {
+    fn from_class_name(class: Option<&str>) -> Result<Self, Failure> {
         let short = class.map(|class| class.rsplit('.').next().unwrap_or_default());
         match short {
             None | Some("StringDecoder") => Ok(Self::String),
@@ -58,7 +58,7 @@ pub(super) enum Decoder {
 }
 
 impl Decoder {
-    pub(super) fn of(options: &Options) -> Result<Self, Failure> {
+    pub(super) fn from_options(options: &Options) -> Result<Self, Failure> {
         if options.offsets_decoder {
             return Ok(Self::Offsets);
         }
@@ -71,8 +71,8 @@ impl Decoder {
             ));
         }
         Ok(Self::Classes {
-            key: Class::named(options.key_decoder_class.as_deref())?,
-            value: Class::named(options.value_decoder_class.as_deref())?,
+            key: Class::from_class_name(options.key_decoder_class.as_deref())?,
+            value: Class::from_class_name(options.value_decoder_class.as_deref())?,
         })
     }
 
@@ -89,9 +89,9 @@ impl Decoder {
         };
         let value = record.value.map(Bytes::copy_from_slice);
         let (key, value) = match self {
-            Self::Transactions => dumped::transaction(&key, value.as_ref())
+            Self::Transactions => dumped::format_txn_record(&key, value.as_ref())
                 .map_err(|error| Failure(format!("offset {}: {error}", record.offset)))?,
-            _ => dumped::offsets(record.offset, &key, value.as_ref()),
+            _ => dumped::format_offsets_record(record.offset, &key, value.as_ref()),
         };
         Ok((Some(key), value))
     }
@@ -118,7 +118,7 @@ pub(super) struct LogFile {
 impl LogFile {
     pub(super) fn open(path: &Path, max_bytes: u64) -> Result<Self, Stop> {
         let file = open(path)?;
-        let size = file.metadata().map_err(of_file(path))?.len();
+        let size = file.metadata().map_err(file_error(path))?.len();
         Ok(Self {
             file: BufReader::with_capacity(1 << 16, file),
             left: size.min(max_bytes),
@@ -131,10 +131,10 @@ impl LogFile {
         self.left
     }
 
-    pub(super) fn next(&mut self) -> Result<Option<Batch<'_>>, Failure> {
+    pub(super) fn next_batch(&mut self) -> Result<Option<Batch<'_>>, Failure> {
         self.batch.clear();
         let head = self.left.min(V2_OVERHEAD as u64);
-        self.fill(head)?;
+        self.read_more(head)?;
         let header = BatchHeader::parse(&self.batch).map_err(|e| Failure(e.to_string()))?;
         let Some(header) = header else {
             return Ok(None);
@@ -149,14 +149,14 @@ impl LogFile {
             self.batch.truncate(header.size);
             let _ = self.file.seek_relative(-back);
         } else {
-            self.fill((header.size - read) as u64)?;
+            self.read_more((header.size - read) as u64)?;
         }
         self.left -= header.size as u64;
         let bytes = &self.batch;
         Ok((bytes.len() == header.size).then_some(Batch { header, bytes }))
     }
 
-    fn fill(&mut self, count: u64) -> Result<(), Failure> {
+    fn read_more(&mut self, count: u64) -> Result<(), Failure> {
         let read = (&mut self.file).take(count).read_to_end(&mut self.batch);
         Ok(read.map(drop)?)
     }
@@ -168,13 +168,13 @@ pub(super) fn dump(
     shown: &Shown,
     out: &mut impl Write,
 ) -> Result<Vec<(i64, i64)>, Stop> {
-    writeln!(out, "Log starting offset: {}", base_of(path)?)?;
+    writeln!(out, "Log starting offset: {}", base_offset_of(path)?)?;
     let mut file = LogFile::open(path, shown.max_bytes)?;
     let of_file = |why: &dyn Display| Stop::File(Failure(format!("{}: {why}", path.display())));
     let corrupt = |e: RecordsError| of_file(&e);
     let (mut position, mut last, mut gaps) = (0, None, Vec::new());
     let mut scratch = Vec::new();
-    while let Some(batch) = file.next().map_err(|e| of_file(&e))? {
+    while let Some(batch) = file.next_batch().map_err(|e| of_file(&e))? {
         print_batch(&batch, position, out)?;
         position += batch.bytes.len();
         if !shown.records {

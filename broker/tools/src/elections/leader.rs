@@ -7,7 +7,7 @@ use std::time::Duration;
 use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::names::TopicPartition;
 
-use super::{elect, listed, partitions};
+use super::{elect, join_partitions, read_partitions};
 use crate::Failure;
 use crate::options::{AdminClient, BOOTSTRAP_SERVER, Tool, on_standard_error, parse};
 
@@ -93,7 +93,7 @@ impl Options {
     fn partitions(&self) -> Result<Option<BTreeSet<TopicPartition>>, Failure> {
         if let Some(path) = &self.path_to_json_file {
             let empty = "Replica election data is missing \"partitions\" field";
-            return partitions(path, empty).map(Some);
+            return read_partitions(path, empty).map(Some);
         }
         let one = self.topic.as_ref().zip(self.partition);
         Ok(one.map(|(topic, index)| BTreeSet::from([TopicPartition::new(topic, index)])))
@@ -123,11 +123,11 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let results = elect(client, kind, partitions.as_ref(), 15_000).await?;
     let name = election_type.name();
     if !results.elected.is_empty() {
-        let elected = listed(&results.elected);
+        let elected = join_partitions(&results.elected);
         println!("Successfully completed leader election ({name}) for partitions {elected}");
     }
     if !results.unneeded.is_empty() {
-        let unneeded = listed(&results.unneeded);
+        let unneeded = join_partitions(&results.unneeded);
         println!("Valid replica already elected for partitions {unneeded}");
     }
     for (tp, why) in &results.failed {

@@ -21,7 +21,7 @@ use super::options::AdminClient;
 use super::{Failure, errors, json_file};
 
 /// Partitions of a file: `{"partitions":[{"topic":"foo","partition":1}]}`.
-fn partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, Failure> {
+fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, Failure> {
     let text = std::fs::read(path);
     let text = text.map_err(|error| Failure::new(format!("{path}: {error}")))?;
     let text = decode(&text);
@@ -100,7 +100,7 @@ async fn elect(
         error => error.into(),
     })?;
     if response.error_code != ErrorCode::NONE {
-        return Err(Failure::of_code(response.error_code, None));
+        return Err(Failure::from_code(response.error_code, None));
     }
     let mut results = Results::default();
     for topic in &response.replica_election_results {
@@ -122,7 +122,7 @@ async fn elect(
     Ok(results)
 }
 
-fn listed(partitions: &[TopicPartition]) -> String {
+fn join_partitions(partitions: &[TopicPartition]) -> String {
     let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
     names.join(", ")
 }

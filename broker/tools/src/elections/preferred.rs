@@ -11,7 +11,7 @@ use broker_common::zk::paths;
 use proto::zk::ErrorCode;
 use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
-use super::{elect, listed, partitions};
+use super::{elect, join_partitions, read_partitions};
 use crate::options::{AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse};
 use crate::{Failure, znodes};
 
@@ -61,7 +61,7 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
 
 async fn execute(options: &Options) -> Result<(), Failure> {
     let path = options.path_to_json_file.as_deref();
-    let read = |path| partitions(path, "Preferred replica election data is empty");
+    let read = |path| read_partitions(path, "Preferred replica election data is empty");
     let partitions = path.map(read).transpose()?;
     if let Some(hosts) = &options.zookeeper {
         println!(
@@ -70,7 +70,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         println!("Use --bootstrap-server instead to specify a broker to connect to.");
         let refusal = "Timed out waiting for connection while in state: CONNECTING";
         let (client, _events) = znodes::connect(hosts, znodes::CONNECT_TIMEOUT, refusal).await?;
-        let done = through_zookeeper(&client, partitions).await;
+        let done = elect_via_zookeeper(&client, partitions).await;
         client.close().await;
         return done;
     }
@@ -78,12 +78,12 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let results = elect(client, 0, partitions.as_ref(), 30_000).await?;
     if !results.elected.is_empty() {
-        let elected = listed(&results.elected);
+        let elected = join_partitions(&results.elected);
         println!("Successfully completed preferred leader election for partitions {elected}");
     }
     if !results.unneeded.is_empty() {
         // (2.7 names those that were elected here)
-        let unneeded = listed(&results.unneeded);
+        let unneeded = join_partitions(&results.unneeded);
         println!("Preferred replica already elected for partitions {unneeded}");
     }
     for (tp, why) in &results.failed {
@@ -97,7 +97,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     }
 }
 
-async fn through_zookeeper(
+async fn elect_via_zookeeper(
     client: &ZkClient,
     wanted: Option<BTreeSet<TopicPartition>>,
 ) -> Result<(), Failure> {
@@ -115,7 +115,7 @@ async fn through_zookeeper(
     let (path, data) = (paths::PREFERRED_ELECTION, encode_partitions(named));
     let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::Persistent);
     match client.create(path, Some(&data), &acl, mode).await {
-        Err(error) if znodes::is(&error, ErrorCode::NodeExists) => {
+        Err(error) if znodes::has_code(&error, ErrorCode::NodeExists) => {
             let text =
                 "Preferred replica leader election currently in progress. Aborting operation";
             return Err(Failure::new(text));
@@ -129,7 +129,7 @@ async fn through_zookeeper(
     );
     println!(
         "Successfully started preferred replica election for partitions Set({})",
-        listed(&valid)
+        join_partitions(&valid)
     );
     for tp in wanted.difference(&known) {
         println!(

@@ -16,7 +16,7 @@ use service_common::kafka_client::offsets::{
 };
 use service_common::kafka_client::{CallError, Cluster, Connection};
 
-use crate::{Failure, errors::exception};
+use crate::{Failure, errors::format_exception};
 
 pub(super) struct Admin {
     cluster: Cluster,
@@ -30,8 +30,8 @@ pub(super) struct Description {
     pub(super) coordinator: String,
 }
 
-fn failed(error: ErrorCode) -> Failure {
-    Failure::new(exception(error))
+fn to_failure(error: ErrorCode) -> Failure {
+    Failure::new(format_exception(error))
 }
 
 impl Admin {
@@ -97,7 +97,7 @@ impl Admin {
                     tokio::time::sleep(step).await;
                     waited += step;
                 }
-                error => return Err(failed(error)),
+                error => return Err(to_failure(error)),
             }
         }
     }
@@ -105,7 +105,7 @@ impl Admin {
     pub(super) async fn coordinator(&mut self, group: &str) -> Result<Connection, Failure> {
         match self.cluster.find_coordinator(group, self.timeout).await? {
             Ok(connection) => Ok(connection),
-            Err((error, _)) => Err(failed(error)),
+            Err((error, _)) => Err(to_failure(error)),
         }
     }
 
@@ -117,10 +117,10 @@ impl Admin {
         };
         let response = coordinator.call(&request).await?;
         let Some(described) = response.groups.into_iter().next() else {
-            return Err(failed(ErrorCode::UNKNOWN_SERVER_ERROR));
+            return Err(to_failure(ErrorCode::UNKNOWN_SERVER_ERROR));
         };
         if described.error_code.is_some() {
-            return Err(failed(described.error_code));
+            return Err(to_failure(described.error_code));
         }
         self.cluster.fetch_metadata(Some(&[])).await?;
         let brokers = self.cluster.brokers().iter();
@@ -134,14 +134,14 @@ impl Admin {
         })
     }
 
-    pub(super) async fn committed(
+    pub(super) async fn committed_offsets(
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let coordinator = self.coordinator(group).await?;
         fetch_committed(&coordinator, group, None, false)
             .await?
-            .map_err(failed)
+            .map_err(to_failure)
     }
 
     pub(super) async fn commit(
@@ -156,7 +156,7 @@ impl Admin {
         let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
         match refused.into_iter().next() {
             None => Ok(()),
-            Some((_, error)) => Err(failed(error)),
+            Some((_, error)) => Err(to_failure(error)),
         }
     }
 
@@ -179,7 +179,7 @@ impl Admin {
                         offsets.insert(partition, offset);
                     }
                     Err(error) if error.is_retriable() && waited < self.timeout => {}
-                    Err(error) => return Err(failed(error)),
+                    Err(error) => return Err(to_failure(error)),
                 }
             }
             if !wanted.is_empty() {

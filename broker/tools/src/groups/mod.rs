@@ -23,14 +23,14 @@ use self::admin::{Admin, Description};
 use self::options::{Action, Options};
 use self::view::OffsetRow;
 use super::Failure;
-use super::errors::exception;
-use super::options::{AdminClient, Tool, items, parse};
+use super::errors::format_exception;
+use super::options::{AdminClient, Tool, parse, split_list};
 
 const TOOL: Tool = Tool {
     about: options::ABOUT,
     alone: Some(options::ABOUT),
     bad_value: |message| {
-        failed(message);
+        print_failure(message);
         0
     },
 };
@@ -44,7 +44,7 @@ pub async fn run(args: Vec<String>) -> i32 {
         return run_old(&options, hosts).await;
     }
     let checked = options.check().and_then(|action| {
-        let filters = Filters::of(&options)?;
+        let filters = Filters::from_options(&options)?;
         Ok((action, filters))
     });
     let (action, filters) = match checked {
@@ -56,7 +56,7 @@ pub async fn run(args: Vec<String>) -> i32 {
     };
     if let Err(failure) = execute(&options, action, &filters).await {
         // Java's tool ends with 0 here, and scripts may have come to rely on it.
-        failed(&failure.0);
+        print_failure(&failure.0);
     }
     0
 }
@@ -94,7 +94,7 @@ async fn execute(options: &Options, action: Action, filters: &Filters) -> Result
     }
 }
 
-fn failed(why: &str) {
+fn print_failure(why: &str) {
     print_error(&format!(
         "Executing consumer group command failed due to {why}"
     ));
@@ -122,11 +122,11 @@ const STATES: [&str; 7] = [
 const TYPES: [&str; 2] = ["Consumer", "Classic"];
 
 impl Filters {
-    fn of(options: &Options) -> Result<Self, String> {
+    fn from_options(options: &Options) -> Result<Self, String> {
         let read = |value: &Option<String>, known: &[&str], what: &str| {
             let text = value.as_deref().unwrap_or_default();
             let mut names = Vec::new();
-            for name in items(text) {
+            for name in split_list(text) {
                 match known.iter().find(|k| k.eq_ignore_ascii_case(name)) {
                     Some(known) => names.push((*known).to_owned()),
                     None => {
@@ -156,7 +156,7 @@ async fn list(admin: &mut Admin, options: &Options, filters: &Filters) -> Result
     let groups = admin.list(&filters.states, &filters.types).await?;
     let (types, states) = (options.group_type.is_some(), options.state.is_some());
     if types || states {
-        print!("{}", view::list(&groups, types, states));
+        print!("{}", view::format_list(&groups, types, states));
     } else {
         for group in groups {
             println!("{}", group.group_id);
@@ -166,7 +166,10 @@ async fn list(admin: &mut Admin, options: &Options, filters: &Filters) -> Result
 }
 
 /// The groups that are meant, sorted, each once.
-async fn groups_of(admin: &mut Admin, options: &Options) -> Result<BTreeSet<String>, Failure> {
+async fn selected_groups(
+    admin: &mut Admin,
+    options: &Options,
+) -> Result<BTreeSet<String>, Failure> {
     if options.all_groups {
         let all = admin.list(&[], &[]).await?;
         return Ok(all.into_iter().map(|g| g.group_id.to_string()).collect());
@@ -175,28 +178,28 @@ async fn groups_of(admin: &mut Admin, options: &Options) -> Result<BTreeSet<Stri
 }
 
 async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    for group in groups_of(admin, options).await? {
+    for group in selected_groups(admin, options).await? {
         let description = admin.describe(&group).await?;
         let found = &description.group;
         let members = &found.members;
         if options.members {
             let some = !members.is_empty();
             // Java shows the heading even of a group that is not there.
-            show_state(&group, &found.group_state, some);
-            print!("{}", view::members(&group, members, options.verbose));
+            print_state_note(&group, &found.group_state, some);
+            print!("{}", view::format_members(&group, members, options.verbose));
         } else if options.state.is_some() {
-            if show_state(&group, &found.group_state, true) {
+            if print_state_note(&group, &found.group_state, true) {
                 let Description { coordinator, .. } = &description;
                 let (assignor, state) = (&found.protocol_data, &found.group_state);
                 print!(
                     "{}",
-                    view::state(&group, coordinator, assignor, state, members.len())
+                    view::format_state(&group, coordinator, assignor, state, members.len())
                 );
             }
         } else {
             let rows = offset_rows(admin, &group, &description).await?;
-            if show_state(&group, &found.group_state, !rows.is_empty()) {
-                print!("{}", view::offsets(&group, &rows));
+            if print_state_note(&group, &found.group_state, !rows.is_empty()) {
+                print!("{}", view::format_offsets(&group, &rows));
             }
         }
     }
@@ -204,7 +207,7 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
 }
 
 /// Prints what is unusual about the group; whether there is something to show of it.
-fn show_state(group: &str, state: &str, some: bool) -> bool {
+fn print_state_note(group: &str, state: &str, some: bool) -> bool {
     match state {
         "Dead" => print_error(&format!("Consumer group '{group}' does not exist.")),
         "Empty" => eprintln!("\nConsumer group '{group}' has no active members."),
@@ -222,7 +225,7 @@ async fn offset_rows(
     group: &str,
     description: &Description,
 ) -> Result<Vec<OffsetRow>, Failure> {
-    let committed = admin.committed(group).await?;
+    let committed = admin.committed_offsets(group).await?;
     let mut shares: Vec<_> = description
         .group
         .members
@@ -255,7 +258,7 @@ async fn offset_rows(
 
 async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
-    for group in groups_of(admin, options).await? {
+    for group in selected_groups(admin, options).await? {
         match admin.delete(&group).await? {
             ErrorCode::NONE => deleted.push(group),
             error => failed.push((group, error)),
@@ -273,7 +276,7 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
         println!(
             "* Group '{group}' could not be deleted due to: \
              java.util.concurrent.ExecutionException: {}",
-            exception(error)
+            format_exception(error)
         );
     }
     if !deleted.is_empty() {
@@ -294,7 +297,7 @@ async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Fail
     let mut results: BTreeMap<TopicPartition, ErrorCode> = BTreeMap::new();
     let mut partitions = BTreeSet::new();
     for argument in &options.topic {
-        let (topic, named) = options::topic_argument(argument)?;
+        let (topic, named) = options::parse_topic_argument(argument)?;
         match named {
             Some(named) => {
                 partitions.extend(named.into_iter().map(|p| (Str::from(topic.as_str()), p)));
@@ -349,7 +352,7 @@ async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Fail
         };
         let status = match error {
             ErrorCode::NONE => "Successful".to_owned(),
-            error => format!("Error: :{}", exception(error)),
+            error => format!("Error: :{}", format_exception(error)),
         };
         println!("{topic:<30} {number:<15} {status:<15}");
     }

@@ -77,13 +77,13 @@ impl Old {
             println!("Error: The consumer group '{group}' does not exist.");
             return Ok(());
         }
-        let rows = self.rows(group).await?;
-        print!("{}", view::old_offsets(&rows));
+        let rows = self.offset_rows(group).await?;
+        print!("{}", view::format_old_offsets(&rows));
         Ok(())
     }
 
     /// Each partition of the group's topics, then the members that own none.
-    async fn rows(&self, group: &str) -> Result<Vec<OffsetRow>, Failure> {
+    async fn offset_rows(&self, group: &str) -> Result<Vec<OffsetRow>, Failure> {
         let mut partitions: Vec<TopicPartition> = Vec::new();
         for topic in self.topics(group).await? {
             let Some(data) = read(&self.client, &paths::topic(&topic), false).await? else {
@@ -101,7 +101,7 @@ impl Old {
         let mut ends = BTreeMap::new();
         if !partitions.is_empty() {
             // Consumers of 0.8.2 could keep their offsets there already.
-            in_kafka = admin.committed(group).await?;
+            in_kafka = admin.committed_offsets(group).await?;
             ends = admin.offsets_at(&partitions, LATEST).await?;
         }
         let mut idle = self.members(group).await?;
@@ -119,12 +119,12 @@ impl Old {
                 end: ends.get(&partition).copied(),
                 current,
                 consumer_id,
-                ..OffsetRow::of(partition)
+                ..OffsetRow::unknown(partition)
             });
         }
         rows.extend(idle.into_iter().map(|consumer_id| OffsetRow {
             consumer_id,
-            ..OffsetRow::of(("-".into(), -1))
+            ..OffsetRow::unknown(("-".into(), -1))
         }));
         Ok(rows)
     }

@@ -3,7 +3,7 @@
 use broker_common::flags::{Table, flag, may_take, options, takes_value};
 
 use crate::Failure;
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, items};
+use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
 
 pub(super) const ABOUT: &str = "This tool helps to list all consumer groups, describe a consumer \
     group, delete consumer group info, or reset consumer group offsets.";
@@ -219,7 +219,7 @@ impl Options {
             _ => {}
         }
         for argument in &self.topic {
-            topic_argument(argument).map_err(|failure| failure.0)?;
+            parse_topic_argument(argument).map_err(|failure| failure.0)?;
         }
         Ok(action)
     }
@@ -283,7 +283,7 @@ impl Options {
 }
 
 /// `topic[:0,1,...]` of `--topic`: its name, and the partitions that are named.
-pub(super) fn topic_argument(argument: &str) -> Result<(String, Option<Vec<i32>>), Failure> {
+pub(super) fn parse_topic_argument(argument: &str) -> Result<(String, Option<Vec<i32>>), Failure> {
     let Some((topic, partitions)) = argument.split_once(':') else {
         return Ok((argument.to_owned(), None));
     };
@@ -299,7 +299,9 @@ pub(super) fn topic_argument(argument: &str) -> Result<(String, Option<Vec<i32>>
             ))
         })
     };
-    let numbers = items(partitions).map(number).collect::<Result<_, _>>()?;
+    let numbers = split_list(partitions)
+        .map(number)
+        .collect::<Result<_, _>>()?;
     Ok((topic.to_owned(), Some(numbers)))
 }
 
@@ -401,13 +403,13 @@ mod tests {
     #[test]
     fn topics_with_partitions() {
         assert_eq!(
-            topic_argument("t:0,2").unwrap(),
+            parse_topic_argument("t:0,2").unwrap(),
             ("t".to_owned(), Some(vec![0, 2]))
         );
-        assert_eq!(topic_argument("t").unwrap(), ("t".to_owned(), None));
-        let trailing = topic_argument("t:0,").unwrap();
+        assert_eq!(parse_topic_argument("t").unwrap(), ("t".to_owned(), None));
+        let trailing = parse_topic_argument("t:0,").unwrap();
         assert_eq!(trailing, ("t".to_owned(), Some(vec![0])));
-        assert!(topic_argument("t:").is_err());
-        assert!(topic_argument("t:x").unwrap_err().0.contains("'x'"));
+        assert!(parse_topic_argument("t:").is_err());
+        assert!(parse_topic_argument("t:x").unwrap_err().0.contains("'x'"));
     }
 }

@@ -35,22 +35,22 @@ enum Column {
     Offset,
 }
 
-fn cell(text: &str) -> String {
+fn quote_cell(text: &str) -> String {
     if text.contains(['"', ',', '\n']) {
         return format!("\"{}\"", text.replace('"', "\"\""));
     }
     text.to_owned()
 }
 
-pub(super) fn csv(results: &Plan, one_group: bool) -> String {
+pub(super) fn format_csv(results: &Plan, one_group: bool) -> String {
     let mut out = String::new();
     for (group, offsets) in results {
         for ((topic, partition), offset) in offsets {
             if !one_group {
-                out.push_str(&cell(group));
+                out.push_str(&quote_cell(group));
                 out.push(',');
             }
-            out.push_str(&format!("{},{partition},{offset}\n", cell(topic)));
+            out.push_str(&format!("{},{partition},{offset}\n", quote_cell(topic)));
         }
     }
     out
@@ -78,14 +78,14 @@ fn parse(text: &str, groups: &[String]) -> Result<Plan, (usize, String)> {
             continue;
         }
         if plan.is_empty() && titles.is_none() {
-            titles = titles_of(row);
+            titles = parse_header(row);
             if titles.is_some() {
                 continue;
             }
         }
         let read = match &titles {
-            Some(titles) => by_titles(row, titles, groups),
-            None => by_position(row, groups),
+            Some(titles) => parse_row_by_header(row, titles, groups),
+            None => parse_row_by_position(row, groups),
         };
         let (group, partition, offset) = read.map_err(|why| (at + 1, why))?;
         let offsets = plan.entry(group).or_default();
@@ -103,7 +103,7 @@ fn parse(text: &str, groups: &[String]) -> Result<Plan, (usize, String)> {
 }
 
 /// The separator and the columns of a line of titles.
-fn titles_of(row: &str) -> Option<(char, Vec<Option<Column>>)> {
+fn parse_header(row: &str) -> Option<(char, Vec<Option<Column>>)> {
     let column = |title: &String| {
         let letters = title.chars().filter(char::is_ascii_alphabetic);
         let title: String = letters.collect::<String>().to_ascii_lowercase();
@@ -113,7 +113,8 @@ fn titles_of(row: &str) -> Option<(char, Vec<Option<Column>>)> {
             .map(|(column, _)| *column)
     };
     SEPARATORS.into_iter().find_map(|separator| {
-        let columns: Vec<Option<Column>> = cells(row, separator)?.iter().map(column).collect();
+        let columns: Vec<Option<Column>> =
+            split_cells(row, separator)?.iter().map(column).collect();
         let needed = [Column::Topic, Column::Partition, Column::Offset];
         let has_all = needed.iter().all(|one| {
             let times = columns.iter().filter(|column| **column == Some(*one));
@@ -125,12 +126,12 @@ fn titles_of(row: &str) -> Option<(char, Vec<Option<Column>>)> {
 
 type Row = (String, TopicPartition, i64);
 
-fn by_titles(
+fn parse_row_by_header(
     row: &str,
     (separator, columns): &(char, Vec<Option<Column>>),
     groups: &[String],
 ) -> Result<Row, String> {
-    let cells = cells(row, *separator).ok_or_else(|| wrong(row))?;
+    let cells = split_cells(row, *separator).ok_or_else(|| bad_row_message(row))?;
     let cell = |column: Column| {
         let at = columns.iter().position(|one| *one == Some(column))?;
         cells.get(at).map(String::as_str)
@@ -140,7 +141,7 @@ fn by_titles(
         (None, [group]) => group,
         (None, _) => return Err(format!("'{row}' has no group")),
     };
-    let value = |column| cell(column).ok_or_else(|| wrong(row));
+    let value = |column| cell(column).ok_or_else(|| bad_row_message(row));
     let rest = [
         value(Column::Topic)?,
         value(Column::Partition)?,
@@ -149,9 +150,9 @@ fn by_titles(
     offset_of(group, rest)
 }
 
-fn by_position(row: &str, groups: &[String]) -> Result<Row, String> {
+fn parse_row_by_position(row: &str, groups: &[String]) -> Result<Row, String> {
     for separator in SEPARATORS {
-        let Some(mut cells) = cells(row, separator) else {
+        let Some(mut cells) = split_cells(row, separator) else {
             continue;
         };
         // as Java's reader has it, a comma may end the line
@@ -169,10 +170,10 @@ fn by_position(row: &str, groups: &[String]) -> Result<Row, String> {
             _ => {}
         }
     }
-    Err(wrong(row))
+    Err(bad_row_message(row))
 }
 
-fn wrong(row: &str) -> String {
+fn bad_row_message(row: &str) -> String {
     format!("'{row}' is not [group,]topic,partition,offset")
 }
 
@@ -198,7 +199,7 @@ fn offset_of(group: &str, [topic, partition, offset]: [&str; 3]) -> Result<Row, 
 }
 
 /// The cells of a line of CSV; `None` when a quote has no end.
-fn cells(row: &str, separator: char) -> Option<Vec<String>> {
+fn split_cells(row: &str, separator: char) -> Option<Vec<String>> {
     let mut cells = vec![String::new()];
     let mut quoted = false;
     let mut chars = row.chars().peekable();
@@ -226,10 +227,10 @@ mod tests {
     fn a_plan_comes_back_as_it_was_exported() {
         let offsets = Offsets::from([(("t".into(), 0), 5), (("t".into(), 1), 6)]);
         let plan = BTreeMap::from([("a,\"b".to_owned(), offsets)]);
-        let several = csv(&plan, false);
+        let several = format_csv(&plan, false);
         assert_eq!(several, "\"a,\"\"b\",t,0,5\n\"a,\"\"b\",t,1,6\n");
         assert_eq!(parse(&several, &[]), Ok(plan.clone()));
-        let one = csv(&plan, true);
+        let one = format_csv(&plan, true);
         assert_eq!(parse(&one, &["a,\"b".to_owned()]), Ok(plan));
     }
 

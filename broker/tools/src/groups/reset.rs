@@ -8,12 +8,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::admin::Admin;
-use super::options::{Options, topic_argument};
-use super::plan::{Offsets, csv, read_plan};
-use super::time::{date_time, duration};
-use super::{groups_of, print_error};
+use super::options::{Options, parse_topic_argument};
+use super::plan::{Offsets, format_csv, read_plan};
+use super::time::{duration_ms, parse_date_time};
+use super::{print_error, selected_groups};
 use crate::Failure;
-use crate::errors::exception;
+use crate::errors::format_exception;
 
 pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let plan = match &options.from_file {
@@ -21,7 +21,7 @@ pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Fail
         None => None,
     };
     let mut results = BTreeMap::new();
-    let groups = groups_of(admin, options).await?;
+    let groups = selected_groups(admin, options).await?;
     for group in plan.iter().flat_map(BTreeMap::keys) {
         if !groups.contains(group) {
             tracing::warn!(
@@ -42,13 +42,13 @@ pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Fail
         }
         let offsets = match &plan {
             Some(plan) => match plan.get(&group) {
-                Some(wanted) => within_log(admin, wanted.clone()).await?,
+                Some(wanted) => clamp_to_log(admin, wanted.clone()).await?,
                 None => {
                     print_error(&format!("No reset plan for group {group} found"));
                     Offsets::new()
                 }
             },
-            None => prepare(admin, options, &group).await?,
+            None => plan_offsets(admin, options, &group).await?,
         };
         if options.execute {
             admin.commit(&group, &offsets).await?;
@@ -56,14 +56,14 @@ pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Fail
         results.insert(group, offsets);
     }
     if options.export {
-        println!("{}", csv(&results, options.group.len() == 1));
+        println!("{}", format_csv(&results, options.group.len() == 1));
     } else {
-        show(&results);
+        print_offsets(&results);
     }
     Ok(())
 }
 
-fn show(results: &BTreeMap<String, Offsets>) {
+fn print_offsets(results: &BTreeMap<String, Offsets>) {
     if results.is_empty() {
         return;
     }
@@ -79,34 +79,38 @@ fn show(results: &BTreeMap<String, Offsets>) {
     }
 }
 
-async fn scope(
+async fn selected_partitions(
     admin: &mut Admin,
     options: &Options,
     group: &str,
 ) -> Result<Vec<TopicPartition>, Failure> {
     if options.all_topics {
-        return Ok(admin.committed(group).await?.into_keys().collect());
+        return Ok(admin.committed_offsets(group).await?.into_keys().collect());
     }
     let mut partitions = Vec::new();
     for argument in &options.topic {
-        let (topic, named) = topic_argument(argument)?;
+        let (topic, named) = parse_topic_argument(argument)?;
         match named {
             Some(named) => {
                 partitions.extend(named.into_iter().map(|p| (topic.as_str().into(), p)));
             }
             None => match admin.partitions(&topic).await? {
                 Ok(all) => partitions.extend(all),
-                Err(error) => return Err(Failure::new(exception(error))),
+                Err(error) => return Err(Failure::new(format_exception(error))),
             },
         }
     }
     Ok(partitions)
 }
 
-async fn prepare(admin: &mut Admin, options: &Options, group: &str) -> Result<Offsets, Failure> {
-    let scope = scope(admin, options, group).await?;
+async fn plan_offsets(
+    admin: &mut Admin,
+    options: &Options,
+    group: &str,
+) -> Result<Offsets, Failure> {
+    let scope = selected_partitions(admin, options, group).await?;
     if let Some(to) = options.to_offset {
-        return within_log(admin, scope.into_iter().map(|p| (p, to)).collect()).await;
+        return clamp_to_log(admin, scope.into_iter().map(|p| (p, to)).collect()).await;
     }
     if options.to_earliest {
         return admin.offsets_at(&scope, EARLIEST).await;
@@ -115,14 +119,14 @@ async fn prepare(admin: &mut Admin, options: &Options, group: &str) -> Result<Of
         return admin.offsets_at(&scope, LATEST).await;
     }
     if let Some(text) = &options.to_datetime {
-        return at_time(admin, &scope, date_time(text)?).await;
+        return offsets_at_time(admin, &scope, parse_date_time(text)?).await;
     }
     if let Some(text) = &options.by_duration {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX));
-        return at_time(admin, &scope, now.saturating_sub(duration(text)?)).await;
+        return offsets_at_time(admin, &scope, now.saturating_sub(duration_ms(text)?)).await;
     }
-    let committed = admin.committed(group).await?;
+    let committed = admin.committed_offsets(group).await?;
     if let Some(by) = options.shift_by {
         let mut wanted = Offsets::new();
         for partition in scope {
@@ -135,7 +139,7 @@ async fn prepare(admin: &mut Admin, options: &Options, group: &str) -> Result<Of
             };
             wanted.insert(partition, current.saturating_add(by));
         }
-        return within_log(admin, wanted).await;
+        return clamp_to_log(admin, wanted).await;
     }
     // --to-current: what was never committed goes to the end.
     let (known, unknown): (Vec<_>, Vec<_>) =
@@ -148,7 +152,7 @@ async fn prepare(admin: &mut Admin, options: &Options, group: &str) -> Result<Of
     Ok(offsets)
 }
 
-async fn at_time(
+async fn offsets_at_time(
     admin: &mut Admin,
     scope: &[TopicPartition],
     time: i64,
@@ -171,7 +175,7 @@ async fn at_time(
 }
 
 /// Java: `checkOffsetsRange`.
-async fn within_log(admin: &mut Admin, wanted: Offsets) -> Result<Offsets, Failure> {
+async fn clamp_to_log(admin: &mut Admin, wanted: Offsets) -> Result<Offsets, Failure> {
     let starts = admin.offsets_at(wanted.keys(), EARLIEST).await?;
     let ends = admin.offsets_at(wanted.keys(), LATEST).await?;
     let mut offsets = Offsets::new();

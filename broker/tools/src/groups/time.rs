@@ -7,7 +7,7 @@ use crate::Failure;
 
 /// Milliseconds since 1970 of `yyyy-MM-ddTHH:mm:ss.SSS`, with a zone (`Z`, `+02`, `+0200`,
 /// `+02:00`) or in UTC. Seconds and their parts may be left out.
-pub(super) fn date_time(text: &str) -> Result<i64, Failure> {
+pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
     const EXAMPLE: &str = "(write 2026-12-20T10:00:00.000)";
     let unparseable = || {
         Failure::new(format!(
@@ -52,7 +52,8 @@ pub(super) fn date_time(text: &str) -> Result<i64, Failure> {
     if !valid {
         return Err(unparseable());
     }
-    let seconds = (days(year, month, day) * 24 + hour) * 3600 + minute * 60 + second - offset;
+    let seconds =
+        (days_since_epoch(year, month, day) * 24 + hour) * 3600 + minute * 60 + second - offset;
     Ok(seconds * 1000 + millis)
 }
 
@@ -92,7 +93,7 @@ fn days_in(year: i64, month: i64) -> i64 {
 }
 
 /// Days since 1970-01-01, counted in years that begin in March.
-fn days(year: i64, month: i64, day: i64) -> i64 {
+fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let era = year.div_euclid(400);
     let of_era = year.rem_euclid(400);
@@ -102,7 +103,7 @@ fn days(year: i64, month: i64, day: i64) -> i64 {
 }
 
 /// Milliseconds of `PnDTnHnMn.nS`; each number may have a sign, and the whole too. Without the `P`: `7d`, `12h`.
-pub(super) fn duration(text: &str) -> Result<i64, Failure> {
+pub(super) fn duration_ms(text: &str) -> Result<i64, Failure> {
     if let Some(ms) = parse_duration(text) {
         return Ok(ms);
     }
@@ -173,7 +174,7 @@ mod tests {
 
     #[test]
     fn dates() {
-        let at = |s: &str| date_time(s).ok();
+        let at = |s: &str| parse_date_time(s).ok();
         assert_eq!(at("1970-01-01T00:00:00.000"), Some(0));
         assert_eq!(at("2026-11-21T14:00:00.500Z"), Some(1_795_269_600_500));
         assert_eq!(at("2026-11-21T14:00:00.500+02:00"), Some(1_795_262_400_500));
@@ -201,7 +202,7 @@ mod tests {
 
     #[test]
     fn durations() {
-        let ms = |s: &str| duration(s).ok();
+        let ms = |s: &str| duration_ms(s).ok();
         assert_eq!(ms("PT0S"), Some(0));
         assert_eq!(ms("P1DT2H3M4.5S"), Some(93_784_500));
         assert_eq!(ms("-PT1M"), Some(-60_000));
@@ -210,7 +211,7 @@ mod tests {
             (ms("7d"), ms("12 h"), ms("90s")),
             (ms("P7D"), ms("PT12H"), ms("PT90S"))
         );
-        let why = duration("soon").unwrap_err().0;
+        let why = duration_ms("soon").unwrap_err().0;
         assert!(why.contains("write P7D") && why.contains("soon"), "{why}");
         for bad in [
             "P",

@@ -23,7 +23,7 @@ pub(super) struct OffsetRow {
 
 impl OffsetRow {
     /// Of a partition that nothing is known of.
-    pub(super) fn of(partition: TopicPartition) -> Self {
+    pub(super) fn unknown(partition: TopicPartition) -> Self {
         let missing = || MISSING.to_owned();
         Self {
             partition,
@@ -36,12 +36,12 @@ impl OffsetRow {
     }
 }
 
-fn number(value: Option<i64>) -> String {
+fn format_number(value: Option<i64>) -> String {
     value.map_or_else(|| MISSING.to_owned(), |v| v.to_string())
 }
 
 /// The width of a column: what it holds, and no less than `least`.
-fn width<'a>(least: usize, values: impl Iterator<Item = &'a str>) -> usize {
+fn column_width<'a>(least: usize, values: impl Iterator<Item = &'a str>) -> usize {
     values
         .map(|v| v.chars().count())
         .max()
@@ -49,11 +49,11 @@ fn width<'a>(least: usize, values: impl Iterator<Item = &'a str>) -> usize {
         .max(least)
 }
 
-pub(super) fn offsets(group: &str, rows: &[OffsetRow]) -> String {
-    let g = width(15, std::iter::once(group));
-    let t = width(15, rows.iter().map(|r| r.partition.0.as_str()));
-    let c = width(15, rows.iter().map(|r| r.consumer_id.as_str()));
-    let h = width(15, rows.iter().map(|r| r.host.as_str()));
+pub(super) fn format_offsets(group: &str, rows: &[OffsetRow]) -> String {
+    let g = column_width(15, std::iter::once(group));
+    let t = column_width(15, rows.iter().map(|r| r.partition.0.as_str()));
+    let c = column_width(15, rows.iter().map(|r| r.consumer_id.as_str()));
+    let h = column_width(15, rows.iter().map(|r| r.host.as_str()));
     let mut out = String::new();
     let mut line = |cells: [&str; 9]| {
         let [
@@ -91,9 +91,9 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow]) -> String {
             group,
             &row.partition.0,
             &row.partition.1.to_string(),
-            &number(row.current),
-            &number(row.end),
-            &number(lag),
+            &format_number(row.current),
+            &format_number(row.end),
+            &format_number(lag),
             &row.consumer_id,
             &row.host,
             &row.client_id,
@@ -104,9 +104,9 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow]) -> String {
 }
 
 /// Formats the offsets of a group in ZooKeeper, as Kafka 1.1 does.
-pub(super) fn old_offsets(rows: &[OffsetRow]) -> String {
-    let t = width(15, rows.iter().map(|r| r.partition.0.as_str()));
-    let c = width(15, rows.iter().map(|r| r.consumer_id.as_str()));
+pub(super) fn format_old_offsets(rows: &[OffsetRow]) -> String {
+    let t = column_width(15, rows.iter().map(|r| r.partition.0.as_str()));
+    let c = column_width(15, rows.iter().map(|r| r.consumer_id.as_str()));
     let mut out = String::from("\n");
     let mut line = |[topic, partition, current, end, lag, consumer]: [&str; 6]| {
         // Writing into a String cannot fail.
@@ -126,32 +126,36 @@ pub(super) fn old_offsets(rows: &[OffsetRow]) -> String {
     for row in rows {
         let lag = row.current.zip(row.end).map(|(at, end)| end - at);
         let (topic, partition) = &row.partition;
-        let partition = number((*partition >= 0).then_some(i64::from(*partition)));
-        let (current, end) = (number(row.current), number(row.end));
+        let partition = format_number((*partition >= 0).then_some(i64::from(*partition)));
+        let (current, end) = (format_number(row.current), format_number(row.end));
         line([
             topic,
             &partition,
             &current,
             &end,
-            &number(lag),
+            &format_number(lag),
             &row.consumer_id,
         ]);
     }
     out
 }
 
-pub(super) fn members(group: &str, members: &[DescribedGroupMember], verbose: bool) -> String {
+pub(super) fn format_members(
+    group: &str,
+    members: &[DescribedGroupMember],
+    verbose: bool,
+) -> String {
     let instance = |m: &DescribedGroupMember| {
         let id = m.group_instance_id.as_ref();
         id.map(|i| i.to_string()).unwrap_or_default()
     };
     let with_instances = members.iter().any(|m| !instance(m).is_empty());
     let instances: Vec<String> = members.iter().map(instance).collect();
-    let g = width(15, std::iter::once(group).filter(|_| !members.is_empty()));
-    let c = width(15, members.iter().map(|m| m.member_id.as_str()));
-    let i = width(17, instances.iter().map(String::as_str));
-    let h = width(15, members.iter().map(|m| m.client_host.as_str()));
-    let n = width(15, members.iter().map(|m| m.client_id.as_str()));
+    let g = column_width(15, std::iter::once(group).filter(|_| !members.is_empty()));
+    let c = column_width(15, members.iter().map(|m| m.member_id.as_str()));
+    let i = column_width(17, instances.iter().map(String::as_str));
+    let h = column_width(15, members.iter().map(|m| m.client_host.as_str()));
+    let n = column_width(15, members.iter().map(|m| m.client_id.as_str()));
     let mut out = String::from("\n");
     let mut line = |cells: [&str; 6], last: &str| {
         let [group, consumer, instance, host, client, count] = cells;
@@ -175,7 +179,7 @@ pub(super) fn members(group: &str, members: &[DescribedGroupMember], verbose: bo
     for (member, instance) in members.iter().zip(&instances) {
         let assigned = partitions_of(&member.member_assignment);
         let shown = if verbose {
-            assignment(&assigned)
+            format_assignment(&assigned)
         } else {
             String::new()
         };
@@ -195,7 +199,7 @@ pub(super) fn members(group: &str, members: &[DescribedGroupMember], verbose: bo
 }
 
 /// Partitions of each topic, in the order of their text, as Java sorts them.
-fn assignment(assigned: &[TopicPartition]) -> String {
+fn format_assignment(assigned: &[TopicPartition]) -> String {
     if assigned.is_empty() {
         return MISSING.to_owned();
     }
@@ -215,7 +219,7 @@ fn assignment(assigned: &[TopicPartition]) -> String {
     groups.join(", ")
 }
 
-pub(super) fn state(
+pub(super) fn format_state(
     group: &str,
     coordinator: &str,
     assignor: &str,
@@ -243,8 +247,8 @@ pub(super) fn state(
     out
 }
 
-pub(super) fn list(groups: &[ListedGroup], with_type: bool, with_state: bool) -> String {
-    let w = width(15, groups.iter().map(|g| g.group_id.as_str())) + 10;
+pub(super) fn format_list(groups: &[ListedGroup], with_type: bool, with_state: bool) -> String {
+    let w = column_width(15, groups.iter().map(|g| g.group_id.as_str())) + 10;
     let mut out = String::new();
     let mut line = |group: &str, kind: &str, state: &str| {
         let _ = write!(out, "{group:<w$}");
@@ -258,18 +262,22 @@ pub(super) fn list(groups: &[ListedGroup], with_type: bool, with_state: bool) ->
     };
     line("GROUP", "TYPE", "STATE");
     for group in groups {
-        line(&group.group_id, &kind(group), known(&group.group_state));
+        line(
+            &group.group_id,
+            &format_group_type(group),
+            or_unknown(&group.group_state),
+        );
     }
     out
 }
 
-fn known(text: &str) -> &str {
+fn or_unknown(text: &str) -> &str {
     if text.is_empty() { "Unknown" } else { text }
 }
 
 /// `classic` is shown as `Classic`.
-fn kind(group: &ListedGroup) -> String {
-    let mut chars = known(&group.group_type).chars();
+fn format_group_type(group: &ListedGroup) -> String {
+    let mut chars = or_unknown(&group.group_type).chars();
     let first = chars.next().map(|c| c.to_ascii_uppercase());
     first.into_iter().chain(chars).collect()
 }
@@ -290,17 +298,17 @@ mod tests {
             client_id: "-".into(),
         };
         assert_eq!(
-            offsets("g1", &[row]),
+            format_offsets("g1", &[row]),
             "\nGROUP           TOPIC           PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG             CONSUMER-ID     HOST            CLIENT-ID\
              \ng1              t1              2          2               2               0               -               -               -\n"
         );
         assert_eq!(
-            state("g1", "127.0.0.1:30092  (0)", "", "Empty", 0),
+            format_state("g1", "127.0.0.1:30092  (0)", "", "Empty", 0),
             "\nGROUP                     COORDINATOR (ID)          ASSIGNMENT-STRATEGY  STATE           #MEMBERS\
              \ng1                        127.0.0.1:30092  (0)                           Empty           0\n"
         );
         assert_eq!(
-            members("g1", &[], false),
+            format_members("g1", &[], false),
             "\nGROUP           CONSUMER-ID     HOST            CLIENT-ID       #PARTITIONS     \n"
         );
         let group = ListedGroup {
@@ -310,7 +318,7 @@ mod tests {
             ..ListedGroup::default()
         };
         assert_eq!(
-            list(&[group], true, true),
+            format_list(&[group], true, true),
             "GROUP                     TYPE                 STATE               \n\
              g1                        Classic              Empty               \n"
         );
@@ -319,7 +327,7 @@ mod tests {
     #[test]
     fn an_assignment_sorts_as_text() {
         let assigned = [("b", 10), ("b", 9), ("a", 1)].map(|(t, p)| (t.into(), p));
-        assert_eq!(assignment(&assigned), "(1), (10,9)");
-        assert_eq!(assignment(&[]), "-");
+        assert_eq!(format_assignment(&assigned), "(1), (10,9)");
+        assert_eq!(format_assignment(&[]), "-");
     }
 }

@@ -10,8 +10,8 @@ use proto::kafka::internal::transactions::{TransactionLogKey, TransactionLogValu
 use proto::kafka::internal::{StoredError, from_versioned};
 
 use super::{
-    MemberField, array, binary, group_json_with, object, offset_json, or_null, partitions_of,
-    quoted, state_of, version_or_none,
+    MemberField, group_json_with, json_array, json_base64, json_object, json_string,
+    json_string_or_null, offset_json, partitions_of, state_of, version_or_none,
 };
 
 pub(crate) type KeyAndValue = (String, Option<String>);
@@ -19,7 +19,11 @@ pub(crate) type KeyAndValue = (String, Option<String>);
 const DELETED: &str = "<DELETE>";
 
 /// A record of `__consumer_offsets`.
-pub(crate) fn offsets(offset: i64, key: &Bytes, value: Option<&Bytes>) -> KeyAndValue {
+pub(crate) fn format_offsets_record(
+    offset: i64,
+    key: &Bytes,
+    value: Option<&Bytes>,
+) -> KeyAndValue {
     let parsed = offsets_or_error(offset, key, value);
     parsed.unwrap_or_else(|error| (format!("Error at offset {offset}, skipping. {error}"), None))
 }
@@ -32,13 +36,13 @@ fn offsets_or_error(
     let (data, is_group) = match OffsetsKey::read(key)? {
         OffsetsKey::Offset(of) => {
             let fields = [
-                ("group", quoted(&of.group)),
-                ("topic", quoted(&of.topic)),
+                ("group", json_string(&of.group)),
+                ("topic", json_string(&of.topic)),
                 ("partition", of.partition.to_string()),
             ];
-            (object(&fields), false)
+            (json_object(&fields), false)
         }
-        OffsetsKey::Group(key) => (object(&[("group", quoted(&key.group))]), true),
+        OffsetsKey::Group(key) => (json_object(&[("group", json_string(&key.group))]), true),
         OffsetsKey::Unknown(version) => {
             let text = format!("Unknown record type {version} at offset {offset}, skipping.");
             return Ok((text, None));
@@ -46,7 +50,7 @@ fn offsets_or_error(
     };
     let numbered = |name, bytes, data| {
         let version = format!("\"{}\"", version_or_none(bytes));
-        object(&[(name, version), ("data", data)])
+        json_object(&[(name, version), ("data", data)])
     };
     let key = numbered("type", key, data);
     let Some(value) = value else {
@@ -54,67 +58,75 @@ fn offsets_or_error(
     };
     let version = version_or_none(value);
     let data = match is_group {
-        true => group(version, &from_versioned(value)?),
+        true => group_json(version, &from_versioned(value)?),
         false => offset_json(version, &from_versioned::<OffsetCommitValue>(value)?),
     };
     Ok((key, Some(numbered("version", value, data))))
 }
 
 /// With the fields of consumers in the place of their bytes.
-fn group(version: i16, stored: &GroupMetadataValue) -> String {
+fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
     let is_of_consumers = stored.protocol_type == PROTOCOL_TYPE;
     group_json_with(version, stored, |field, bytes| {
         let read = match field {
             _ if !is_of_consumers => None,
             MemberField::Subscription => from_versioned(bytes)
                 .ok()
-                .map(|read| subscription(version_or_none(bytes), &read)),
-            MemberField::Assignment => from_versioned(bytes).ok().map(|read| assignment(&read)),
+                .map(|read| subscription_json(version_or_none(bytes), &read)),
+            MemberField::Assignment => from_versioned(bytes)
+                .ok()
+                .map(|read| assignment_json(&read)),
         };
-        read.unwrap_or_else(|| binary(bytes))
+        read.unwrap_or_else(|| json_base64(bytes))
     })
 }
 
-fn subscription(version: i16, stored: &ConsumerProtocolSubscription) -> String {
+fn subscription_json(version: i16, stored: &ConsumerProtocolSubscription) -> String {
     let mut fields = vec![
-        ("topics", array(stored.topics.iter().map(quoted))),
-        ("userData", user_data(stored.user_data.as_ref())),
+        ("topics", json_array(stored.topics.iter().map(json_string))),
+        ("userData", user_data_json(stored.user_data.as_ref())),
     ];
     if version >= 1 {
-        fields.push(("ownedPartitions", partitions(&stored.owned_partitions)));
+        fields.push(("ownedPartitions", partitions_json(&stored.owned_partitions)));
     }
     if version >= 2 {
         fields.push(("generationId", stored.generation_id.to_string()));
     }
     if version >= 3 {
-        fields.push(("rackId", or_null(stored.rack_id.as_ref())));
+        fields.push(("rackId", json_string_or_null(stored.rack_id.as_ref())));
     }
-    object(&fields)
+    json_object(&fields)
 }
 
-fn assignment(stored: &ConsumerProtocolAssignment) -> String {
-    object(&[
+fn assignment_json(stored: &ConsumerProtocolAssignment) -> String {
+    json_object(&[
         (
             "assignedPartitions",
-            partitions(&stored.assigned_partitions),
+            partitions_json(&stored.assigned_partitions),
         ),
-        ("userData", user_data(stored.user_data.as_ref())),
+        ("userData", user_data_json(stored.user_data.as_ref())),
     ])
 }
 
-fn user_data(bytes: Option<&Bytes>) -> String {
-    bytes.map_or_else(|| "null".to_owned(), |bytes| binary(bytes))
+fn user_data_json(bytes: Option<&Bytes>) -> String {
+    bytes.map_or_else(|| "null".to_owned(), |bytes| json_base64(bytes))
 }
 
-fn partitions(topics: &[TopicPartition]) -> String {
-    array(topics.iter().map(|topic| {
-        let partitions = array(topic.partitions.iter().map(i32::to_string));
-        object(&[("topic", quoted(&topic.topic)), ("partitions", partitions)])
+fn partitions_json(topics: &[TopicPartition]) -> String {
+    json_array(topics.iter().map(|topic| {
+        let partitions = json_array(topic.partitions.iter().map(i32::to_string));
+        json_object(&[
+            ("topic", json_string(&topic.topic)),
+            ("partitions", partitions),
+        ])
     }))
 }
 
 /// A record of `__transaction_state`.
-pub(crate) fn transaction(key: &Bytes, value: Option<&Bytes>) -> Result<KeyAndValue, StoredError> {
+pub(crate) fn format_txn_record(
+    key: &Bytes,
+    value: Option<&Bytes>,
+) -> Result<KeyAndValue, StoredError> {
     let id = match from_versioned::<TransactionLogKey>(key) {
         Ok(key) => key.transactional_id,
         Err(StoredError::Version { version, .. }) => {

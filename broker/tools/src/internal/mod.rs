@@ -37,7 +37,7 @@ const UNKNOWN: &str = "\"unknown\"";
 
 impl Internal {
     /// The formatter of a Java class, whatever package it was in.
-    pub(super) fn named(class: &str) -> Option<Self> {
+    pub(super) fn from_class_name(class: &str) -> Option<Self> {
         let (package, short) = class.rsplit_once(['.', '$'])?;
         let kind = match short {
             "OffsetsMessageFormatter" => Kind::Offsets,
@@ -62,9 +62,9 @@ impl Internal {
         let key = key.map(Bytes::copy_from_slice);
         let value = value.map(Bytes::copy_from_slice);
         let line = match self.json {
-            true => self.json(key.as_ref(), value.as_ref()),
+            true => self.format_json(key.as_ref(), value.as_ref()),
             false => match &key {
-                Some(key) => self.text(key, value.as_ref()),
+                Some(key) => self.format_text(key, value.as_ref()),
                 None => return Ok(()),
             },
         };
@@ -75,20 +75,27 @@ impl Internal {
         Ok(())
     }
 
-    fn text(self, key: &Bytes, value: Option<&Bytes>) -> Result<Option<String>, StoredError> {
-        let (name, value) = match (self.kind, key_of(self.kind, key)?) {
+    fn format_text(
+        self,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<Option<String>, StoredError> {
+        let (name, value) = match (self.kind, decode_key(self.kind, key)?) {
             (Kind::Offsets, Key::Offset(of)) => {
                 let name = format!("[{},{},{}]", of.group, of.topic, of.partition);
-                (name, value.map(from_versioned).transpose()?.map(offset))
+                (
+                    name,
+                    value.map(from_versioned).transpose()?.map(format_offset),
+                )
             }
             (Kind::Groups, Key::Group(id)) => {
                 let value = value.map(from_versioned).transpose()?;
-                let value = value.map(|value| group(&id, &value));
+                let value = value.map(|value| format_group(&id, &value));
                 (id.to_string(), value)
             }
             (Kind::Transactions, Key::Transaction(id)) => {
                 let value = value.map(from_versioned).transpose()?;
-                let value = value.map(|value| transaction(&id, &value));
+                let value = value.map(|value| format_transaction(&id, &value));
                 (id.to_string(), value)
             }
             (Kind::Transactions, Key::Unknown) => {
@@ -101,7 +108,7 @@ impl Internal {
         Ok(Some(format!("{name}::{value}")))
     }
 
-    fn json(
+    fn format_json(
         self,
         key: Option<&Bytes>,
         value: Option<&Bytes>,
@@ -109,34 +116,34 @@ impl Internal {
         let key = match key {
             None => "null".to_owned(),
             Some(key) => {
-                let data = match (self.kind, key_of(self.kind, key)?) {
+                let data = match (self.kind, decode_key(self.kind, key)?) {
                     (_, Key::Unknown) => UNKNOWN.to_owned(),
-                    (Kind::Offsets, Key::Offset(of)) => object(&[
-                        ("group", quoted(&of.group)),
-                        ("topic", quoted(&of.topic)),
+                    (Kind::Offsets, Key::Offset(of)) => json_object(&[
+                        ("group", json_string(&of.group)),
+                        ("topic", json_string(&of.topic)),
                         ("partition", of.partition.to_string()),
                     ]),
-                    (Kind::Groups, Key::Group(id)) => object(&[("group", quoted(&id))]),
+                    (Kind::Groups, Key::Group(id)) => json_object(&[("group", json_string(&id))]),
                     (Kind::Transactions, Key::Transaction(id)) => {
-                        object(&[("transactionalId", quoted(&id))])
+                        json_object(&[("transactionalId", json_string(&id))])
                     }
                     _ => return Ok(None),
                 };
-                versioned(key, data)
+                versioned_json(key, data)
             }
         };
         let value = match value {
             None => "null".to_owned(),
             Some(value) => {
                 let data = match self.kind {
-                    Kind::Offsets => known(value, offset_json)?,
-                    Kind::Groups => known(value, group_json)?,
-                    Kind::Transactions => known(value, transaction_json)?,
+                    Kind::Offsets => json_if_known(value, offset_json)?,
+                    Kind::Groups => json_if_known(value, group_json)?,
+                    Kind::Transactions => json_if_known(value, transaction_json)?,
                 };
-                versioned(value, data)
+                versioned_json(value, data)
             }
         };
-        Ok(Some(object(&[("key", key), ("value", value)])))
+        Ok(Some(json_object(&[("key", key), ("value", value)])))
     }
 }
 
@@ -148,7 +155,7 @@ enum Key {
     Unknown,
 }
 
-fn key_of(kind: Kind, key: &Bytes) -> Result<Key, StoredError> {
+fn decode_key(kind: Kind, key: &Bytes) -> Result<Key, StoredError> {
     if kind == Kind::Transactions {
         return match from_versioned::<TransactionLogKey>(key) {
             Ok(key) => Ok(Key::Transaction(key.transactional_id)),
@@ -167,7 +174,7 @@ fn version_or_none(bytes: &Bytes) -> i16 {
     version_of(bytes).unwrap_or(-1)
 }
 
-fn offset(stored: OffsetCommitValue) -> String {
+fn format_offset(stored: OffsetCommitValue) -> String {
     let epoch = match stored.leader_epoch {
         -1 => "Optional.empty".to_owned(),
         epoch => format!("Optional[{epoch}]"),
@@ -183,7 +190,7 @@ fn offset(stored: OffsetCommitValue) -> String {
     )
 }
 
-fn group(id: &Str, stored: &GroupMetadataValue) -> String {
+fn format_group(id: &Str, stored: &GroupMetadataValue) -> String {
     let protocol = stored.protocol.as_ref().map_or("null", Str::as_str);
     let member = |member: &MemberMetadata| {
         let instance = member.group_instance_id.as_ref();
@@ -253,7 +260,7 @@ fn partitions_of(stored: &TransactionLogValue) -> Vec<String> {
     scala::in_table_order(partitions)
 }
 
-fn transaction(id: &Str, stored: &TransactionLogValue) -> String {
+fn format_transaction(id: &Str, stored: &TransactionLogValue) -> String {
     format!(
         "TransactionMetadata(transactionalId={id}, producerId={}, producerEpoch={}, txnTimeoutMs={}, \
          state={}, pendingState=None, topicPartitions=HashSet({}), txnStartTimestamp={}, \
@@ -269,7 +276,10 @@ fn transaction(id: &Str, stored: &TransactionLogValue) -> String {
 }
 
 /// The value as JSON, of a version that is known.
-fn known<M: Message>(bytes: &Bytes, json: fn(i16, &M) -> String) -> Result<String, StoredError> {
+fn json_if_known<M: Message>(
+    bytes: &Bytes,
+    json: fn(i16, &M) -> String,
+) -> Result<String, StoredError> {
     match from_versioned(bytes) {
         Ok(stored) => Ok(json(version_or_none(bytes), &stored)),
         Err(StoredError::Version { .. }) => Ok(UNKNOWN.to_owned()),
@@ -283,16 +293,16 @@ fn offset_json(version: i16, stored: &OffsetCommitValue) -> String {
     if version >= 3 {
         fields.push(("leaderEpoch", stored.leader_epoch.to_string()));
     }
-    fields.push(("metadata", quoted(&stored.metadata)));
+    fields.push(("metadata", json_string(&stored.metadata)));
     fields.push(("commitTimestamp", stored.commit_timestamp.to_string()));
     if version == 1 {
         fields.push(("expireTimestamp", stored.expire_timestamp.to_string()));
     }
-    object(&fields)
+    json_object(&fields)
 }
 
 fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
-    group_json_with(version, stored, |_, bytes| binary(bytes))
+    group_json_with(version, stored, |_, bytes| json_base64(bytes))
 }
 
 /// Field of a member's protocol bytes.
@@ -308,23 +318,23 @@ fn group_json_with(
     show: impl Fn(MemberField, &Bytes) -> String,
 ) -> String {
     let mut fields = vec![
-        ("protocolType", quoted(&stored.protocol_type)),
+        ("protocolType", json_string(&stored.protocol_type)),
         ("generation", stored.generation.to_string()),
-        ("protocol", or_null(stored.protocol.as_ref())),
-        ("leader", or_null(stored.leader.as_ref())),
+        ("protocol", json_string_or_null(stored.protocol.as_ref())),
+        ("leader", json_string_or_null(stored.leader.as_ref())),
     ];
     if version >= 2 {
         let since = stored.current_state_timestamp;
         fields.push(("currentStateTimestamp", since.to_string()));
     }
     let members = stored.members.iter().map(|member| {
-        let mut fields = vec![("memberId", quoted(&member.member_id))];
+        let mut fields = vec![("memberId", json_string(&member.member_id))];
         if version >= 3 {
             let instance = member.group_instance_id.as_ref();
-            fields.push(("groupInstanceId", or_null(instance)));
+            fields.push(("groupInstanceId", json_string_or_null(instance)));
         }
-        fields.push(("clientId", quoted(&member.client_id)));
-        fields.push(("clientHost", quoted(&member.client_host)));
+        fields.push(("clientId", json_string(&member.client_id)));
+        fields.push(("clientHost", json_string(&member.client_host)));
         if version >= 1 {
             fields.push(("rebalanceTimeout", member.rebalance_timeout.to_string()));
         }
@@ -337,26 +347,26 @@ fn group_json_with(
             "assignment",
             show(MemberField::Assignment, &member.assignment),
         ));
-        object(&fields)
+        json_object(&fields)
     });
-    fields.push(("members", array(members)));
-    object(&fields)
+    fields.push(("members", json_array(members)));
+    json_object(&fields)
 }
 
 fn transaction_json(_version: i16, stored: &TransactionLogValue) -> String {
     let partitions = stored.transaction_partitions.as_ref().map(|topics| {
-        array(topics.iter().map(|topic| {
+        json_array(topics.iter().map(|topic| {
             let partitions = topic.partition_ids.iter().map(i32::to_string);
-            let partitions = array(partitions);
-            object(&[
-                ("topic", quoted(&topic.topic)),
+            let partitions = json_array(partitions);
+            json_object(&[
+                ("topic", json_string(&topic.topic)),
                 ("partitionIds", partitions),
             ])
         }))
     });
     let updated = stored.transaction_last_update_timestamp_ms;
     let started = stored.transaction_start_timestamp_ms;
-    object(&[
+    json_object(&[
         ("producerId", stored.producer_id.to_string()),
         ("producerEpoch", stored.producer_epoch.to_string()),
         (
@@ -373,31 +383,31 @@ fn transaction_json(_version: i16, stored: &TransactionLogValue) -> String {
     ])
 }
 
-fn versioned(bytes: &Bytes, data: String) -> String {
+fn versioned_json(bytes: &Bytes, data: String) -> String {
     let version = version_or_none(bytes).to_string();
-    object(&[("version", version), ("data", data)])
+    json_object(&[("version", version), ("data", data)])
 }
 
 /// Values are JSON already, and stay in this order.
-fn object(fields: &[(&str, String)]) -> String {
+fn json_object(fields: &[(&str, String)]) -> String {
     let fields = fields
         .iter()
         .map(|(name, value)| format!("\"{name}\":{value}"));
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }
 
-fn array(items: impl Iterator<Item = String>) -> String {
+fn json_array(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(","))
 }
 
-fn quoted(text: &Str) -> String {
+fn json_string(text: &Str) -> String {
     serde_json::Value::from(text.as_str()).to_string()
 }
 
-fn or_null(text: Option<&Str>) -> String {
-    text.map_or_else(|| "null".to_owned(), quoted)
+fn json_string_or_null(text: Option<&Str>) -> String {
+    text.map_or_else(|| "null".to_owned(), json_string)
 }
 
-fn binary(bytes: &[u8]) -> String {
+fn json_base64(bytes: &[u8]) -> String {
     format!("\"{}\"", STANDARD.encode(bytes))
 }

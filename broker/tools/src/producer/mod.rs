@@ -69,7 +69,7 @@ async fn produce(options: &Options) -> Result<usize, Failure> {
             match producer.send(record).await {
                 Ok(full) if options.sync || full => lost += flush(topic, &mut producer).await,
                 Ok(_) => {}
-                Err(undelivered) => lost += report(topic, &undelivered),
+                Err(undelivered) => lost += report_lost(topic, &undelivered),
             }
         }
         if lines.is_empty() {
@@ -114,11 +114,14 @@ fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failu
 /// Gives how many records were lost.
 async fn flush(topic: &str, producer: &mut Producer) -> usize {
     let undelivered = producer.flush().await;
-    undelivered.iter().map(|lost| report(topic, lost)).sum()
+    undelivered
+        .iter()
+        .map(|lost| report_lost(topic, lost))
+        .sum()
 }
 
 /// Advice for an error that concerns the topic: an addition to the messages of Java's tool.
-fn remedy(reason: &str) -> &'static str {
+fn advice_for(reason: &str) -> &'static str {
     match reason {
         "MESSAGE_TOO_LARGE" => {
             ": the topic takes no more at once than its max.message.bytes, which is the broker's message.max.bytes \
@@ -131,7 +134,7 @@ fn remedy(reason: &str) -> &'static str {
     }
 }
 
-fn report(topic: &str, lost: &Undelivered) -> usize {
+fn report_lost(topic: &str, lost: &Undelivered) -> usize {
     let size = |field: &Option<Bytes>| {
         let text = |b: &Bytes| format!("{} bytes", b.len());
         field.as_ref().map_or("null".to_owned(), text)
@@ -142,7 +145,7 @@ fn report(topic: &str, lost: &Undelivered) -> usize {
             size(key),
             size(value),
             lost.reason,
-            remedy(&lost.reason)
+            advice_for(&lost.reason)
         );
     }
     lost.records.len()

@@ -127,12 +127,12 @@ impl Options {
 
     /// Flags stand over the file, and this tool's own defaults under it.
     fn set_flags(&self, set: &mut Settings) {
-        set.unless_set("retries", 3);
-        set.unless_set("request.timeout.ms", 1500);
+        set.set_default("retries", 3);
+        set.set_default("request.timeout.ms", 1500);
         let codec = self.compression_codec.as_ref();
-        set.prefer("compression.type", "compression-codec", codec);
+        set.override_with_flag("compression.type", "compression-codec", codec);
         let acks = self.request_required_acks.as_ref();
-        set.prefer("acks", "request-required-acks", acks);
+        set.override_with_flag("acks", "request-required-acks", acks);
         for (key, flag, value) in [
             (
                 "retries",
@@ -158,7 +158,7 @@ impl Options {
             ),
             ("buffer.memory", "max-memory-bytes", self.max_memory_bytes),
         ] {
-            set.prefer(key, flag, value);
+            set.override_with_flag(key, flag, value);
         }
     }
 }

@@ -71,11 +71,11 @@ impl LineReader {
             ),
         ] {
             if equal {
-                return Err(exception(format!("{names} may not be equal")));
+                return Err(kafka_exception(format!("{names} may not be equal")));
             }
         }
         let headers_separator = JavaRegex::new(&separator)
-            .map_err(|e| exception(format!("headers.separator {separator}: {e}")))?;
+            .map_err(|e| kafka_exception(format!("headers.separator {separator}: {e}")))?;
         Ok(Self {
             parse_key: flag("parse.key"),
             key_separator: key,
@@ -92,14 +92,14 @@ impl LineReader {
     /// The record of the next line.
     pub(super) fn read(&mut self, line: &Bytes, now: i64) -> Result<ProducerRecord, Failure> {
         self.line_number += 1;
-        let (headers, rest) = self.part(
+        let (headers, rest) = self.split_field(
             self.parse_headers,
             line,
             0,
             &self.headers_delimiter,
             "headers delimiter",
         )?;
-        let (key, rest) = self.part(
+        let (key, rest) = self.split_field(
             self.parse_key,
             line,
             rest,
@@ -108,7 +108,7 @@ impl LineReader {
         )?;
         let value = line.slice(rest..);
         let headers = match headers.filter(|h| !self.is_null(h)) {
-            Some(headers) => self.headers(&headers)?,
+            Some(headers) => self.parse_headers(&headers)?,
             None => Vec::new(),
         };
         Ok(ProducerRecord {
@@ -126,7 +126,7 @@ impl LineReader {
     }
 
     /// Returns the text before the separator, and the start of the rest.
-    fn part(
+    fn split_field(
         &self,
         wanted: bool,
         line: &Bytes,
@@ -140,7 +140,7 @@ impl LineReader {
         match find(&line[from..], mark.as_bytes()) {
             Some(at) => Ok((Some(line.slice(from..from + at)), from + at + mark.len())),
             None if self.ignore_error => Ok((None, from)),
-            None => Err(exception(format!(
+            None => Err(kafka_exception(format!(
                 "No {name} found on line number {}: '{}'",
                 self.line_number,
                 String::from_utf8_lossy(line)
@@ -148,7 +148,7 @@ impl LineReader {
         }
     }
 
-    fn headers(&self, text: &Bytes) -> Result<Vec<(Bytes, Option<Bytes>)>, Failure> {
+    fn parse_headers(&self, text: &Bytes) -> Result<Vec<(Bytes, Option<Bytes>)>, Failure> {
         let text = String::from_utf8_lossy(text);
         let mut pairs = self.headers_separator.split(&text);
         // Java's split leaves out what is empty at the end.
@@ -160,7 +160,7 @@ impl LineReader {
         for pair in pairs {
             let header = match pair.split_once(&self.headers_key_separator) {
                 Some((key, _)) if self.is_null(key.as_bytes()) => {
-                    return Err(exception(format!(
+                    return Err(kafka_exception(format!(
                         "Header keys should not be equal to the null marker '{key}' as they \
                          can't be null"
                     )));
@@ -169,7 +169,7 @@ impl LineReader {
                 Some((key, value)) => (owned(key), Some(owned(value))),
                 None if self.ignore_error => (owned(pair), None),
                 None => {
-                    return Err(exception(format!(
+                    return Err(kafka_exception(format!(
                         "No header key separator found in pair '{pair}' on line number {}",
                         self.line_number
                     )));
@@ -182,7 +182,7 @@ impl LineReader {
 }
 
 /// As Java's stack trace begins.
-fn exception(message: String) -> Failure {
+fn kafka_exception(message: String) -> Failure {
     Failure(format!("org.apache.kafka.common.KafkaException: {message}"))
 }
 

@@ -12,7 +12,7 @@ use proto::kafka::messages::alter_partition_reassignments::{
 use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use service_common::kafka_client;
 
-use super::plan::{Replicas, plural};
+use super::plan::{Replicas, plural_suffix};
 use super::{Changes, Cluster, End, Entity};
 use crate::configs::resource::{Resource, alter};
 use crate::options::AdminClient;
@@ -63,7 +63,7 @@ impl Admin {
             .call_controller(&request, |r| moved(r.error_code));
         let response = called.await?;
         if response.error_code != ErrorCode::NONE {
-            return Err(Failure::of_code(
+            return Err(Failure::from_code(
                 response.error_code,
                 response.error_message.as_ref(),
             ));
@@ -92,7 +92,7 @@ impl Admin {
         }
         Err(End::Refused(format!(
             "Error cancelling partition reassignment{} for:\n{}",
-            plural(refused.len()),
+            plural_suffix(refused.len()),
             refused.join("\n")
         )))
     }
@@ -139,7 +139,7 @@ impl Cluster for Admin {
             .call_controller(&request, |r| moved(r.error_code));
         let response = called.await?;
         if response.error_code != ErrorCode::NONE {
-            return Err(Failure::of_code(
+            return Err(Failure::from_code(
                 response.error_code,
                 response.error_message.as_ref(),
             ));

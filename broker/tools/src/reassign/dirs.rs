@@ -17,7 +17,7 @@ use proto::kafka::messages::alter_replica_log_dirs::{
 use service_common::kafka_client::Cluster;
 
 use super::End;
-use super::plan::{joined, plural};
+use super::plan::{join_commas, plural_suffix};
 use crate::{Failure, errors, log_dirs};
 
 /// A partition's replica on one broker.
@@ -45,7 +45,7 @@ pub(super) struct Place {
 
 impl Place {
     /// A line of `--verify`, and whether nothing is to be waited for.
-    fn line(&self, replica: &Replica, wanted: &str) -> (String, bool) {
+    fn verify_line(&self, replica: &Replica, wanted: &str) -> (String, bool) {
         let Replica { broker, partition } = replica;
         let Some(current) = &self.current else {
             let line = format!(
@@ -80,7 +80,10 @@ impl Place {
 }
 
 /// Where these replicas are.
-async fn places(cluster: &mut Cluster, dirs: &Dirs) -> Result<BTreeMap<Replica, Place>, Failure> {
+async fn locate_replicas(
+    cluster: &mut Cluster,
+    dirs: &Dirs,
+) -> Result<BTreeMap<Replica, Place>, Failure> {
     let mut places: BTreeMap<Replica, Place> = BTreeMap::new();
     let brokers: BTreeSet<i32> = dirs.keys().map(|replica| replica.broker).collect();
     for broker in brokers {
@@ -103,12 +106,12 @@ async fn places(cluster: &mut Cluster, dirs: &Dirs) -> Result<BTreeMap<Replica, 
 
 /// Prints how far each move is; whether none is to be waited for.
 pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, Failure> {
-    let places = places(cluster, dirs).await?;
+    let places = locate_replicas(cluster, dirs).await?;
     let unknown = Place::default();
     let (mut lines, mut all_done) = (Vec::new(), true);
     for (replica, wanted) in dirs {
         let place = places.get(replica).unwrap_or(&unknown);
-        let (line, is_done) = place.line(replica, wanted);
+        let (line, is_done) = place.verify_line(replica, wanted);
         lines.push(line);
         all_done &= is_done;
     }
@@ -118,8 +121,8 @@ pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, F
 }
 
 /// Replicas that are on their way, with where they are.
-pub(super) async fn under_way(cluster: &mut Cluster, dirs: &Dirs) -> Result<Dirs, Failure> {
-    let places = places(cluster, dirs).await?.into_iter();
+pub(super) async fn moves_in_progress(cluster: &mut Cluster, dirs: &Dirs) -> Result<Dirs, Failure> {
+    let places = locate_replicas(cluster, dirs).await?.into_iter();
     let moving =
         places.filter(|(replica, place)| dirs.contains_key(replica) && place.future.is_some());
     Ok(moving
@@ -128,14 +131,14 @@ pub(super) async fn under_way(cluster: &mut Cluster, dirs: &Dirs) -> Result<Dirs
 }
 
 /// Begins all moves. A replica that is only on its way to its broker is asked for again until `timeout` ends.
-pub(super) async fn begin(
+pub(super) async fn start_moves(
     cluster: &mut Cluster,
     mut dirs: Dirs,
     timeout: Duration,
 ) -> Result<(), End> {
     let until = Instant::now() + timeout;
     loop {
-        let begun = ask(cluster, &dirs).await?;
+        let begun = request_moves(cluster, &dirs).await?;
         for replica in &begun {
             if let Some(dir) = dirs.remove(replica) {
                 let Replica { broker, partition } = replica;
@@ -150,8 +153,8 @@ pub(super) async fn begin(
         if Instant::now() >= until {
             return Err(End::Refused(format!(
                 "Timed out before log directory move{} could be started for: {}",
-                plural(dirs.len()),
-                joined(dirs.keys())
+                plural_suffix(dirs.len()),
+                join_commas(dirs.keys())
             )));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -159,7 +162,7 @@ pub(super) async fn begin(
 }
 
 /// Returns the replicas that are being moved.
-async fn ask(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica>, Failure> {
+async fn request_moves(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica>, Failure> {
     let mut begun = Vec::new();
     let brokers: BTreeSet<i32> = dirs.keys().map(|replica| replica.broker).collect();
     for broker in brokers {
@@ -213,7 +216,7 @@ mod tests {
                 current: dir(current),
                 future: dir(future),
             };
-            place.line(&replica, "/b")
+            place.verify_line(&replica, "/b")
         };
         for (current, future, begin, is_done) in [
             (

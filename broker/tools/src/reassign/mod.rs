@@ -21,7 +21,7 @@ use broker_common::zk::json::Assignment;
 use self::admin::Admin;
 use self::dirs::Dirs;
 use self::options::{Action, Options};
-use self::plan::{Replicas, joined, plural};
+use self::plan::{Replicas, join_commas, plural_suffix};
 use self::zookeeper::ZooKeeper;
 use super::Failure;
 use super::options::{AdminClient, Tool, on_standard_error, parse};
@@ -120,7 +120,8 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
             Action::Cancel => cancel(&mut admin, options).await,
             Action::List => list(&mut admin).await,
             Action::Verify => {
-                let asked = plan::reassignment(&read(options.reassignment_json_file.as_ref())?)?;
+                let asked =
+                    plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
                 let done = verify(&mut admin, &asked.partitions, "completed").await?;
                 let moved = dirs::verify(&mut admin.cluster, &asked.dirs).await?;
                 clear_throttles(&mut admin, options, &asked.partitions, done && moved).await
@@ -131,7 +132,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
                 if dirs.is_empty() {
                     return Ok(());
                 }
-                dirs::begin(&mut admin.cluster, dirs, options.time_to_begin()).await
+                dirs::start_moves(&mut admin.cluster, dirs, options.move_start_timeout()).await
             }
         };
     }
@@ -141,7 +142,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
     let mut zookeeper = ZooKeeper::connect(zookeeper.unwrap_or_default()).await?;
     let done = match action {
         Action::Verify => {
-            let asked = plan::reassignment(&read(options.reassignment_json_file.as_ref())?)?;
+            let asked = plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
             refuse_dirs(&asked.dirs)?;
             println!(
                 "Warning: because you are using the deprecated --zookeeper option, the results may be incomplete.  Use \
@@ -153,7 +154,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
         Action::Generate => generate(&mut zookeeper, options).await,
         _ => {
             let file = read(options.reassignment_json_file.as_ref())?;
-            refuse_dirs(&plan::reassignment(&file)?.dirs)?;
+            refuse_dirs(&plan::parse_reassignment(&file)?.dirs)?;
             start(&mut zookeeper, options).await.map(drop)
         }
     };
@@ -198,8 +199,8 @@ async fn verify(
         } else {
             println!(
                 "There is no active reassignment of partition {tp}, but replica set is {} rather than {}.",
-                joined(now),
-                joined(target)
+                join_commas(now),
+                join_commas(target)
             );
         }
     }
@@ -222,8 +223,8 @@ async fn clear_throttles(
     let brokers: BTreeSet<i32> = live.iter().map(|broker| broker.id).chain(targets).collect();
     println!(
         "Clearing broker-level throttles on broker{} {}",
-        plural(brokers.len()),
-        joined(&brokers)
+        plural_suffix(brokers.len()),
+        join_commas(&brokers)
     );
     let none = |keys: &[&'static str]| -> Changes { keys.iter().map(|key| (*key, None)).collect() };
     let rates = [RATES[0], RATES[1], ALTER_DIRS_RATE];
@@ -232,8 +233,8 @@ async fn clear_throttles(
     let topics: BTreeSet<&str> = partitions.iter().map(|(tp, _)| &*tp.topic).collect();
     println!(
         "Clearing topic-level throttles on topic{} {}",
-        plural(topics.len()),
-        joined(&topics)
+        plural_suffix(topics.len()),
+        join_commas(&topics)
     );
     let changes = topics
         .iter()
@@ -243,8 +244,8 @@ async fn clear_throttles(
 }
 
 async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), End> {
-    let wanted = plan::brokers(options.broker_list.as_deref().unwrap_or_default())?;
-    let topics = plan::topics(&read(options.topics_to_move_json_file.as_ref())?)?;
+    let wanted = plan::parse_brokers(options.broker_list.as_deref().unwrap_or_default())?;
+    let topics = plan::parse_topics(&read(options.topics_to_move_json_file.as_ref())?)?;
     let current = cluster.replicas(&topics.iter().cloned().collect()).await?;
     if let Some(missing) = topics
         .iter()
@@ -266,8 +267,8 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
             .collect();
         let factor = partitions.first().map_or(0, |replicas| replicas.len());
         let start = Start {
-            index: random(brokers.len())?,
-            shift: random(brokers.len())?,
+            index: random_below(brokers.len())?,
+            shift: random_below(brokers.len())?,
         };
         let made = assign_replicas(&brokers, partitions.len(), factor, 0, start).map_err(|error| {
             Failure::new(match error {
@@ -292,14 +293,14 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
     Ok(())
 }
 
-fn random(below: usize) -> Result<usize, Failure> {
+fn random_below(below: usize) -> Result<usize, Failure> {
     let number = getrandom::u32().map_err(|error| Failure::new(error.to_string()))?;
     Ok(number as usize % below.max(1))
 }
 
 /// Begins a reassignment. Gives the moves between log directories that are wanted too.
 async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, End> {
-    let (proposed, dirs) = plan::proposal(&read(options.reassignment_json_file.as_ref())?)?;
+    let (proposed, dirs) = plan::parse_and_check(&read(options.reassignment_json_file.as_ref())?)?;
     let under_way = cluster.under_way().await?;
     if !options.additional && !under_way.is_empty() {
         return Err(End::Refused(IN_PROGRESS.to_owned()));
@@ -317,7 +318,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
         .filter(|tp| !current.contains_key(tp))
         .collect();
     if !missing.is_empty() {
-        let text = format!("Unable to find partition: {}", joined(missing));
+        let text = format!("Unable to find partition: {}", join_commas(missing));
         return Err(Failure::new(text).into());
     }
     println!(
@@ -336,7 +337,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
         );
     }
     if let Some(rate) = throttle {
-        let moves = plan::moves(&under_way, &proposed, &current);
+        let moves = plan::planned_moves(&under_way, &proposed, &current);
         let topics = plan::throttled_replicas(&moves).into_iter();
         let topics = topics.map(|(topic, replicas)| {
             let changes = REPLICAS.into_iter().zip(replicas.map(Some));
@@ -361,15 +362,15 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
     cluster.begin(&proposed).await?;
     println!(
         "Successfully started partition reassignment{} for {}",
-        plural(proposed.len()),
-        joined(proposed.keys())
+        plural_suffix(proposed.len()),
+        join_commas(proposed.keys())
     );
     Ok(dirs)
 }
 
 async fn cancel(admin: &mut Admin, options: &Options) -> Result<(), End> {
     let plan::Reassignment { partitions, dirs } =
-        plan::reassignment(&read(options.reassignment_json_file.as_ref())?)?;
+        plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
     // (3.9 leaves out those that only get more replicas)
     let under_way = admin.under_way().await?;
     let named = partitions.iter().map(|(tp, _)| tp);
@@ -383,16 +384,16 @@ async fn cancel(admin: &mut Admin, options: &Options) -> Result<(), End> {
         admin.cancel(&active).await?;
         println!(
             "Successfully cancelled partition reassignment{} for: {}",
-            plural(active.len()),
-            joined(&active)
+            plural_suffix(active.len()),
+            join_commas(&active)
         );
     }
-    let moving = dirs::under_way(&mut admin.cluster, &dirs).await?;
+    let moving = dirs::moves_in_progress(&mut admin.cluster, &dirs).await?;
     if moving.is_empty() {
         println!("None of the specified partition moves are active.");
     } else {
         // back to where they are
-        dirs::begin(&mut admin.cluster, moving, options.time_to_begin()).await?;
+        dirs::start_moves(&mut admin.cluster, moving, options.move_start_timeout()).await?;
     }
     clear_throttles(admin, options, &partitions, true).await
 }
@@ -405,7 +406,7 @@ async fn list(admin: &mut Admin) -> Result<(), End> {
     }
     println!("Current partition reassignments:");
     for (tp, assignment) in &under_way {
-        println!("{}", plan::under_way(tp, assignment));
+        println!("{}", plan::format_in_progress(tp, assignment));
     }
     Ok(())
 }

@@ -78,7 +78,7 @@ const BY_BROKERS: [&str; 5] = [
 
 impl Options {
     /// For moves between log directories: a replica may have to come to its broker first.
-    pub(super) fn time_to_begin(&self) -> Duration {
+    pub(super) fn move_start_timeout(&self) -> Duration {
         let millis = self.timeout.map_or(10_000, |timeout| timeout.max(0));
         Duration::from_millis(u64::try_from(millis).unwrap_or_default())
     }

@@ -9,8 +9,10 @@ use serde_json::{Value, json};
 
 use super::dirs::{Dirs, Replica};
 use crate::Failure;
-use crate::json_file::{duplicates, list, list_if_any, number, parse, partition, text};
-use crate::options::items;
+use crate::json_file::{
+    describe_duplicates, list, list_if_any, parse, parse_number, parse_partition, string_field,
+};
+use crate::options::split_list;
 
 /// Replicas by partition.
 pub(super) type Replicas = BTreeMap<TopicPartition, Vec<i32>>;
@@ -25,12 +27,14 @@ pub(super) struct Reassignment {
 }
 
 /// The topics of `--topics-to-move-json-file`.
-pub(super) fn topics(file: &str) -> Result<Vec<String>, Failure> {
+pub(super) fn parse_topics(file: &str) -> Result<Vec<String>, Failure> {
     let json = parse(file)?;
-    let names = list(&json, "topics")?.iter().map(|one| text(one, "topic"));
+    let names = list(&json, "topics")?
+        .iter()
+        .map(|one| string_field(one, "topic"));
     let names = names.map(|name| name.map(str::to_owned));
     let names: Vec<String> = names.collect::<Result<_, _>>()?;
-    match duplicates(&names) {
+    match describe_duplicates(&names) {
         Some(twice) => Err(Failure::new(format!(
             "List of topics to reassign contains duplicate entries: [{twice}]"
         ))),
@@ -39,13 +43,13 @@ pub(super) fn topics(file: &str) -> Result<Vec<String>, Failure> {
 }
 
 /// The ids of `--broker-list`.
-pub(super) fn brokers(list: &str) -> Result<Vec<i32>, Failure> {
-    let ids = items(list).map(|id| {
+pub(super) fn parse_brokers(list: &str) -> Result<Vec<i32>, Failure> {
+    let ids = split_list(list).map(|id| {
         let text = || Failure::new(format!("For input string: \"{id}\""));
         id.parse().map_err(|_| text())
     });
     let ids: Vec<i32> = ids.collect::<Result<_, _>>()?;
-    match duplicates(&ids) {
+    match describe_duplicates(&ids) {
         Some(twice) => Err(Failure::new(format!(
             "Broker list contains duplicate entries: [{twice}]"
         ))),
@@ -53,12 +57,12 @@ pub(super) fn brokers(list: &str) -> Result<Vec<i32>, Failure> {
     }
 }
 
-pub(super) fn reassignment(file: &str) -> Result<Reassignment, Failure> {
+pub(super) fn parse_reassignment(file: &str) -> Result<Reassignment, Failure> {
     let json = parse(file)?;
     let mut read = Reassignment::default();
     for one in list(&json, "partitions")? {
-        let tp = partition(one)?;
-        let replicas = list(one, "replicas")?.iter().map(number);
+        let tp = parse_partition(one)?;
+        let replicas = list(one, "replicas")?.iter().map(parse_number);
         let replicas: Vec<i32> = replicas.collect::<Result<_, _>>()?;
         let dirs = list_if_any(one, "log_dirs")?;
         if dirs.is_some_and(|dirs| dirs.len() != replicas.len()) {
@@ -84,8 +88,8 @@ pub(super) fn reassignment(file: &str) -> Result<Reassignment, Failure> {
 }
 
 /// Reads and checks the plan before anything is started.
-pub(super) fn proposal(file: &str) -> Result<(Replicas, Dirs), Failure> {
-    let Reassignment { partitions, dirs } = reassignment(file)?;
+pub(super) fn parse_and_check(file: &str) -> Result<(Replicas, Dirs), Failure> {
+    let Reassignment { partitions, dirs } = parse_reassignment(file)?;
     let refuse = |why: String| Err(Failure::new(why));
     if partitions.is_empty() {
         return refuse("Partition reassignment list cannot be empty".into());
@@ -94,13 +98,13 @@ pub(super) fn proposal(file: &str) -> Result<(Replicas, Dirs), Failure> {
         return refuse("Partition replica list cannot be empty".into());
     }
     let names: Vec<TopicPartition> = partitions.iter().map(|(tp, _)| tp.clone()).collect();
-    if let Some(twice) = duplicates(&names) {
+    if let Some(twice) = describe_duplicates(&names) {
         return refuse(format!(
             "Partition reassignment contains duplicate topic partitions: {twice}"
         ));
     }
     let twice = partitions.iter().filter_map(|(tp, replicas)| {
-        let twice = duplicates(replicas)?;
+        let twice = describe_duplicates(replicas)?;
         Some(format!("{tp} contains multiple entries for {twice}"))
     });
     let twice: Vec<String> = twice.collect();
@@ -127,25 +131,25 @@ pub(super) fn to_json(replicas: &Replicas) -> String {
     json!({ "version": 1, "partitions": partitions }).to_string()
 }
 
-pub(super) fn joined<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
+pub(super) fn join_commas<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     let all: Vec<String> = all.into_iter().map(|one| one.to_string()).collect();
     all.join(",")
 }
 
 /// The plural ending of a noun for `count`.
-pub(super) fn plural(count: usize) -> &'static str {
+pub(super) fn plural_suffix(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
 
 /// A line of `--list`.
-pub(super) fn under_way(tp: &TopicPartition, assignment: &Assignment) -> String {
+pub(super) fn format_in_progress(tp: &TopicPartition, assignment: &Assignment) -> String {
     let part = |name: &str, ids: &[i32]| match ids {
         [] => String::new(),
-        ids => format!(" {name}: {}.", joined(ids)),
+        ids => format!(" {name}: {}.", join_commas(ids)),
     };
     format!(
         "{tp}: replicas: {}.{}{}",
-        joined(&assignment.replicas),
+        join_commas(&assignment.replicas),
         part("adding", &assignment.adding),
         part("removing", &assignment.removing)
     )
@@ -159,7 +163,7 @@ pub(super) struct Move {
 }
 
 /// All that moves once `proposed` is begun.
-pub(super) fn moves(
+pub(super) fn planned_moves(
     under_way: &BTreeMap<TopicPartition, Assignment>,
     proposed: &Replicas,
     current: &Replicas,
@@ -203,7 +207,7 @@ pub(super) fn throttled_replicas(
     }
     let topics = topics.into_iter();
     topics
-        .map(|(topic, replicas)| (topic, replicas.map(joined)))
+        .map(|(topic, replicas)| (topic, replicas.map(join_commas)))
         .collect()
 }
 
@@ -229,9 +233,9 @@ mod tests {
         assert!(text.starts_with(
             r#"{"version":1,"partitions":[{"topic":"foo","partition":0,"replicas":[1,2],"log_dirs":["any","any"]},"#
         ));
-        assert_eq!(proposal(&text).unwrap(), (replicas, Dirs::new()));
+        assert_eq!(parse_and_check(&text).unwrap(), (replicas, Dirs::new()));
         let named = text.replacen("[\"any\",\"any\"]", "[\"any\",\"/data/2\"]", 1);
-        let (_, dirs) = proposal(&named).unwrap();
+        let (_, dirs) = parse_and_check(&named).unwrap();
         let replica = Replica {
             broker: 2,
             partition: tp(0),
@@ -243,7 +247,7 @@ mod tests {
     fn mistakes_in_files_are_reported() {
         let message = |partitions: &str| {
             let text = format!(r#"{{"version":1,"partitions":[{partitions}]}}"#);
-            proposal(&text).unwrap_err().0
+            parse_and_check(&text).unwrap_err().0
         };
         let foo = r#"{"topic":"foo","partition":0,"replicas":[1,2]}"#;
         for (partitions, wanted) in [
@@ -263,15 +267,15 @@ mod tests {
         ] {
             assert_eq!(message(partitions), wanted);
         }
-        assert!(topics("{").is_err());
-        let plan = topics(r#"{"partitions":[]}"#).unwrap_err().0;
+        assert!(parse_topics("{").is_err());
+        let plan = parse_topics(r#"{"partitions":[]}"#).unwrap_err().0;
         assert!(plan.starts_with("No such field exists: `topics`"), "{plan}");
-        assert_eq!(brokers("1, 2,").unwrap(), [1, 2]);
+        assert_eq!(parse_brokers("1, 2,").unwrap(), [1, 2]);
         assert_eq!(
-            brokers("1,1").unwrap_err().0,
+            parse_brokers("1,1").unwrap_err().0,
             "Broker list contains duplicate entries: [1]"
         );
-        let other = topics(r#"{"version":2}"#).unwrap_err().0;
+        let other = parse_topics(r#"{"version":2}"#).unwrap_err().0;
         assert_eq!(other, "Not supported version field value 2");
     }
 
@@ -285,7 +289,7 @@ mod tests {
         let under_way = BTreeMap::from([(tp(0), begun)]);
         let current = Replicas::from([(tp(1), vec![1, 2])]);
         let proposed = Replicas::from([(tp(1), vec![2, 4])]);
-        let moves = moves(&under_way, &proposed, &current);
+        let moves = planned_moves(&under_way, &proposed, &current);
         let throttles = throttled_replicas(&moves);
         assert_eq!(
             throttles["foo"],

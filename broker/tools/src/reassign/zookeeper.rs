@@ -91,7 +91,7 @@ impl Cluster for ZooKeeper {
         let (path, data) = (paths::REASSIGN_PARTITIONS, encode_reassignment(proposed));
         let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::Persistent);
         match self.client.create(path, Some(&data), &acl, mode).await {
-            Err(error) if znodes::is(&error, ErrorCode::NodeExists) => {
+            Err(error) if znodes::has_code(&error, ErrorCode::NodeExists) => {
                 Err(End::Refused(IN_PROGRESS.to_owned()))
             }
             done => Ok(done.map(drop).map_err(Failure::from)?),

@@ -22,7 +22,7 @@ use service_common::kafka_client::{CallError, Cluster};
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
-use super::{ensure_found, select};
+use super::{ensure_found, select_topics};
 use crate::Failure;
 use crate::options::AdminClient;
 
@@ -43,14 +43,17 @@ impl Bootstrap {
         Ok(Self { cluster })
     }
 
-    pub(super) async fn names(&mut self, options: &Options) -> Result<Vec<String>, Failure> {
+    pub(super) async fn selected_topics(
+        &mut self,
+        options: &Options,
+    ) -> Result<Vec<String>, Failure> {
         let all = self.cluster.fetch_metadata(None).await?;
         let names = all
             .topics
             .into_iter()
             .filter_map(|t| t.name)
             .map(|n| n.to_string());
-        select(options, names.collect())
+        select_topics(options, names.collect())
     }
 
     pub(super) async fn create(&mut self, options: &Options) -> Result<(), Failure> {
@@ -87,14 +90,14 @@ impl Bootstrap {
             match topic.error_code {
                 ErrorCode::NONE => println!("Created topic {name}."),
                 ErrorCode::TOPIC_ALREADY_EXISTS if options.if_not_exists => {}
-                error => return Err(Failure::of_code(error, topic.error_message.as_ref())),
+                error => return Err(Failure::from_code(error, topic.error_message.as_ref())),
             }
         }
         Ok(())
     }
 
     pub(super) async fn alter(&mut self, options: &Options) -> Result<(), Failure> {
-        let names = self.names(options).await?;
+        let names = self.selected_topics(options).await?;
         ensure_found(options, &names)?;
         let Some(count) = options.partitions.filter(|_| !names.is_empty()) else {
             return Ok(());
@@ -135,7 +138,7 @@ impl Bootstrap {
             .iter()
             .find(|r| r.error_code != ErrorCode::NONE)
         {
-            Some(r) => Err(Failure::of_code(r.error_code, r.error_message.as_ref())),
+            Some(r) => Err(Failure::from_code(r.error_code, r.error_message.as_ref())),
             None => Ok(()),
         }
     }
@@ -144,7 +147,7 @@ impl Bootstrap {
         &mut self,
         names: &[String],
     ) -> Result<HashMap<String, usize>, Failure> {
-        let topics = self.topics(names).await?;
+        let topics = self.fetch_metadata(names).await?;
         let count = |t: MetadataResponseTopic| {
             (
                 t.name.map(|n| n.to_string()).unwrap_or_default(),
@@ -154,7 +157,10 @@ impl Bootstrap {
         Ok(topics.into_iter().map(count).collect())
     }
 
-    async fn topics(&mut self, names: &[String]) -> Result<Vec<MetadataResponseTopic>, Failure> {
+    async fn fetch_metadata(
+        &mut self,
+        names: &[String],
+    ) -> Result<Vec<MetadataResponseTopic>, Failure> {
         let named: Vec<&str> = names.iter().map(String::as_str).collect();
         let response = self.cluster.fetch_metadata(Some(&named)).await?;
         let partial = |t: &MetadataResponseTopic| {
@@ -165,13 +171,13 @@ impl Bootstrap {
             )
         };
         match response.topics.iter().find(|t| partial(t)) {
-            Some(topic) => Err(Failure::of_code(topic.error_code, None)),
+            Some(topic) => Err(Failure::from_code(topic.error_code, None)),
             None => Ok(response.topics),
         }
     }
 
     pub(super) async fn delete(&mut self, options: &Options) -> Result<(), Failure> {
-        let names = self.names(options).await?;
+        let names = self.selected_topics(options).await?;
         ensure_found(options, &names)?;
         if names.is_empty() {
             return Ok(());
@@ -202,7 +208,7 @@ impl Bootstrap {
             .iter()
             .find(|r| r.error_code != ErrorCode::NONE)
         {
-            Some(r) => Err(Failure::of_code(r.error_code, r.error_message.as_ref())),
+            Some(r) => Err(Failure::from_code(r.error_code, r.error_message.as_ref())),
             None => Ok(()),
         }
     }
@@ -216,8 +222,8 @@ impl Bootstrap {
         let names = match id.filter(|id| !id.is_zero()) {
             Some(id) => self.named_by_id(options, id).await?,
             None => {
-                let names = self.names(options).await?;
-                if let Some(remark) = self.deletion_of(options, &names).await? {
+                let names = self.selected_topics(options).await?;
+                if let Some(remark) = self.deletion_status(options, &names).await? {
                     println!("{remark}");
                     return Ok(());
                 }
@@ -228,13 +234,13 @@ impl Bootstrap {
         if names.is_empty() {
             return Ok(());
         }
-        let topics = self.topics(&names).await?;
+        let topics = self.fetch_metadata(&names).await?;
         let live: Vec<i32> = self.cluster.brokers().iter().map(|b| b.node_id).collect();
-        let configs = self.configs(&names).await?;
-        let reassignments = self.reassignments(&topics).await?;
+        let configs = self.fetch_configs(&names).await?;
+        let reassignments = self.fetch_reassignments(&topics).await?;
         for topic in &topics {
-            let view = view(topic, &configs, &reassignments);
-            for line in view.lines(options, &live, Style::Broker) {
+            let view = topic_view(topic, &configs, &reassignments);
+            for line in view.format_lines(options, &live, Style::Broker) {
                 println!("{line}");
             }
         }
@@ -243,7 +249,7 @@ impl Bootstrap {
 
     /// The controller's message about a topic that is being deleted, which is in no metadata any more: it comes with
     /// the answer to a check of a new topic of that name.
-    async fn deletion_of(
+    async fn deletion_status(
         &mut self,
         options: &Options,
         found: &[String],
@@ -290,7 +296,7 @@ impl Bootstrap {
         Ok(found)
     }
 
-    async fn configs(
+    async fn fetch_configs(
         &mut self,
         names: &[String],
     ) -> Result<HashMap<String, DescribeConfigsResult>, Failure> {
@@ -307,7 +313,7 @@ impl Bootstrap {
         let mut configs = HashMap::new();
         for result in response.results {
             if result.error_code != ErrorCode::NONE {
-                return Err(Failure::of_code(
+                return Err(Failure::from_code(
                     result.error_code,
                     result.error_message.as_ref(),
                 ));
@@ -318,7 +324,7 @@ impl Bootstrap {
     }
 
     /// Adding and removing replicas by topic and partition; nothing from brokers that do not know the request.
-    async fn reassignments(
+    async fn fetch_reassignments(
         &mut self,
         topics: &[MetadataResponseTopic],
     ) -> Result<Reassignments, Failure> {
@@ -388,7 +394,7 @@ fn new_topic(name: Str, options: &Options) -> Result<CreatableTopic, Failure> {
     })
 }
 
-fn view(
+fn topic_view(
     topic: &MetadataResponseTopic,
     configs: &HashMap<String, DescribeConfigsResult>,
     reassignments: &Reassignments,

@@ -70,7 +70,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
     }
     if let Some(hosts) = &options.zookeeper {
         let zookeeper = ZooKeeper::connect(hosts).await?;
-        let result = through_zookeeper(&zookeeper, options, action).await;
+        let result = run_via_zookeeper(&zookeeper, options, action).await;
         zookeeper.close().await;
         return result;
     }
@@ -80,7 +80,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
     match action {
         Action::Create => topics.create(options).await,
         Action::List => {
-            println!("{}", topics.names(options).await?.join("\n"));
+            println!("{}", topics.selected_topics(options).await?.join("\n"));
             Ok(())
         }
         Action::Describe => topics.describe(options).await,
@@ -89,7 +89,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
     }
 }
 
-async fn through_zookeeper(
+async fn run_via_zookeeper(
     zookeeper: &ZooKeeper,
     options: &Options,
     action: Action,
@@ -104,7 +104,7 @@ async fn through_zookeeper(
 }
 
 /// Of all topics those that the options name.
-fn select(options: &Options, mut all: Vec<String>) -> Result<Vec<String>, Failure> {
+fn select_topics(options: &Options, mut all: Vec<String>) -> Result<Vec<String>, Failure> {
     all.sort();
     let filter = options.topic.as_deref().map(TopicFilter::new).transpose()?;
     all.retain(|name| {

@@ -3,7 +3,7 @@
 use broker_common::flags::{Table, flag, options, takes_value};
 
 use crate::Failure;
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, items};
+use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, split_list};
 
 options! {
     Options {
@@ -207,7 +207,7 @@ impl Options {
             return Ok(None);
         };
         let mut partitions: Vec<Vec<i32>> = Vec::new();
-        for (index, part) in items(text).enumerate() {
+        for (index, part) in split_list(text).enumerate() {
             let brokers = part
                 .split(':')
                 .map(|id| id.trim().parse())

@@ -65,7 +65,7 @@ impl PartitionView {
             || (options.at_min_isr_partitions && min_isr == Some(self.isr.len()))
     }
 
-    fn line(&self, topic: &TopicView, style: Style) -> String {
+    fn format_line(&self, topic: &TopicView, style: Style) -> String {
         let leader = self.leader.map_or("none".to_owned(), |id| id.to_string());
         let mut line = format!(
             "\tTopic: {}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}",
@@ -99,7 +99,7 @@ impl TopicView {
         }
     }
 
-    fn line(&self) -> String {
+    fn format_header(&self) -> String {
         let configs: Vec<String> = self
             .configs
             .iter()
@@ -123,14 +123,19 @@ impl TopicView {
     }
 
     /// The lines that the options ask for.
-    pub(super) fn lines(&self, options: &Options, live: &[i32], style: Style) -> Vec<String> {
+    pub(super) fn format_lines(
+        &self,
+        options: &Options,
+        live: &[i32],
+        style: Style,
+    ) -> Vec<String> {
         let mut lines = Vec::new();
         let filtered = options.under_replicated_partitions
             || options.unavailable_partitions
             || options.under_min_isr_partitions
             || options.at_min_isr_partitions;
         if !filtered && (!options.topics_with_overrides || !self.configs.is_empty()) {
-            lines.push(self.line());
+            lines.push(self.format_header());
         }
         if !options.topics_with_overrides {
             let mut partitions: Vec<&PartitionView> = self.partitions.iter().collect();
@@ -139,7 +144,7 @@ impl TopicView {
                 partitions
                     .into_iter()
                     .filter(|p| p.is_asked_for(options, live, self.min_insync_replicas))
-                    .map(|p| p.line(self, style)),
+                    .map(|p| p.format_line(self, style)),
             );
         }
         lines
@@ -177,7 +182,7 @@ mod tests {
 
     fn shown(flags: &[&str], style: Style) -> String {
         let options = Options::parse(flags.iter().map(|flag| (*flag).to_owned())).unwrap();
-        view().lines(&options, &[0], style).join("\n")
+        view().format_lines(&options, &[0], style).join("\n")
     }
 
     #[test]

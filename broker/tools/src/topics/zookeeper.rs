@@ -22,7 +22,7 @@ use service_common::zk_client::ZkClient;
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
-use super::{ensure_found, select};
+use super::{ensure_found, select_topics};
 use crate::Failure;
 use crate::znodes;
 
@@ -44,17 +44,17 @@ impl ZooKeeper {
         self.client.close().await;
     }
 
-    pub(super) async fn names(&self, options: &Options) -> Result<Vec<String>, Failure> {
+    pub(super) async fn selected_topics(&self, options: &Options) -> Result<Vec<String>, Failure> {
         let all = match self.client.get_children(paths::TOPICS, false).await {
             Ok((names, _)) => names,
             Err(error) if error.code() == Some(ErrorCode::NoNode) => Vec::new(),
             Err(error) => return Err(error.into()),
         };
-        select(options, all)
+        select_topics(options, all)
     }
 
     pub(super) async fn list(&self, options: &Options) -> Result<(), Failure> {
-        for name in self.names(options).await? {
+        for name in self.selected_topics(options).await? {
             if self.is_marked_for_deletion(&name).await? {
                 println!("{name} - marked for deletion");
             } else {
@@ -99,7 +99,7 @@ impl ZooKeeper {
     }
 
     /// Live brokers with their racks, or without them when not all have one.
-    async fn candidates(&self, options: &Options) -> Result<Vec<Candidate>, Failure> {
+    async fn assignable_brokers(&self, options: &Options) -> Result<Vec<Candidate>, Failure> {
         let (timeout, step) = BROKER_TIMEOUT;
         let mut waited = Duration::ZERO;
         let mut brokers = self.brokers().await?;
@@ -127,7 +127,7 @@ impl ZooKeeper {
                 let count = |n: Option<i32>| usize::try_from(n.unwrap_or(0)).unwrap_or(0);
                 let (partitions, factor) =
                     (count(options.partitions), count(options.replication_factor));
-                let brokers = self.candidates(options).await?;
+                let brokers = self.assignable_brokers(options).await?;
                 let start = random_start(brokers.len());
                 assign_replicas(&brokers, partitions, factor, 0, start)
                     .map_err(|e| Failure::new(e.to_string()))?
@@ -162,7 +162,7 @@ impl ZooKeeper {
         let colliding: Vec<&str> = all
             .iter()
             .map(String::as_str)
-            .filter(|name| collide(name, topic))
+            .filter(|name| names_collide(name, topic))
             .collect();
         if !colliding.is_empty() {
             let others = colliding.join(", ");
@@ -188,15 +188,18 @@ impl ZooKeeper {
                 .collect(),
         };
         let assignment = assignment.encode();
-        match self.put_new(&paths::topic(topic), &assignment).await {
+        match self
+            .create_with_parents(&paths::topic(topic), &assignment)
+            .await
+        {
             Ok(()) => Ok(()),
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => Err(Failed::Exists),
-            Err(error) => Err(not_taken(error, &assignment).into()),
+            Err(error) => Err(write_failure(error, &assignment).into()),
         }
     }
 
     /// Creates a znode, and the ones above it that are missing.
-    async fn put_new(&self, path: &str, data: &[u8]) -> Result<(), Error> {
+    async fn create_with_parents(&self, path: &str, data: &[u8]) -> Result<(), Error> {
         let create = |path: String, data: Vec<u8>| async move {
             let acl = [OwnedAcl::OPEN];
             let mode = CreateMode::Persistent;
@@ -230,18 +233,18 @@ impl ZooKeeper {
         let (path, data) = (paths::topic_config(topic), encode_config(configs));
         match self.client.set_data(&path, Some(&data), -1).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {
-                self.put_new(&path, &data).await
+                self.create_with_parents(&path, &data).await
             }
             done => done.map(drop),
         }
     }
 
-    async fn config(&self, topic: &str) -> Result<BTreeMap<String, String>, Failure> {
+    async fn read_config(&self, topic: &str) -> Result<BTreeMap<String, String>, Failure> {
         let data = self.read(&paths::topic_config(topic)).await?;
         Ok(data.map(|d| decode_config(&d)).unwrap_or_default())
     }
 
-    async fn assignment(&self, topic: &str) -> Result<Option<TopicAssignment>, Failure> {
+    async fn read_assignment(&self, topic: &str) -> Result<Option<TopicAssignment>, Failure> {
         let Some(data) = self.read(&paths::topic(topic)).await? else {
             return Ok(None);
         };
@@ -251,7 +254,7 @@ impl ZooKeeper {
     }
 
     pub(super) async fn describe(&self, options: &Options) -> Result<(), Failure> {
-        let names = self.names(options).await?;
+        let names = self.selected_topics(options).await?;
         ensure_found(options, &names)?;
         let live: Vec<i32> = self
             .brokers()
@@ -260,19 +263,23 @@ impl ZooKeeper {
             .map(|(id, _)| id)
             .collect();
         for name in names {
-            let Some(assignment) = self.assignment(&name).await? else {
+            let Some(assignment) = self.read_assignment(&name).await? else {
                 println!("Topic {name} doesn't exist!");
                 continue;
             };
-            let view = self.view(name, assignment).await?;
-            for line in view.lines(options, &live, Style::ZooKeeper) {
+            let view = self.read_view(name, assignment).await?;
+            for line in view.format_lines(options, &live, Style::ZooKeeper) {
                 println!("{line}");
             }
         }
         Ok(())
     }
 
-    async fn view(&self, name: String, assignment: TopicAssignment) -> Result<TopicView, Failure> {
+    async fn read_view(
+        &self,
+        name: String,
+        assignment: TopicAssignment,
+    ) -> Result<TopicView, Failure> {
         let mut partitions = Vec::new();
         for (index, assigned) in assignment.partitions {
             let data = self.read(&paths::partition_state(&name, index)).await?;
@@ -287,7 +294,7 @@ impl ZooKeeper {
         }
         Ok(TopicView {
             id: None,
-            configs: self.config(&name).await?.into_iter().collect(),
+            configs: self.read_config(&name).await?.into_iter().collect(),
             min_insync_replicas: None,
             partitions,
             marked_for_deletion: self.is_marked_for_deletion(&name).await?,
@@ -296,7 +303,7 @@ impl ZooKeeper {
     }
 
     pub(super) async fn alter(&self, options: &Options) -> Result<(), Failure> {
-        let names = self.names(options).await?;
+        let names = self.selected_topics(options).await?;
         let added = options.configs()?;
         validate(&added.iter().cloned().collect())?;
         ensure_found(options, &names)?;
@@ -323,7 +330,7 @@ impl ZooKeeper {
              be removed in future releases."
         );
         println!("         Going forward, please use kafka-configs.sh for this functionality");
-        let mut configs = self.config(topic).await?;
+        let mut configs = self.read_config(topic).await?;
         configs.extend(added.iter().cloned());
         for name in removed {
             configs.remove(name.trim());
@@ -355,7 +362,7 @@ impl ZooKeeper {
             "WARNING: If partitions are increased for a topic that has a key, the partition logic \
              or ordering of the messages will be affected"
         );
-        let Some(mut known) = self.assignment(topic).await? else {
+        let Some(mut known) = self.read_assignment(topic).await? else {
             return Err(Failure::new(format!("The topic {topic} does not exist")));
         };
         let have = known.partitions.len();
@@ -382,7 +389,7 @@ impl ZooKeeper {
                     .next()
                     .cloned()
                     .unwrap_or_default();
-                let brokers = self.candidates(options).await?;
+                let brokers = self.assignable_brokers(options).await?;
                 let leader = first.replicas.first();
                 let index = brokers
                     .iter()
@@ -407,13 +414,13 @@ impl ZooKeeper {
         }
         let (path, known) = (paths::topic(topic), known.encode());
         let set = self.client.set_data(&path, Some(&known), -1).await;
-        set.map_err(|error| not_taken(error, &known))?;
+        set.map_err(|error| write_failure(error, &known))?;
         println!("Adding partitions succeeded!");
         Ok(())
     }
 
     pub(super) async fn delete(&self, options: &Options) -> Result<(), Failure> {
-        let names = self.names(options).await?;
+        let names = self.selected_topics(options).await?;
         ensure_found(options, &names)?;
         for name in names {
             if is_internal(&name) {
@@ -422,7 +429,10 @@ impl ZooKeeper {
                      deletion."
                 )));
             }
-            match self.put_new(&paths::delete_topic(&name), &[]).await {
+            match self
+                .create_with_parents(&paths::delete_topic(&name), &[])
+                .await
+            {
                 Ok(()) => {
                     println!("Topic {name} is marked for deletion.");
                     println!(
@@ -460,7 +470,7 @@ impl From<Error> for Failed {
 }
 
 /// Why ZooKeeper did not take a topic's assignment.
-fn not_taken(error: Error, assignment: &[u8]) -> Failure {
+fn write_failure(error: Error, assignment: &[u8]) -> Failure {
     Failure::new(topic_write_error(error, assignment.len()).to_string())
 }
 
@@ -495,7 +505,7 @@ fn check_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Whether the two would have the same names in metrics.
-fn collide(a: &str, b: &str) -> bool {
+fn names_collide(a: &str, b: &str) -> bool {
     a.replace('.', "_") == b.replace('.', "_")
 }
 
@@ -521,6 +531,6 @@ mod tests {
         for bad in ["", ".", "..", "a b", "é", &"x".repeat(250)] {
             assert!(check_name(bad).is_err(), "{bad}");
         }
-        assert!(collide("a.b", "a_b") && !collide("a.b", "a.c"));
+        assert!(names_collide("a.b", "a_b") && !names_collide("a.b", "a.c"));
     }
 }

@@ -10,7 +10,7 @@ use service_common::kafka_client::consumer::{Consumer, Subscription};
 use service_common::kafka_client::offsets::TopicPartition;
 use service_common::signals::Interrupt;
 
-use super::{print_event, text};
+use super::{json_string, print_event};
 use crate::Failure;
 use crate::consuming::{connect, consumer_options, reset};
 use crate::options::{ALWAYS, Parser, run_tool};
@@ -75,11 +75,11 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     })?;
     let mut set = Settings::load(options.consumer_config.as_deref(), "consumer.config", &[])?;
     let session = options.session_timeout.unwrap_or(30_000);
-    set.prefer("session.timeout.ms", "session-timeout", Some(session));
+    set.override_with_flag("session.timeout.ms", "session-timeout", Some(session));
     let instance = options.group_instance_id.as_ref();
-    set.prefer("group.instance.id", "group-instance-id", instance);
+    set.override_with_flag("group.instance.id", "group-instance-id", instance);
     let commits = Some(options.enable_autocommit);
-    set.prefer("enable.auto.commit", "enable-autocommit", commits);
+    set.override_with_flag("enable.auto.commit", "enable-autocommit", commits);
     set.get("auto.offset.reset");
     let policy = options.reset_policy.as_deref().unwrap_or("earliest");
     let consuming = consumer_options(&mut set, reset(Some(policy))?, false)?;
@@ -184,8 +184,8 @@ impl Reader<'_> {
             summary.most = offset;
             if verbose {
                 let fields = [
-                    ("key", text(record.key)),
-                    ("value", text(record.value)),
+                    ("key", json_string(record.key)),
+                    ("value", json_string(record.value)),
                     ("topic", json!(topic.as_str()).to_string()),
                     ("partition", partition.to_string()),
                     ("offset", offset.to_string()),

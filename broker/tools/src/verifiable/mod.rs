@@ -15,7 +15,7 @@ fn print_event(name: &str, fields: &[(&str, String)]) {
     println!("{{\"timestamp\":{},\"name\":\"{name}\"{fields}}}", now_ms());
 }
 
-fn text(bytes: Option<&[u8]>) -> String {
+fn json_string(bytes: Option<&[u8]>) -> String {
     let text = bytes.map(String::from_utf8_lossy);
     serde_json::json!(text).to_string()
 }

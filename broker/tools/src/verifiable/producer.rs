@@ -7,7 +7,7 @@ use serde_json::json;
 use service_common::kafka_client::producer::ProducerRecord;
 use service_common::signals::Interrupt;
 
-use super::{print_event, text};
+use super::{json_string, print_event};
 use crate::Failure;
 use crate::options::{ALWAYS, Parser, run_tool};
 use crate::producing::{Pace, Sent, connect, flush, make_records, producer_options, send_all};
@@ -65,9 +65,9 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
         Failure::new("one of the arguments --bootstrap-server --broker-list is required")
     })?;
     let mut set = Settings::load(options.producer_config.as_deref(), "producer.config", &[])?;
-    set.unless_set("acks", options.acks.unwrap_or(-1));
+    set.set_default("acks", options.acks.unwrap_or(-1));
     // what fails is to be seen
-    set.unless_set("retries", 0);
+    set.set_default("retries", 0);
     let mut producing = producer_options(&mut set)?;
     producing.keep_acked = true;
     let client_id = set.get("client.id").unwrap_or("producer-1").to_owned();
@@ -94,8 +94,8 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
             acked += batch.records.len();
             for (offset, record) in (batch.base_offset..).zip(&batch.records) {
                 let fields = [
-                    ("key", text(record.key.as_deref())),
-                    ("value", text(record.value.as_deref())),
+                    ("key", json_string(record.key.as_deref())),
+                    ("value", json_string(record.value.as_deref())),
                     ("offset", offset.to_string()),
                     ("topic", json!(topic).to_string()),
                     ("partition", batch.partition.to_string()),
@@ -108,8 +108,8 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
             for record in &undelivered.records {
                 let fields = [
                     ("topic", json!(topic).to_string()),
-                    ("key", text(record.key.as_deref())),
-                    ("value", text(record.value.as_deref())),
+                    ("key", json_string(record.key.as_deref())),
+                    ("value", json_string(record.value.as_deref())),
                     (
                         "exception",
                         json!("class org.apache.kafka.common.KafkaException").to_string(),

@@ -47,12 +47,12 @@ pub(super) fn compare(
         };
         let batches = replicas
             .iter()
-            .map(|(broker, data)| batches(*broker, data, *offset));
+            .map(|(broker, data)| committed_batches(*broker, data, *offset));
         let batches: Vec<Vec<Seen>> = batches.collect();
         let all_have = batches.iter().map(Vec::len).min().unwrap_or(0);
         for number in 0..all_have {
             let same = batches.iter().map(|of_one| &of_one[number]);
-            let Some(end) = equal(partition, same, &mut comparison) else {
+            let Some(end) = compare_batch(partition, same, &mut comparison) else {
                 break;
             };
             *offset = end;
@@ -75,7 +75,7 @@ pub(super) fn compare(
 }
 
 /// Compares one batch of all replicas. Gives the offset behind it, if they end there in all.
-fn equal<'a>(
+fn compare_batch<'a>(
     partition: &TopicPartition,
     mut replicas: impl Iterator<Item = &'a Seen>,
     comparison: &mut Comparison,
@@ -103,7 +103,7 @@ fn equal<'a>(
 }
 
 /// Committed batches of a replica from `offset` on.
-fn batches(broker: i32, data: &PartitionData, offset: i64) -> Vec<Seen> {
+fn committed_batches(broker: i32, data: &PartitionData, offset: i64) -> Vec<Seen> {
     let Some(bytes) = data.records.bytes() else {
         return Vec::new();
     };

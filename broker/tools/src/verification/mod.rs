@@ -79,7 +79,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         ));
     }
     let time = options.time.unwrap_or(LATEST);
-    replicas.offsets = begin(&mut cluster, &replicas, time).await?;
+    replicas.offsets = start_offsets(&mut cluster, &replicas, time).await?;
     println!("{}: verification process is started", now());
     let interval = Duration::from_millis(options.report_interval_ms.unwrap_or(30_000));
     let mut reported = Instant::now();
@@ -135,7 +135,7 @@ async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, F
     Ok(replicas)
 }
 
-async fn begin(
+async fn start_offsets(
     cluster: &mut Cluster,
     replicas: &Replicas,
     time: i64,

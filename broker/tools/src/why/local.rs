@@ -21,9 +21,13 @@ const MAX_ANSWER_BYTES: u64 = 8 << 20;
 const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 /// Returns a result for each server that records such events; at least one.
-pub(super) async fn ask(configs: &[String], question: &Question, count: usize) -> Vec<Asked> {
+pub(super) async fn query_servers(
+    configs: &[String],
+    question: &Question,
+    count: usize,
+) -> Vec<Asked> {
     let paths = match configs {
-        [] => machine::installed(),
+        [] => machine::installed_config_paths(),
         named => named.to_vec(),
     };
     let wanted = match question {
@@ -33,10 +37,10 @@ pub(super) async fn ask(configs: &[String], question: &Question, count: usize) -
     };
     let mut asked = Vec::new();
     for path in &paths {
-        match machine::config_file(path) {
+        match machine::read_config_file(path) {
             Ok(file) if wanted.is_some_and(|kind| kind != file.kind) => {}
             Ok(file) => {
-                let folders = folders(&file);
+                let folders = data_folders(&file);
                 let has_run = folders
                     .iter()
                     .any(|folder| Path::new(folder).try_exists().unwrap_or(true));
@@ -67,7 +71,7 @@ pub(super) async fn ask(configs: &[String], question: &Question, count: usize) -
     asked
 }
 
-fn folders(file: &ConfigFile) -> Vec<String> {
+fn data_folders(file: &ConfigFile) -> Vec<String> {
     let folders: Vec<String> = file
         .data_folders()
         .into_iter()

@@ -8,7 +8,7 @@ use service_common::history::{Answer, Entry, Question, text};
 
 use super::Failure;
 use super::doctor::remote;
-use super::options::{Tool, items, on_standard_error, parse_with_words};
+use super::options::{Tool, on_standard_error, parse_with_words, split_list};
 
 const ABOUT: &str = "Prints why something happened, from the history of this machine's servers. They need not run. Without a \
 question it prints the recent events.\nExit code: 0 answered, 1 a server's history could not be read, 3 none could be read.";
@@ -65,7 +65,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         Err(0) => return 0,
         Err(_) => return NOT_ANSWERED,
     };
-    let question = match question(&options, &words) {
+    let question = match parse_question(&options, &words) {
         Ok(question) => question,
         Err(mistake) => {
             eprintln!("{mistake}");
@@ -76,9 +76,9 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     let asked: Vec<Asked> = match &options.ssh {
         Some(hosts) => {
             let ask = |host| ask_machine(host, &question, count, &options.config);
-            items(hosts).map(ask).collect()
+            split_list(hosts).map(ask).collect()
         }
-        None => local::ask(&options.config, &question, count).await,
+        None => local::query_servers(&options.config, &question, count).await,
     };
     if asked.is_empty() {
         eprintln!("--ssh names no machine");
@@ -111,7 +111,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     code
 }
 
-fn question(options: &Options, words: &[String]) -> Result<Question, String> {
+fn parse_question(options: &Options, words: &[String]) -> Result<Question, String> {
     if let Some(word) = words.first() {
         return Err(format!(
             "'{}' belongs to no option: ask with --session, --znode, --leader, --controller, --topic or --group",
@@ -134,10 +134,13 @@ fn question(options: &Options, words: &[String]) -> Result<Question, String> {
 }
 
 fn ask_machine(host: &str, question: &Question, count: usize, configs: &[String]) -> Asked {
-    let mut command = format!("{} --json --last {count}", remote::script("kafka-why.sh")?);
+    let mut command = format!(
+        "{} --json --last {count}",
+        remote::script_path("kafka-why.sh")?
+    );
     let configs = configs.iter().map(|file| ("config", file.clone()));
     for (name, value) in question.to_pairs().into_iter().chain(configs) {
-        command += &format!(" --{name}={}", remote::quote(&value));
+        command += &format!(" --{name}={}", remote::shell_quote(&value));
     }
     // A machine on which one of two servers has answered still has an answer.
     let output = remote::ssh(host, &format!("{command} || [ $? = {PARTLY_ANSWERED} ]"))?;

@@ -8,7 +8,7 @@ use crate::doctor::finding::Finding;
 /// A certificate with fewer days left is reported.
 const CERTIFICATE_DAYS: i64 = 30;
 
-pub(super) fn cert(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
         let certificates = machine.certificates.iter();
@@ -23,23 +23,24 @@ pub(super) fn cert(facts: &Facts) -> Vec<Finding> {
                     Finding::warning(format!("{name} expires in {days} days, on {day}"), command)
                 }
             };
-            found.push(finding.on(machine));
+            found.push(finding.on_machine(machine));
         }
     }
     found
 }
 
 fn serves_snapshots_to_all(file: &ConfigFile) -> bool {
-    let is_off = |key: &str| file.is(key, "false");
+    let is_off = |key: &str| file.has_value(key, "false");
     let is_disabled = is_off("admin.enableServer")
         || is_off("admin.snapshot.enabled") && is_off("admin.restore.enabled");
     let is_private = file.value("admin.serverAddress").is_some_and(is_local)
-        || file.is("admin.forceHttps", "true") && file.is("admin.needClientAuth", "true");
+        || file.has_value("admin.forceHttps", "true")
+            && file.has_value("admin.needClientAuth", "true");
     !(is_disabled || is_private)
 }
 
 /// The commands `snapshot` and `restore` accept any user that has all rights on the root.
-pub(super) fn admin(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_admin_commands(facts: &Facts) -> Vec<Finding> {
     if !facts.tree().is_some_and(|tree| tree.is_root_open) {
         return Vec::new();
     }
@@ -51,13 +52,13 @@ pub(super) fn admin(facts: &Facts) -> Vec<Finding> {
             "any client that reaches port {port} may copy or replace all znodes: / is open to all"
         );
         let command = "set admin.serverAddress=127.0.0.1";
-        Finding::warning(sentence, command).at(machine, file, "admin.serverAddress")
+        Finding::warning(sentence, command).at_key(machine, file, "admin.serverAddress")
     })
     .collect()
 }
 
 /// A finding if the ACLs of the brokers hide a part of the cluster from the doctor.
-pub(super) fn kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding> {
+pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding> {
     let hidden = match kafka.is_cluster_forbidden {
         true => "the cluster".to_owned(),
         false if kafka.forbidden_topics.is_empty() => return None,
@@ -74,14 +75,16 @@ pub(super) fn kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding> {
     Some(Finding::error(sentence, command))
 }
 
-pub(super) fn rights(facts: &Facts) -> Vec<Finding> {
-    let of_kafka = facts.kafka().and_then(|kafka| kafka_rights(facts, kafka));
+pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
+    let of_kafka = facts
+        .kafka()
+        .and_then(|kafka| check_kafka_rights(facts, kafka));
     let of_zookeeper = facts.machines.iter().filter_map(|machine| {
         let why = machine.ensemble.refusal.as_ref()?;
         let sentence = format!("not checked: this client may not read ZooKeeper: {why}");
         let command = "run the doctor as the user of the servers; for a login: \
                        KAFKA_OPTS=-Djava.security.auth.login.config=FILE kafka-doctor.sh";
-        Some(Finding::error(sentence, command).on(machine))
+        Some(Finding::error(sentence, command).on_machine(machine))
     });
     of_kafka.into_iter().chain(of_zookeeper).collect()
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::ensemble::twice;
+use super::ensemble::find_duplicates;
 use crate::doctor::facts::{ConfigFile, Facts, Kind, Topic};
 use crate::doctor::finding::Finding;
 
 /// A session timeout that ZooKeeper does not grant.
-pub(super) fn session(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     let Some((_, zoo)) = facts.files(Kind::ZooKeeper).next() else {
         return Vec::new();
     };
@@ -36,14 +36,14 @@ pub(super) fn session(facts: &Facts) -> Vec<Finding> {
                 zoo.path
             );
             let command = format!("set {key}={wanted} in zoo.cfg of all servers");
-            Finding::warning(sentence, command).at(machine, file, KEY)
+            Finding::warning(sentence, command).at_key(machine, file, KEY)
         })
     });
     outside.collect()
 }
 
-pub(super) fn id_twice(facts: &Facts) -> Vec<Finding> {
-    twice(
+pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {
+    find_duplicates(
         facts.files(Kind::Broker),
         |file| file.number("broker.id").filter(|id| *id >= 0),
         |id, first, _| {
@@ -72,7 +72,7 @@ pub(super) fn host_of(address: &str) -> &str {
 }
 
 /// A broker of several machines that names itself localhost: clients elsewhere connect to themselves.
-pub(super) fn advertised(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
     let files = facts.files(Kind::Broker).filter_map(|(machine, file)| {
         let key = ["advertised.listeners", "listeners"]
             .into_iter()
@@ -84,14 +84,14 @@ pub(super) fn advertised(facts: &Facts) -> Vec<Finding> {
             let sentence = format!("clients on other machines are sent to {}", host_of(first));
             let command =
                 "set advertised.listeners=PLAINTEXT://HOST:9092 with a name that the others know";
-            Finding::error(sentence, command).at(machine, file, key)
+            Finding::error(sentence, command).at_key(machine, file, key)
         })
     });
     files.collect()
 }
 
 /// Brokers that belong to different clusters.
-pub(super) fn connect(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
     let mut files = facts.files(Kind::Broker);
     let Some((first, (hosts, path))) = files
         .next()
@@ -109,13 +109,13 @@ pub(super) fn connect(facts: &Facts) -> Vec<Finding> {
             );
             let command =
                 "set the same zookeeper.connect on all brokers, with the same path at its end";
-            Finding::error(sentence, command).at(machine, file, "zookeeper.connect")
+            Finding::error(sentence, command).at_key(machine, file, "zookeeper.connect")
         })
     });
     others.collect()
 }
 
-pub(super) fn unclean(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
     const KEY: &str = "unclean.leader.election.enable";
     let sentence =
         "a replica that is behind may become the leader: acknowledged records are lost then";
@@ -125,8 +125,9 @@ pub(super) fn unclean(facts: &Facts) -> Vec<Finding> {
             .is_some_and(|v| v.eq_ignore_ascii_case("true"))
     });
     let command = format!("set {KEY}=false");
-    let in_files = files
-        .map(|(machine, file)| Finding::warning(sentence, command.as_str()).at(machine, file, KEY));
+    let in_files = files.map(|(machine, file)| {
+        Finding::warning(sentence, command.as_str()).at_key(machine, file, KEY)
+    });
     let mut found: Vec<Finding> = in_files.collect();
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     if found.is_empty() {

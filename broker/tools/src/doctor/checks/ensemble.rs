@@ -17,7 +17,7 @@ fn id_of(file: &ConfigFile) -> Option<i64> {
 }
 
 /// Every member has a number that its ensemble lists.
-pub(super) fn myid(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_myid(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
         let is_here = |kind| machine.files.iter().filter(move |file| file.kind == kind);
@@ -38,7 +38,7 @@ pub(super) fn myid(facts: &Facts) -> Vec<Finding> {
                     );
                     let command =
                         format!("write the number of this machine: echo N > {}", file.path);
-                    found.push(Finding::error(sentence, command).at(machine, file, "myid"));
+                    found.push(Finding::error(sentence, command).at_key(machine, file, "myid"));
                 }
             }
             // files alone may be those of several machines
@@ -49,7 +49,7 @@ pub(super) fn myid(facts: &Facts) -> Vec<Finding> {
                         format!("{folder}/myid is missing: this server does not know its number"),
                         format!("write the number of this machine: echo N > {folder}/myid"),
                     )
-                    .at(machine, config, "dataDir"),
+                    .at_key(machine, config, "dataDir"),
                 );
             }
         }
@@ -57,8 +57,8 @@ pub(super) fn myid(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-pub(super) fn myid_twice(facts: &Facts) -> Vec<Finding> {
-    twice(
+pub(super) fn check_duplicate_myid(facts: &Facts) -> Vec<Finding> {
+    find_duplicates(
         facts.files(Kind::MyId),
         id_of,
         |id, first, file| {
@@ -75,7 +75,7 @@ pub(super) fn myid_twice(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Findings for each file whose number an earlier one has.
-pub(super) fn twice<'a>(
+pub(super) fn find_duplicates<'a>(
     files: impl Iterator<Item = (&'a Machine, &'a ConfigFile)>,
     number: impl Fn(&ConfigFile) -> Option<i64>,
     finding: impl Fn(i64, &str, &ConfigFile) -> Finding,
@@ -88,7 +88,7 @@ pub(super) fn twice<'a>(
             continue;
         };
         match known.get(&number) {
-            Some(first) => found.push(finding(number, first, file).at(machine, file, key)),
+            Some(first) => found.push(finding(number, first, file).at_key(machine, file, key)),
             None => {
                 let place = match machine.name.as_str() {
                     "" => file.path.clone(),
@@ -102,7 +102,7 @@ pub(super) fn twice<'a>(
 }
 
 /// All files list the same servers.
-pub(super) fn members(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
     let mut files = facts.files(Kind::ZooKeeper);
     let Some((_, first)) = files.next() else {
         return Vec::new();
@@ -116,13 +116,13 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
         let sentence = format!("server.{id} is not the same as in {}", first.path);
         let command = "give all servers the same server.N lines, and restart one after the other";
         let key = format!("server.{id}");
-        Some(Finding::error(sentence, command).at(machine, file, &key))
+        Some(Finding::error(sentence, command).at_key(machine, file, &key))
     });
     differs.collect()
 }
 
 /// Servers with other limits give each other up at other times.
-pub(super) fn ticks(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_ticks(facts: &Facts) -> Vec<Finding> {
     let mut files = facts.files(Kind::ZooKeeper);
     let Some((_, first)) = files.next() else {
         return Vec::new();
@@ -135,7 +135,7 @@ pub(super) fn ticks(facts: &Facts) -> Vec<Finding> {
                 let [here, there] = [here, there].map(|value| value.unwrap_or("not set"));
                 let sentence = format!("{key} is {here}, and {there} in {}", first.path);
                 let command = format!("set the same {key} on all servers");
-                found.push(Finding::warning(sentence, command).at(machine, file, key));
+                found.push(Finding::warning(sentence, command).at_key(machine, file, key));
             }
         }
     }
@@ -149,7 +149,7 @@ fn first_ensemble(facts: &Facts) -> Option<(&Machine, &ConfigFile, Vec<String>)>
     (!voters.is_empty()).then_some((machine, file, voters))
 }
 
-pub(super) fn even(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_even_voters(facts: &Facts) -> Vec<Finding> {
     let Some((machine, file, voters)) = first_ensemble(facts) else {
         return Vec::new();
     };
@@ -163,10 +163,10 @@ pub(super) fn even(facts: &Facts) -> Vec<Finding> {
         count - 1
     );
     let command = "add a server, or let one observe: server.N=HOST:2888:3888:observer";
-    vec![Finding::warning(sentence, command).at(machine, file, "")]
+    vec![Finding::warning(sentence, command).at_key(machine, file, "")]
 }
 
-pub(super) fn one_host(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
     let Some((machine, file, voters)) = first_ensemble(facts) else {
         return Vec::new();
     };
@@ -178,24 +178,27 @@ pub(super) fn one_host(facts: &Facts) -> Vec<Finding> {
     };
     let sentence = format!("most servers run on {host}: its loss ends all writes");
     let command = "put each server on a machine of its own: server.N=HOST:2888:3888";
-    vec![Finding::warning(sentence, command).at(machine, file, "")]
+    vec![Finding::warning(sentence, command).at_key(machine, file, "")]
 }
 
-pub(super) fn purge(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
     let files = facts.files(Kind::ZooKeeper);
     let off = files.filter(|(_, file)| file.number("autopurge.purgeInterval").unwrap_or(0) <= 0);
     off.map(|(machine, file)| {
         let sentence = "old snapshots and logs are never deleted";
         let command = "set autopurge.purgeInterval=24";
-        Finding::warning(sentence, command).at(machine, file, "autopurge.purgeInterval")
+        Finding::warning(sentence, command).at_key(machine, file, "autopurge.purgeInterval")
     })
     .collect()
 }
 
 /// Members that do not answer. Without a majority it is an error.
-pub(super) fn quorum(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
     let members = facts.members();
-    let away: Vec<_> = members.iter().filter(|one| !facts.serves(one)).collect();
+    let away: Vec<_> = members
+        .iter()
+        .filter(|one| !facts.has_answered(one))
+        .collect();
     let serving = members.len() - away.len();
     let has_quorum = serving * 2 > members.len();
     let one = |address: &str| {
@@ -217,7 +220,7 @@ pub(super) fn quorum(facts: &Facts) -> Vec<Finding> {
     away.iter().map(|member| one(&member.address)).collect()
 }
 
-pub(super) fn lag(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_lag(facts: &Facts) -> Vec<Finding> {
     let members = facts.members().iter();
     let lagging = members.filter(|member| member.lag >= LAG_TRANSACTIONS);
     lagging
@@ -232,7 +235,7 @@ pub(super) fn lag(facts: &Facts) -> Vec<Finding> {
 }
 
 /// A snapshot that takes more than half of `initLimit` to send.
-pub(super) fn init(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_init_limit(facts: &Facts) -> Vec<Finding> {
     let files = facts.files(Kind::ZooKeeper);
     let members = files.filter(|(_, file)| file.voters().len() > 1);
     let slow = members.filter_map(|(machine, file)| {
@@ -253,14 +256,14 @@ pub(super) fn init(facts: &Facts) -> Vec<Finding> {
             );
             let ticks = (sending_ms * 4).div_ceil(tick_ms.max(1));
             let command = format!("set initLimit={ticks} on all servers");
-            Finding::warning(sentence, command).at(machine, file, "initLimit")
+            Finding::warning(sentence, command).at_key(machine, file, "initLimit")
         })
     });
     slow.collect()
 }
 
 /// Data or a list of children that has four fifths of `jute.maxbuffer`.
-pub(super) fn znode(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_znode_sizes(facts: &Facts) -> Vec<Finding> {
     let limits = facts.files(Kind::ZooKeeper).map(|(_, file)| {
         let set = file.value(MAX_BUFFER_OPTION).and_then(decode_long);
         set.and_then(|bytes| u64::try_from(bytes).ok())

@@ -15,7 +15,7 @@ const FILES_PER_PARTITION: u64 = 3;
 const OTHER_FILES: u64 = 4096;
 
 /// A finding for each thing of each machine.
-fn each<'a, T: 'a>(
+fn findings_per_item<'a, T: 'a>(
     facts: &'a Facts,
     things: impl Fn(&'a Machine) -> Vec<T>,
     finding: impl Fn(&'a Machine, T) -> Option<Finding>,
@@ -24,13 +24,13 @@ fn each<'a, T: 'a>(
     for machine in &facts.machines {
         let of_machine = things(machine).into_iter();
         let findings = of_machine.filter_map(|thing| finding(machine, thing));
-        found.extend(findings.map(|finding| finding.on(machine)));
+        found.extend(findings.map(|finding| finding.on_machine(machine)));
     }
     found
 }
 
-pub(super) fn config(facts: &Facts) -> Vec<Finding> {
-    each(
+pub(super) fn check_config(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
         facts,
         |machine| machine.files.iter().collect(),
         |_, file| {
@@ -44,7 +44,7 @@ pub(super) fn config(facts: &Facts) -> Vec<Finding> {
     )
 }
 
-pub(super) fn clock(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_clock(facts: &Facts) -> Vec<Finding> {
     let clocks = facts.machines.iter();
     let mut clocks = clocks.filter_map(|machine| Some((machine, machine.clock_ahead_ms?)));
     let Some((first, base)) = clocks.next() else {
@@ -60,14 +60,14 @@ pub(super) fn clock(facts: &Facts) -> Vec<Finding> {
                 "the clock is {seconds} s {direction} that of {}",
                 first.name
             );
-            Finding::warning(sentence, "timedatectl set-ntp true").on(machine)
+            Finding::warning(sentence, "timedatectl set-ntp true").on_machine(machine)
         })
     });
     differ.collect()
 }
 
-pub(super) fn name(facts: &Facts) -> Vec<Finding> {
-    each(
+pub(super) fn check_host_names(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
         facts,
         |machine| machine.unknown_hosts.iter().collect(),
         |_, host| {
@@ -78,8 +78,8 @@ pub(super) fn name(facts: &Facts) -> Vec<Finding> {
     )
 }
 
-pub(super) fn port_taken(facts: &Facts) -> Vec<Finding> {
-    each(
+pub(super) fn check_ports(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
         facts,
         |machine| machine.taken_ports.iter().collect(),
         |_, taken| {
@@ -90,12 +90,15 @@ pub(super) fn port_taken(facts: &Facts) -> Vec<Finding> {
     )
 }
 
-pub(super) fn folders(facts: &Facts, finding: impl Fn(&Folder) -> Option<Finding>) -> Vec<Finding> {
+pub(super) fn findings_per_folder(
+    facts: &Facts,
+    finding: impl Fn(&Folder) -> Option<Finding>,
+) -> Vec<Finding> {
     let all = |machine: &'_ Machine| machine.folders.clone();
-    each(facts, all, |_, folder| finding(&folder))
+    findings_per_item(facts, all, |_, folder| finding(&folder))
 }
 
-fn free(path: &str, (total, free): (u64, u64)) -> Option<Finding> {
+fn low_space_finding(path: &str, (total, free): (u64, u64)) -> Option<Finding> {
     let (free_gb, total_gb) = (free >> 30, total >> 30);
     (free < total / FREE_PART).then(|| {
         let sentence = format!("{free_gb} of {total_gb} GB are free for {path}");
@@ -105,9 +108,9 @@ fn free(path: &str, (total, free): (u64, u64)) -> Option<Finding> {
     })
 }
 
-pub(super) fn disk(facts: &Facts) -> Vec<Finding> {
-    let mut found = folders(facts, |folder| {
-        free(&folder.path, (folder.total_bytes, folder.free_bytes))
+pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
+    let mut found = findings_per_folder(facts, |folder| {
+        low_space_finding(&folder.path, (folder.total_bytes, folder.free_bytes))
     });
     // those of other machines
     let here = facts
@@ -117,12 +120,12 @@ pub(super) fn disk(facts: &Facts) -> Vec<Finding> {
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     for dir in dirs.filter(|dir| !here.contains(&dir.broker.into())) {
         let path = format!("{} of broker {}", dir.path, dir.broker);
-        found.extend(dir.space.and_then(|space| free(&path, space)));
+        found.extend(dir.space.and_then(|space| low_space_finding(&path, space)));
     }
     found
 }
 
-pub(super) fn volatile(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_volatile_folders(facts: &Facts) -> Vec<Finding> {
     let finding = |path: &str| {
         let sentence = format!("a restart of the machine empties {path}");
         Finding::error(
@@ -130,7 +133,7 @@ pub(super) fn volatile(facts: &Facts) -> Vec<Finding> {
             "stop the server, copy the folder to a disk, and set dataDir or log.dirs to the copy",
         )
     };
-    let mut found = folders(facts, |folder| {
+    let mut found = findings_per_folder(facts, |folder| {
         folder.is_volatile.then(|| finding(&folder.path))
     });
     for kind in [Kind::ZooKeeper, Kind::Broker] {
@@ -138,7 +141,7 @@ pub(super) fn volatile(facts: &Facts) -> Vec<Finding> {
             for (key, path) in file.data_folders() {
                 let is_known = machine.folders.iter().any(|folder| folder.path == path);
                 if !is_known && (path == "/tmp" || path.starts_with("/tmp/")) {
-                    found.push(finding(&path).at(machine, file, key));
+                    found.push(finding(&path).at_key(machine, file, key));
                 }
             }
         }
@@ -146,8 +149,8 @@ pub(super) fn volatile(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-pub(super) fn fs_errors(facts: &Facts) -> Vec<Finding> {
-    each(
+pub(super) fn check_fs_errors(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
         facts,
         |machine| machine.disk_errors.iter().collect(),
         |_, (disk, count)| {
@@ -159,20 +162,20 @@ pub(super) fn fs_errors(facts: &Facts) -> Vec<Finding> {
     )
 }
 
-fn flag(
+fn findings_where(
     facts: &Facts,
     is_set: impl Fn(&Machine) -> bool,
     finding: impl Fn(&Machine) -> Finding,
 ) -> Vec<Finding> {
     let machines = facts.machines.iter().filter(|machine| is_set(machine));
     machines
-        .map(|machine| finding(machine).on(machine))
+        .map(|machine| finding(machine).on_machine(machine))
         .collect()
 }
 
-pub(super) fn power(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_power(facts: &Facts) -> Vec<Finding> {
     let is_set = |machine: &Machine| machine.low_voltage;
-    flag(facts, is_set, |_| {
+    findings_where(facts, is_set, |_| {
         let sentence = "the power supply is too weak: the voltage was too low since the last start";
         Finding::warning(
             sentence,
@@ -181,17 +184,17 @@ pub(super) fn power(facts: &Facts) -> Vec<Finding> {
     })
 }
 
-pub(super) fn oom(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_oom(facts: &Facts) -> Vec<Finding> {
     let is_set = |machine: &Machine| machine.oom_kills > 0;
-    flag(facts, is_set, |machine| {
+    findings_where(facts, is_set, |machine| {
         let kills = machine.oom_kills;
         let sentence = format!("memory ran out, and the kernel killed {kills} processes");
         Finding::warning(sentence, "journalctl -k --grep 'Out of memory'")
     })
 }
 
-pub(super) fn swap(facts: &Facts) -> Vec<Finding> {
-    each(
+pub(super) fn check_swap(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
         facts,
         |machine| machine.servers.iter().collect(),
         |_, server| {
@@ -205,7 +208,7 @@ pub(super) fn swap(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Files that the brokers of this machine need, by the partitions of the largest one.
-pub(super) fn open_files(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_open_files(facts: &Facts) -> Vec<Finding> {
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     let partitions = dirs
         .map(|dir| dir.partitions.len() as u64)
@@ -213,7 +216,7 @@ pub(super) fn open_files(facts: &Facts) -> Vec<Finding> {
         .unwrap_or(0);
     let needed = partitions * FILES_PER_PARTITION + OTHER_FILES;
     let brokers = |machine: &'_ Machine| machine.servers.clone();
-    each(facts, brokers, |_, server| {
+    findings_per_item(facts, brokers, |_, server| {
         let limit = server.open_file_limit;
         (server.name == "broker" && limit < needed).then(|| {
             let sentence = format!("the broker may open {limit} files, and needs up to {needed}");
@@ -225,8 +228,8 @@ pub(super) fn open_files(facts: &Facts) -> Vec<Finding> {
     })
 }
 
-pub(super) fn owner(facts: &Facts) -> Vec<Finding> {
-    folders(facts, |folder| {
+pub(super) fn check_file_owners(facts: &Facts) -> Vec<Finding> {
+    findings_per_folder(facts, |folder| {
         let (count, one) = folder.foreign.as_ref()?;
         let sentence = format!(
             "{count} files in {} belong to another user: {one}",
@@ -237,19 +240,22 @@ pub(super) fn owner(facts: &Facts) -> Vec<Finding> {
     })
 }
 
-fn release(machine: &Machine) -> Vec<u64> {
+fn version_numbers(machine: &Machine) -> Vec<u64> {
     let numbers = machine.version.split(['.', '-']);
     numbers.map_while(|number| number.parse().ok()).collect()
 }
 
 /// An upgrade that has not reached all machines or processes after a day.
-pub(super) fn version(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
     let is_settled = |machine: &&Machine| machine.installed_ms_ago > DAY_MS;
     let settled = facts.machines.iter().filter(is_settled);
     let mut found = Vec::new();
-    if let Some(newest) = settled.clone().max_by_key(|machine| release(machine)) {
-        let is_older = |machine: &Machine| release(machine) < release(newest);
-        found = flag(facts, is_older, |_| {
+    if let Some(newest) = settled
+        .clone()
+        .max_by_key(|machine| version_numbers(machine))
+    {
+        let is_older = |machine: &Machine| version_numbers(machine) < version_numbers(newest);
+        found = findings_where(facts, is_older, |_| {
             let (name, version) = (&newest.name, &newest.version);
             let sentence =
                 format!("this machine has an older version than {name}, which has {version}");
@@ -265,7 +271,7 @@ pub(super) fn version(facts: &Facts) -> Vec<Finding> {
                 _ => "zookeeper",
             };
             let command = format!("one machine at a time: systemctl restart {service}");
-            found.push(Finding::warning(sentence, command).on(machine));
+            found.push(Finding::warning(sentence, command).on_machine(machine));
         }
     }
     found

@@ -8,7 +8,7 @@ use crate::doctor::facts::{Facts, Kind, Machine};
 use crate::doctor::finding::Finding;
 
 /// A server that listens on a name with a loopback address, such as Debian's 127.0.1.1, is hidden from the others.
-fn loopback_names(machine: &Machine) -> Vec<Finding> {
+fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
     let mut addresses = machine.addresses.values().flatten();
     if addresses.all(IpAddr::is_loopback) {
         return Vec::new();
@@ -16,7 +16,7 @@ fn loopback_names(machine: &Machine) -> Vec<Finding> {
     let mut found = Vec::new();
     for file in &machine.files {
         let (hosts, key, command) = match file.kind {
-            Kind::ZooKeeper if !file.is("quorumListenOnAllIPs", "true") => (
+            Kind::ZooKeeper if !file.has_value("quorumListenOnAllIPs", "true") => (
                 file.voters(),
                 "quorumListenOnAllIPs",
                 "set quorumListenOnAllIPs=true",
@@ -33,15 +33,19 @@ fn loopback_names(machine: &Machine) -> Vec<Finding> {
             if let Some(address) = first.filter(|address| address.is_loopback()) {
                 let sentence =
                     format!("{host} is {address} here: other machines cannot reach this server");
-                found.push(Finding::error(sentence, command).at(machine, file, key));
+                found.push(Finding::error(sentence, command).at_key(machine, file, key));
             }
         }
     }
     found
 }
 
-pub(super) fn name_differs(facts: &Facts) -> Vec<Finding> {
-    let mut found: Vec<Finding> = facts.machines.iter().flat_map(loopback_names).collect();
+pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
+    let mut found: Vec<Finding> = facts
+        .machines
+        .iter()
+        .flat_map(check_loopback_names)
+        .collect();
     let mut known: BTreeMap<&str, (&Machine, &Vec<IpAddr>)> = BTreeMap::new();
     for machine in &facts.machines {
         for (host, here) in &machine.addresses {
@@ -53,28 +57,28 @@ pub(super) fn name_differs(facts: &Facts) -> Vec<Finding> {
                 let (here, there) = (here[0], there[0]);
                 let sentence = format!("{host} is {here} here, and {there} on {}", first.name);
                 let command = format!("getent hosts {host} on both, then correct /etc/hosts");
-                found.push(Finding::error(sentence, command).on(machine));
+                found.push(Finding::error(sentence, command).on_machine(machine));
             }
         }
     }
     found
 }
 
-fn allow(address: &str) -> String {
+fn firewall_command(address: &str) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
     let host = host_of(address);
     format!("on {host}, for this machine's address: ufw allow from ADDRESS to any port {port}")
 }
 
 /// Ports of running servers that a machine cannot connect to.
-pub(super) fn port(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_reachable_ports(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
         let members = machine.ensemble.members.iter();
-        let running = members.filter(|member| facts.serves(member));
+        let running = members.filter(|member| facts.has_answered(member));
         for address in running.flat_map(|member| &member.closed) {
             let sentence = format!("{address} cannot be reached from here, and its server runs");
-            found.push(Finding::error(sentence, allow(address)).on(machine));
+            found.push(Finding::error(sentence, firewall_command(address)).on_machine(machine));
         }
     }
     let Some(kafka) = facts.kafka() else {
@@ -85,7 +89,7 @@ pub(super) fn port(facts: &Facts) -> Vec<Finding> {
         let sentence = format!(
             "{address} cannot be reached from here, and broker {id} is registered with that address"
         );
-        found.push(Finding::error(sentence, allow(address)));
+        found.push(Finding::error(sentence, firewall_command(address)));
     }
     found
 }

@@ -1,24 +1,24 @@
 //! The check of `--restart`: whether a broker can stop now without stopping a partition.
 
-use super::access::kafka_rights;
-use super::topics::{ADD_REPLICAS, names_of, unanswered};
+use super::access::check_kafka_rights;
+use super::topics::{ADD_REPLICAS, partition_names, unanswered_finding};
 use crate::doctor::facts::{Facts, Partition, Topic};
 use crate::doctor::finding::Finding;
 
 /// Errors may end by waiting. Warnings are about partitions with too few replicas for any restart.
-pub(super) fn restart(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     let Some(id) = facts.restart else {
         return Vec::new();
     };
     let kafka = match &facts.kafka {
         Some(Ok(kafka)) => kafka,
-        Some(Err(why)) => return vec![unanswered(why)],
+        Some(Err(why)) => return vec![unanswered_finding(why)],
         None => {
             let command = format!("kafka-doctor.sh --restart {id} --bootstrap-server HOST:9092");
             return vec![Finding::error("not asked: no broker is named", command)];
         }
     };
-    if let Some(finding) = kafka_rights(facts, kafka) {
+    if let Some(finding) = check_kafka_rights(facts, kafka) {
         return vec![finding];
     }
     if !kafka.brokers.contains_key(&id) {
@@ -31,7 +31,7 @@ pub(super) fn restart(facts: &Facts) -> Vec<Finding> {
         one.in_sync.contains(&id) && one.in_sync.len() <= needed(topic)
     };
     let can_catch_up = |topic: &Topic, one: &Partition| one.replicas.len() > needed(topic);
-    let now = names_of(facts, |topic, one| {
+    let now = partition_names(facts, |topic, one| {
         stops(topic, one) && can_catch_up(topic, one)
     });
     let now = now.map(|names| {
@@ -40,7 +40,7 @@ pub(super) fn restart(facts: &Facts) -> Vec<Finding> {
         );
         Finding::error(sentence, format!("kafka-doctor.sh --restart {id} --wait"))
     });
-    let always = names_of(facts, |topic, one| {
+    let always = partition_names(facts, |topic, one| {
         stops(topic, one) && !can_catch_up(topic, one)
     });
     let always = always.map(|names| {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::machines::folders;
+use super::machines::findings_per_folder;
 use crate::doctor::facts::{DAY_MS, Facts, LogDir, SLOW_SYNC_MS, Topic};
 use crate::doctor::finding::Finding;
 
@@ -11,8 +11,8 @@ const WEAR_BYTES: u64 = 20 << 30;
 /// Days that are planned for a topic that keeps its records for ever.
 const PLANNED_DAYS: f64 = 30.0;
 
-pub(super) fn fsync(facts: &Facts) -> Vec<Finding> {
-    folders(facts, |folder| {
+pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
+    findings_per_folder(facts, |folder| {
         let ms = folder.sync_ms.filter(|ms| *ms > SLOW_SYNC_MS)?;
         let sentence = format!(
             "a sync in {} takes up to {ms} ms: each write to ZooKeeper waits for one",
@@ -24,7 +24,7 @@ pub(super) fn fsync(facts: &Facts) -> Vec<Finding> {
     })
 }
 
-pub(super) fn wear(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
         let folders = machine.folders.iter();
@@ -33,14 +33,14 @@ pub(super) fn wear(facts: &Facts) -> Vec<Finding> {
             let gigabytes = bytes >> 30;
             let sentence = format!("the card {card} takes {gigabytes} GB a day, and wears out");
             let command = "stop the broker, copy its folder to an SSD, and set log.dirs=/ssd/kafka";
-            found.push(Finding::warning(sentence, command).on(machine));
+            found.push(Finding::warning(sentence, command).on_machine(machine));
         }
     }
     found
 }
 
 /// Bytes that a replica of this size still grows by, if each day brings as much as the last one.
-fn growth(topic: &Topic, index: i32, size: u64) -> Option<u64> {
+fn expected_growth(topic: &Topic, index: i32, size: u64) -> Option<u64> {
     let settings = topic.settings.as_ref().filter(|set| !set.is_compacted)?;
     let partition = topic.partitions.iter().find(|one| one.index == index)?;
     let per_day = size as f64 * partition.recent_share;
@@ -52,12 +52,16 @@ fn growth(topic: &Topic, index: i32, size: u64) -> Option<u64> {
     Some(needed.saturating_sub(size))
 }
 
-fn plan(facts: &Facts, topics: &BTreeMap<&str, &Topic>, dir: &LogDir) -> Option<Finding> {
+fn disk_forecast_finding(
+    facts: &Facts,
+    topics: &BTreeMap<&str, &Topic>,
+    dir: &LogDir,
+) -> Option<Finding> {
     let (_, free) = dir.space?;
     let mut by_topic: BTreeMap<&str, u64> = BTreeMap::new();
     for ((name, index), size) in &dir.partitions {
         let topic = topics.get(name.as_str());
-        let more = topic.and_then(|topic| growth(topic, *index, *size));
+        let more = topic.and_then(|topic| expected_growth(topic, *index, *size));
         let sum = by_topic.entry(name).or_default();
         *sum = sum.saturating_add(more.unwrap_or(0));
     }
@@ -80,12 +84,13 @@ fn plan(facts: &Facts, topics: &BTreeMap<&str, &Topic>, dir: &LogDir) -> Option<
     })
 }
 
-pub(super) fn disk_plan(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka() else {
         return Vec::new();
     };
     let topics = kafka.topics.iter();
     let topics = topics.map(|topic| (topic.name.as_str(), topic)).collect();
     let dirs = kafka.log_dirs.iter();
-    dirs.filter_map(|dir| plan(facts, &topics, dir)).collect()
+    dirs.filter_map(|dir| disk_forecast_finding(facts, &topics, dir))
+        .collect()
 }

@@ -15,7 +15,7 @@ const REPLICATED_FROM: usize = 3;
 const DELETION_MS: i64 = 5 * 60_000;
 const START: &str = "on its machine: systemctl start kafka";
 
-pub(super) fn unanswered(why: &Unanswered) -> Finding {
+pub(super) fn unanswered_finding(why: &Unanswered) -> Finding {
     let with_keys = "kafka-doctor.sh --command-config admin.properties";
     match why {
         Unanswered::NoKeys(address) => {
@@ -31,10 +31,10 @@ pub(super) fn unanswered(why: &Unanswered) -> Finding {
 }
 
 /// No broker answers, or one that has replicas is away.
-pub(super) fn brokers(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let kafka = match &facts.kafka {
         None => return Vec::new(),
-        Some(Err(why)) => return vec![unanswered(why)],
+        Some(Err(why)) => return vec![unanswered_finding(why)],
         Some(Ok(kafka)) => kafka,
     };
     let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
@@ -44,7 +44,7 @@ pub(super) fn brokers(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
-pub(super) fn log_dir(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_log_dirs(facts: &Facts) -> Vec<Finding> {
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     let failed = dirs.filter(|dir| dir.has_failed).map(|dir| {
         let sentence = format!("{} of broker {} has failed", dir.path, dir.broker);
@@ -55,13 +55,13 @@ pub(super) fn log_dir(facts: &Facts) -> Vec<Finding> {
     failed.collect()
 }
 
-fn replicas(topic: &Topic) -> usize {
+fn replication_factor(topic: &Topic) -> usize {
     let counts = topic.partitions.iter().map(|one| one.replicas.len());
     counts.min().unwrap_or(0)
 }
 
 /// Topics of users, where there are brokers enough for copies.
-fn topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
+fn user_topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
     let kafka = facts.kafka().into_iter();
     let kafka = kafka.filter(|kafka| kafka.brokers.len() >= REPLICATED_FROM);
     let topics = kafka.flat_map(|kafka| &kafka.topics);
@@ -71,10 +71,11 @@ fn topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
 pub(super) const ADD_REPLICAS: &str = "kafka-reassign-partitions.sh --execute with a plan of 3 replicas: see \"More brokers, other \
 places\" in the broker's README";
 
-pub(super) fn offsets(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_offsets_topic(facts: &Facts) -> Vec<Finding> {
     let kafka = facts.kafka().filter(|kafka| kafka.brokers.len() > 1);
     let topics = kafka.into_iter().flat_map(|kafka| &kafka.topics);
-    let alone = topics.filter(|topic| topic.name == OFFSETS_TOPIC && replicas(topic) == 1);
+    let alone =
+        topics.filter(|topic| topic.name == OFFSETS_TOPIC && replication_factor(topic) == 1);
     alone
         .map(|_| {
             let sentence = format!(
@@ -87,8 +88,8 @@ pub(super) fn offsets(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
-pub(super) fn one_copy(facts: &Facts) -> Vec<Finding> {
-    let alone = topics(facts).filter(|topic| replicas(topic) == 1);
+pub(super) fn check_single_replica(facts: &Facts) -> Vec<Finding> {
+    let alone = user_topics(facts).filter(|topic| replication_factor(topic) == 1);
     alone
         .map(|topic| {
             let sentence = format!("{} has one replica: it is lost with that disk", topic.name);
@@ -102,7 +103,7 @@ fn min_in_sync(topic: &Topic) -> usize {
     topic.settings.as_ref().map_or(0, |set| set.min_in_sync)
 }
 
-fn set_min(facts: &Facts, topic: &Topic, value: usize) -> String {
+fn set_min_isr_command(facts: &Facts, topic: &Topic, value: usize) -> String {
     format!(
         "kafka-configs.sh --bootstrap-server {} --alter --entity-type topics --entity-name {} --add-config \
          min.insync.replicas={value}",
@@ -111,9 +112,11 @@ fn set_min(facts: &Facts, topic: &Topic, value: usize) -> String {
     )
 }
 
-pub(super) fn min_all(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_min_isr_all(facts: &Facts) -> Vec<Finding> {
     let kafka = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
-    let strict = kafka.filter(|topic| replicas(topic) > 1 && min_in_sync(topic) >= replicas(topic));
+    let strict = kafka.filter(|topic| {
+        replication_factor(topic) > 1 && min_in_sync(topic) >= replication_factor(topic)
+    });
     strict
         .map(|topic| {
             let (name, count) = (&topic.name, min_in_sync(topic));
@@ -121,28 +124,29 @@ pub(super) fn min_all(facts: &Facts) -> Vec<Finding> {
                 "{name} takes acks=all only while all {count} replicas are in sync: one loss stops producers"
             );
             // fewer than two in sync would leave acknowledged records on one disk
-            match replicas(topic) {
+            match replication_factor(topic) {
                 2 => Finding::warning(sentence, ADD_REPLICAS),
-                count => Finding::warning(sentence, set_min(facts, topic, count - 1)),
+                count => Finding::warning(sentence, set_min_isr_command(facts, topic, count - 1)),
             }
         })
         .collect()
 }
 
-pub(super) fn min_one(facts: &Facts) -> Vec<Finding> {
-    let lax = topics(facts).filter(|topic| replicas(topic) >= 3 && min_in_sync(topic) == 1);
+pub(super) fn check_min_isr_one(facts: &Facts) -> Vec<Finding> {
+    let lax = user_topics(facts)
+        .filter(|topic| replication_factor(topic) >= 3 && min_in_sync(topic) == 1);
     lax.map(|topic| {
         let sentence = format!(
             "{} acknowledges records that one disk alone has (min.insync.replicas is 1)",
             topic.name
         );
-        Finding::warning(sentence, set_min(facts, topic, 2))
+        Finding::warning(sentence, set_min_isr_command(facts, topic, 2))
     })
     .collect()
 }
 
 /// Names the first partitions for which `is_wrong` holds. `None`: there is no such partition.
-pub(super) fn names_of(
+pub(super) fn partition_names(
     facts: &Facts,
     is_wrong: impl Fn(&Topic, &Partition) -> bool,
 ) -> Option<String> {
@@ -154,11 +158,11 @@ pub(super) fn names_of(
     (!names.is_empty()).then(|| first_few(names))
 }
 
-pub(super) fn leaderless(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let mut partitions = topics.flat_map(|topic| &topic.partitions);
     let first = partitions.find(|one| one.leader < 0);
-    let names = names_of(facts, |_, one| one.leader < 0);
+    let names = partition_names(facts, |_, one| one.leader < 0);
     let found = names.zip(first).map(|(names, first)| {
         let sentence = format!(
             "no leader: {names}. The last replicas in sync are on {:?}",
@@ -169,10 +173,10 @@ pub(super) fn leaderless(facts: &Facts) -> Vec<Finding> {
     found.into_iter().collect()
 }
 
-pub(super) fn isr(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_isr(facts: &Facts) -> Vec<Finding> {
     let is_behind =
         |_: &Topic, one: &Partition| one.leader >= 0 && one.in_sync.len() < one.replicas.len();
-    let found = names_of(facts, is_behind).map(|names| {
+    let found = partition_names(facts, is_behind).map(|names| {
         let sentence = format!("not all replicas are in sync: {names}");
         let command = format!(
             "kafka-topics.sh --bootstrap-server {} --describe --under-replicated-partitions: start the brokers that Isr lacks",
@@ -184,7 +188,7 @@ pub(super) fn isr(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Retention by time waits for the newest record of a segment, and keeps all later segments meanwhile.
-pub(super) fn future(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_future_timestamps(facts: &Facts) -> Vec<Finding> {
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let ahead = topics.filter(|topic| topic.partitions.iter().any(|one| one.has_future_record));
     ahead
@@ -203,7 +207,7 @@ pub(super) fn future(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
-pub(super) fn deletion(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_stuck_deletions(facts: &Facts) -> Vec<Finding> {
     let mut machines = facts.machines.iter();
     let first = machines.find(|machine| !machine.deletions.is_empty());
     let deletions = first.into_iter().flat_map(|machine| &machine.deletions);

@@ -269,7 +269,9 @@ fn shipped_files_for_three_machines_are_sound_together() {
     for host in ["pi-node13", "pi-node14", "pi-node15"] {
         paths.extend(["myid", "server.properties"].map(|name| format!("{folder}/{host}/{name}")));
     }
-    let files = paths.iter().map(|path| super::machine::config_file(path));
+    let files = paths
+        .iter()
+        .map(|path| super::machine::read_config_file(path));
     let machine = Machine {
         files: files.collect::<Result<_, _>>().unwrap(),
         ..Machine::default()

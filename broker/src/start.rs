@@ -202,7 +202,7 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
             return Ok(());
         }
     };
-    let Prepared {
+    let PreparedBroker {
         broker,
         net,
         membership,
@@ -282,7 +282,7 @@ async fn watch_dir_failures(
 }
 
 /// A broker that has its data and a session, and serves nobody yet.
-struct Prepared {
+struct PreparedBroker {
     broker: Arc<Broker>,
     net: Net,
     membership: ClusterMembership,
@@ -321,7 +321,7 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     }
 }
 
-async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
+async fn prepare(mut config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     config.peer_security = config.read_peer_security().map_err(StartError)?;
     if let Some(tls) = &config.peer_security.tls {
         tls.live().spawn_reloader();
@@ -424,7 +424,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<Prepared, StartError> {
         stop: stopped,
         started: Some(started),
     };
-    Ok(Prepared {
+    Ok(PreparedBroker {
         broker,
         net,
         membership,

@@ -8,7 +8,7 @@
 
 use proto::config_lint::Stray;
 
-use crate::flags::{Given, Mistake, Table, flag, usage};
+use crate::flags::{ParsedArgs, Table, UsageError, flag, usage};
 
 /// The release whose tools these are, for `--version`.
 pub const VERSION: &str = "3.9.2";
@@ -52,7 +52,7 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
     if let Some(about) = tool.alone.filter(|_| args.is_empty()) {
         return Err(help(about));
     }
-    let given = match Given::parse(&flags, args) {
+    let given = match ParsedArgs::parse(&flags, args) {
         Ok(given) => given,
         Err(mistake) => return Err(on_standard_error(mistake.text())),
     };
@@ -70,8 +70,8 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
     }
     match T::read(&given) {
         Ok(options) => Ok((options, given.words)),
-        Err(Mistake::Value(text)) => Err((tool.bad_value)(&text)),
-        Err(Mistake::Option(text)) => Err(on_standard_error(&text)),
+        Err(UsageError::Value(text)) => Err((tool.bad_value)(&text)),
+        Err(UsageError::Option(text)) => Err(on_standard_error(&text)),
     }
 }
 
@@ -84,7 +84,7 @@ const TEXTS: [&str; 4] = [
 ];
 
 /// A line for each value with a character that came with pasted text. It counts as it stands: names may have it.
-fn stray_character_warnings(given: &Given) -> Vec<String> {
+fn stray_character_warnings(given: &ParsedArgs) -> Vec<String> {
     let names = given.values().filter(|(name, _)| !TEXTS.contains(name));
     let lines = names.filter_map(|(name, value)| {
         let stray = Stray::find(value)?;
@@ -124,7 +124,7 @@ mod tests {
             takes_value("", "").named("property"),
         ];
         let lines = |args: [&str; 2]| {
-            let given = Given::parse(&flags, args.map(str::to_owned)).unwrap();
+            let given = ParsedArgs::parse(&flags, args.map(str::to_owned)).unwrap();
             stray_character_warnings(&given)
         };
         assert_eq!(

@@ -126,14 +126,14 @@ impl Flag {
 
 /// Mistake in the arguments, in jopt-simple's words.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Mistake {
+pub enum UsageError {
     /// an option that is unknown or has no value
     Option(String),
     /// a value that cannot be read, or too many
     Value(String),
 }
 
-impl Mistake {
+impl UsageError {
     pub fn text(&self) -> &str {
         let (Self::Option(text) | Self::Value(text)) = self;
         text
@@ -143,12 +143,12 @@ impl Mistake {
 /// A tool's options: `options!` makes one of its rows.
 pub trait Table: Sized {
     fn flags() -> Vec<Flag>;
-    fn read(given: &Given) -> Result<Self, Mistake>;
+    fn read(given: &ParsedArgs) -> Result<Self, UsageError>;
     /// Flags that were given, in the order of the table.
     fn given(&self) -> Vec<Flag>;
 
-    fn parse(args: impl IntoIterator<Item = String>) -> Result<Self, Mistake> {
-        Self::read(&Given::parse(&Self::flags(), args)?)
+    fn parse(args: impl IntoIterator<Item = String>) -> Result<Self, UsageError> {
+        Self::read(&ParsedArgs::parse(&Self::flags(), args)?)
     }
 
     fn is_given(&self, name: &str) -> bool {
@@ -195,8 +195,8 @@ macro_rules! options {
             }
 
             fn read(
-                given: &$crate::flags::Given,
-            ) -> Result<Self, $crate::flags::Mistake> {
+                given: &$crate::flags::ParsedArgs,
+            ) -> Result<Self, $crate::flags::UsageError> {
                 Ok(Self { $($field: given.get(&$flag.with_default_name(stringify!($field)))?,)* })
             }
 
@@ -212,13 +212,16 @@ pub use options;
 
 /// Arguments, sorted into options with their values and words that belong to none.
 #[derive(Debug, Default)]
-pub struct Given {
+pub struct ParsedArgs {
     values: BTreeMap<String, Vec<String>>,
     pub words: Vec<String>,
 }
 
-impl Given {
-    pub fn parse(flags: &[Flag], args: impl IntoIterator<Item = String>) -> Result<Self, Mistake> {
+impl ParsedArgs {
+    pub fn parse(
+        flags: &[Flag],
+        args: impl IntoIterator<Item = String>,
+    ) -> Result<Self, UsageError> {
         let mut given = Self::default();
         let mut args = args.into_iter().peekable();
         while let Some(arg) = args.next() {
@@ -239,7 +242,7 @@ impl Given {
                 (Value::None, _) => String::new(),
                 (_, Some(value)) => value,
                 (Value::Needed(_) | Value::Many(_), None) => args.next().ok_or_else(|| {
-                    Mistake::Option(format!("Option {} requires an argument", flag.name()))
+                    UsageError::Option(format!("Option {} requires an argument", flag.name()))
                 })?,
                 (Value::Optional(_, default), None) => {
                     let next = args.next_if(|next| option_name(next).is_none());
@@ -271,13 +274,13 @@ impl Given {
         self.values.contains_key(name)
     }
 
-    pub fn get<T: Argument>(&self, flag: &Flag) -> Result<T, Mistake> {
+    pub fn get<T: Argument>(&self, flag: &Flag) -> Result<T, UsageError> {
         let name = flag.name();
         let values = self.values.get(&name).map(Vec::as_slice);
         T::read(values.unwrap_or_default()).map_err(|unread| {
-            Mistake::Value(match unread {
-                Unread::Bad(value) => format!("Cannot parse argument '{value}' of option {name}"),
-                Unread::Many => format!(
+            UsageError::Value(match unread {
+                BadValue::Bad(value) => format!("Cannot parse argument '{value}' of option {name}"),
+                BadValue::Many => format!(
                     "Found multiple arguments for option {name}, but you asked for only one"
                 ),
             })
@@ -302,7 +305,7 @@ fn find<'a>(flags: &'a [Flag], typed: &str) -> Option<&'a Flag> {
     exact.or_else(|| begin.next().filter(|_| begin.next().is_none()))
 }
 
-fn unknown_option_error(flags: &[Flag], typed: &str) -> Mistake {
+fn unknown_option_error(flags: &[Flag], typed: &str) -> UsageError {
     let mut text = format!("{typed} is not a recognized option");
     if typed == "broker-list" && find(flags, "bootstrap-server").is_some() {
         text.push_str(": this tool has --bootstrap-server for it");
@@ -310,24 +313,24 @@ fn unknown_option_error(flags: &[Flag], typed: &str) -> Mistake {
     if let Some(stray) = Stray::find(typed) {
         text.push_str(&format!(": it has {stray}"));
     }
-    Mistake::Option(text)
+    UsageError::Option(text)
 }
 
 /// Why a value has not the type of its field.
 #[derive(Debug)]
-pub enum Unread {
+pub enum BadValue {
     Bad(String),
     Many,
 }
 
 /// The type of a field.
 pub trait Argument: Sized {
-    fn read(values: &[String]) -> Result<Self, Unread>;
+    fn read(values: &[String]) -> Result<Self, BadValue>;
     fn is_given(&self) -> bool;
 }
 
 impl Argument for bool {
-    fn read(values: &[String]) -> Result<Self, Unread> {
+    fn read(values: &[String]) -> Result<Self, BadValue> {
         Ok(!values.is_empty())
     }
 
@@ -337,11 +340,14 @@ impl Argument for bool {
 }
 
 impl<T: FromStr> Argument for Option<T> {
-    fn read(values: &[String]) -> Result<Self, Unread> {
+    fn read(values: &[String]) -> Result<Self, BadValue> {
         match values {
             [] => Ok(None),
-            [one] => one.parse().map(Some).map_err(|_| Unread::Bad(one.clone())),
-            _ => Err(Unread::Many),
+            [one] => one
+                .parse()
+                .map(Some)
+                .map_err(|_| BadValue::Bad(one.clone())),
+            _ => Err(BadValue::Many),
         }
     }
 
@@ -351,7 +357,7 @@ impl<T: FromStr> Argument for Option<T> {
 }
 
 impl Argument for Vec<String> {
-    fn read(values: &[String]) -> Result<Self, Unread> {
+    fn read(values: &[String]) -> Result<Self, BadValue> {
         Ok(values.to_vec())
     }
 

@@ -21,7 +21,7 @@ use super::remote::{Dialer, Remote};
 use super::{ControlRequest, Event, LiveBroker};
 use crate::config::KafkaConfig;
 use crate::names::TopicPartition;
-use crate::replication::fence::Stopped;
+use crate::replication::fence::StopOrder;
 
 /// Limit of the requests queued for one broker. Above it, the broker is sent the full state again instead.
 const MAX_QUEUED_REQUESTS: usize = 4096;
@@ -128,7 +128,7 @@ pub(crate) fn deletion_results(
     request: &StopReplicaRequest,
     answer: StopReplicaResponse,
 ) -> Vec<(TopicPartition, ErrorCode)> {
-    let asked = Stopped::from_request(request)
+    let asked = StopOrder::from_request(request)
         .into_iter()
         .filter(|one| one.delete);
     let asked: HashSet<TopicPartition> = asked.map(|one| one.partition).collect();

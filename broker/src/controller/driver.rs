@@ -29,7 +29,7 @@ use crate::zk::paths;
 
 /// Why the leadership ends.
 #[derive(Debug, thiserror::Error)]
-pub enum Lost {
+pub enum ControlLoss {
     #[error("another controller has been elected")]
     Fenced,
     /// no other would be obeyed by the brokers that know a later epoch
@@ -101,7 +101,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         metrics: Arc<Metrics>,
         transport: W,
         dead: Option<(i32, i64)>,
-    ) -> Result<Self, Lost> {
+    ) -> Result<Self, ControlLoss> {
         let begun = Instant::now();
         metrics
             .controller
@@ -134,7 +134,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// A watch has fired.
-    pub async fn on_watch_fired(&mut self, path: &str) -> Result<(), Lost> {
+    pub async fn on_watch_fired(&mut self, path: &str) -> Result<(), ControlLoss> {
         let event = match path {
             paths::BROKER_IDS => Event::Brokers(read_brokers(&self.writer.client).await?),
             paths::TOPICS => Event::TopicNames(
@@ -170,7 +170,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// Takes one event; all that it leads to has been done when this returns.
-    pub async fn handle_event(&mut self, event: Event) -> Result<(), Lost> {
+    pub async fn handle_event(&mut self, event: Event) -> Result<(), ControlLoss> {
         let task = task_of(&event);
         self.run_task(task, |controller, out| controller.on_event(event, out))
             .await
@@ -181,7 +181,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         &mut self,
         task: ControllerTask,
         decide: impl FnOnce(&mut Controller, &mut Vec<Effect>) -> T,
-    ) -> Result<T, Lost> {
+    ) -> Result<T, ControlLoss> {
         let begun = Instant::now();
         let meters = &self.metrics.clone().controller;
         meters.begin_task(task);
@@ -198,7 +198,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         &mut self,
         broker: i32,
         broker_epoch: i64,
-    ) -> Result<ShutdownAnswer, Lost> {
+    ) -> Result<ShutdownAnswer, ControlLoss> {
         let absent = ErrorCode::BROKER_NOT_AVAILABLE;
         let epoch = (broker_epoch >= 0).then_some(broker_epoch);
         let current = self.controller.check_registration(broker, epoch, absent);
@@ -215,7 +215,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         leader: i32,
         broker_epoch: i64,
         proposals: Vec<SubmittedIsrChange>,
-    ) -> Result<IsrAnswer, Lost> {
+    ) -> Result<IsrAnswer, ControlLoss> {
         let absent = ErrorCode::STALE_BROKER_EPOCH;
         let current = self
             .controller
@@ -242,7 +242,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     pub async fn reassign(
         &mut self,
         requests: &[(TopicPartition, Option<Vec<i32>>)],
-    ) -> Result<Vec<Result<(), Refusal>>, Lost> {
+    ) -> Result<Vec<Result<(), Refusal>>, ControlLoss> {
         let task = ControllerTask::AlterPartitionReassignment;
         let targets = requests.iter().map(|(tp, target)| match target {
             Some(target) => target.clone(),
@@ -273,7 +273,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         &mut self,
         partitions: &[TopicPartition],
         kind: Election,
-    ) -> Result<Vec<Result<i32, Refusal>>, Lost> {
+    ) -> Result<Vec<Result<i32, Refusal>>, ControlLoss> {
         let mut elected = self
             .run_task(ControllerTask::ManualLeaderBalance, |controller, out| {
                 let elected = controller.elect_leaders(partitions, kind, out);
@@ -305,7 +305,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// Carries out effects, and records the changes in the history, also those before a failure.
-    async fn apply_and_record(&mut self, effects: Vec<Effect>) -> Result<(), Lost> {
+    async fn apply_and_record(&mut self, effects: Vec<Effect>) -> Result<(), ControlLoss> {
         let done = self.apply_effects(effects).await;
         let events = self.controller.changes.take_events();
         events.into_iter().for_each(history::record);
@@ -314,7 +314,7 @@ impl<W: BrokerTransport> ActiveController<W> {
 
     /// Carries out effects in order, but writes together after all others; their results are an event, whose effects
     /// come after.
-    async fn apply_effects(&mut self, mut effects: Vec<Effect>) -> Result<(), Lost> {
+    async fn apply_effects(&mut self, mut effects: Vec<Effect>) -> Result<(), ControlLoss> {
         while !effects.is_empty() {
             let (mut writes, mut events) = (Vec::new(), Vec::new());
             for effect in std::mem::take(&mut effects) {
@@ -333,7 +333,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(())
     }
 
-    async fn apply_effect(&mut self, effect: Effect) -> Result<Vec<Event>, Lost> {
+    async fn apply_effect(&mut self, effect: Effect) -> Result<Vec<Event>, ControlLoss> {
         match effect {
             Effect::Send(id, request) => {
                 if self.transport.send(id, request) == Some(false) {
@@ -360,7 +360,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// Brokers before 2.7 change the ISR themselves and leave a notification here.
-    async fn process_isr_changes(&mut self) -> Result<(), Lost> {
+    async fn process_isr_changes(&mut self) -> Result<(), ControlLoss> {
         let mut changed = BTreeSet::new();
         let names = children(&self.writer.client, paths::ISR_CHANGES, true).await?;
         for name in &names {
@@ -381,7 +381,7 @@ impl<W: BrokerTransport> ActiveController<W> {
     }
 
     /// Brokers that have lost a log directory leave a notification.
-    async fn process_log_dir_events(&mut self) -> Result<(), Lost> {
+    async fn process_log_dir_events(&mut self) -> Result<(), ControlLoss> {
         let mut brokers = BTreeSet::new();
         for name in children(&self.writer.client, paths::LOG_DIR_EVENTS, true).await? {
             let path = format!("{}/{name}", paths::LOG_DIR_EVENTS);

@@ -15,7 +15,7 @@ const SPAN_MS: u64 = 300;
 
 /// The result of a try to connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tried {
+pub enum ConnectOutcome {
     Connected,
     /// the machine refuses the connection
     Refused,
@@ -34,21 +34,23 @@ pub struct FailureDetector {
 
 impl FailureDetector {
     /// Takes in a try; returns true once, when it shows that the process has died.
-    pub fn record_attempt(&mut self, tried: Tried, now_ms: u64) -> bool {
+    pub fn record_attempt(&mut self, tried: ConnectOutcome, now_ms: u64) -> bool {
         match tried {
-            Tried::Connected => {
+            ConnectOutcome::Connected => {
                 *self = Self {
                     was_connected: true,
                     ..Self::default()
                 };
                 return false;
             }
-            Tried::Failed if !mutants::is_active(Mutant::SilenceIsDeath) => {
+            ConnectOutcome::Failed if !mutants::is_active(Mutant::SilenceIsDeath) => {
                 self.refusals = 0;
                 return false;
             }
-            Tried::Refused | Tried::Failed if !self.was_connected => return false,
-            Tried::Refused | Tried::Failed => {}
+            ConnectOutcome::Refused | ConnectOutcome::Failed if !self.was_connected => {
+                return false;
+            }
+            ConnectOutcome::Refused | ConnectOutcome::Failed => {}
         }
         if self.refusals == 0 {
             self.first_ms = now_ms;
@@ -77,7 +79,7 @@ mod tests {
     use super::*;
 
     /// The time at which a broker is declared dead, given the result and the duration of each attempt.
-    fn dies(tries: &[(Tried, u64)]) -> Option<u64> {
+    fn dies(tries: &[(ConnectOutcome, u64)]) -> Option<u64> {
         let (mut detector, mut now) = (FailureDetector::default(), 0);
         for (tried, took) in tries {
             now += took;
@@ -89,11 +91,11 @@ mod tests {
         None
     }
 
-    const CONNECTED: (Tried, u64) = (Tried::Connected, 1);
-    const REFUSED: (Tried, u64) = (Tried::Refused, 0);
-    const SILENT: (Tried, u64) = (Tried::Failed, 10_000);
+    const CONNECTED: (ConnectOutcome, u64) = (ConnectOutcome::Connected, 1);
+    const REFUSED: (ConnectOutcome, u64) = (ConnectOutcome::Refused, 0);
+    const SILENT: (ConnectOutcome, u64) = (ConnectOutcome::Failed, 10_000);
 
-    fn story(parts: &[(&[(Tried, u64)], usize)]) -> Option<u64> {
+    fn story(parts: &[(&[(ConnectOutcome, u64)], usize)]) -> Option<u64> {
         let all = parts.iter().flat_map(|(part, times)| part.repeat(*times));
         dies(&all.collect::<Vec<_>>())
     }
@@ -119,7 +121,11 @@ mod tests {
     #[test]
     fn busy_broker_is_not_declared_dead() {
         // its machine accepts for it, and then nothing comes, or does not even accept
-        let busy = [(Tried::Failed, 30_000), CONNECTED, (Tried::Failed, 1000)];
+        let busy = [
+            (ConnectOutcome::Failed, 30_000),
+            CONNECTED,
+            (ConnectOutcome::Failed, 1000),
+        ];
         assert_eq!(story(&[(&busy, 1000)]), None);
     }
 
@@ -133,18 +139,19 @@ mod tests {
     fn this_process_may_stall_meanwhile() {
         // one refusal, a pause of a minute, another one: that is no row
         let mut detector = FailureDetector::default();
-        detector.record_attempt(Tried::Connected, 0);
-        assert!(!detector.record_attempt(Tried::Refused, 1));
-        assert!(!detector.record_attempt(Tried::Refused, 60_000));
-        detector.record_attempt(Tried::Connected, 60_001);
-        assert!(!detector.record_attempt(Tried::Refused, 60_002));
+        detector.record_attempt(ConnectOutcome::Connected, 0);
+        assert!(!detector.record_attempt(ConnectOutcome::Refused, 1));
+        assert!(!detector.record_attempt(ConnectOutcome::Refused, 60_000));
+        detector.record_attempt(ConnectOutcome::Connected, 60_001);
+        assert!(!detector.record_attempt(ConnectOutcome::Refused, 60_002));
     }
 
     #[test]
     fn a_death_is_reported_once() {
         let mut detector = FailureDetector::default();
-        detector.record_attempt(Tried::Connected, 0);
-        let reported = (1..100).filter(|n| detector.record_attempt(Tried::Refused, n * 100));
+        detector.record_attempt(ConnectOutcome::Connected, 0);
+        let reported =
+            (1..100).filter(|n| detector.record_attempt(ConnectOutcome::Refused, n * 100));
         assert_eq!(reported.count(), 1);
     }
 }

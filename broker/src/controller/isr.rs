@@ -11,7 +11,7 @@ use crate::mutants::{self, Mutant};
 use crate::zk::json::LeaderAndIsr;
 
 /// Whether a proposal is refused before anything is written.
-pub(super) type Judged = Result<(), ErrorCode>;
+pub(super) type IsrPrecheck = Result<(), ErrorCode>;
 
 /// Decision on a proposed ISR change.
 enum Verdict<'a> {
@@ -27,7 +27,7 @@ impl Controller {
         leader: i32,
         proposals: &[SubmittedIsrChange],
         out: &mut Vec<Effect>,
-    ) -> Vec<Judged> {
+    ) -> Vec<IsrPrecheck> {
         let mut judged = Vec::new();
         for proposal in proposals {
             let tp = &proposal.tp;
@@ -55,7 +55,7 @@ impl Controller {
         &self,
         leader: i32,
         proposal: &SubmittedIsrChange,
-        judged: Judged,
+        judged: IsrPrecheck,
     ) -> Result<(LeaderAndIsr, i32), ErrorCode> {
         judged?;
         match self.validate_isr_change(leader, proposal) {

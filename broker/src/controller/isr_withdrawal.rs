@@ -17,7 +17,7 @@ use service_common::pause::pause;
 use service_common::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use tracing::{info, warn};
 
-use super::driver::Lost;
+use super::driver::ControlLoss;
 use super::election::NO_LEADER;
 use super::event::{Write, WriteResult};
 use super::writer::Writer;
@@ -99,7 +99,7 @@ pub async fn leave_all_isrs(
     id: i32,
     reason: &Reason,
     last_epoch: LastEpoch<'_>,
-) -> Result<Option<(Bytes, i64)>, Lost> {
+) -> Result<Option<(Bytes, i64)>, ControlLoss> {
     let (mut partitions, mut left, mut looks) = (None, 0, 0);
     loop {
         // A controller that is elected after this was read fences what is written here, or reads it.
@@ -151,7 +151,7 @@ pub async fn leave_all_isrs(
             let writer = Writer {
                 client: client.clone(),
                 id,
-                epoch: epoch.map_err(|_| Lost::NoEpoch(text.into_owned()))?,
+                epoch: epoch.map_err(|_| ControlLoss::NoEpoch(text.into_owned()))?,
                 epoch_version: fence.version,
             };
             match writer.write(writes).await {
@@ -170,7 +170,7 @@ pub async fn leave_all_isrs(
                     }
                 }
                 // the next controller removes this broker
-                Err(Lost::Fenced) => {}
+                Err(ControlLoss::Fenced) => {}
                 Err(lost) => return Err(lost),
             }
         }

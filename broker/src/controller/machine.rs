@@ -15,7 +15,7 @@ use super::deletion::Deletions;
 use super::election::{self, NO_LEADER, RECOVERING};
 use super::elections::{Election, to_topic_partitions};
 use super::event::{Effect, Event, Loaded, Write, WriteResult};
-use super::reassignment::Requested;
+use super::reassignment::PendingPlan;
 use crate::names::TopicPartition;
 use crate::zk::json::{Assignment, IsrBefore, LeaderAndIsr, TopicAssignment};
 
@@ -48,7 +48,7 @@ pub struct Controller {
     pub(super) batch: Batch,
     /// topics whose znodes are to be written, with assignments that are new
     pub(super) rewrites: BTreeMap<Arc<str>, BTreeMap<i32, Assignment>>,
-    pub(super) requested: Requested,
+    pub(super) requested: PendingPlan,
     /// leaders that were elected outside the ISR
     pub(super) unclean_elections: u64,
     pub(super) changes: Changes,
@@ -63,7 +63,7 @@ impl Controller {
             deletions: Deletions::default(),
             batch: Batch::default(),
             rewrites: BTreeMap::new(),
-            requested: Requested::default(),
+            requested: PendingPlan::default(),
             unclean_elections: 0,
             changes: Changes::default(),
         };

@@ -57,9 +57,9 @@ pub use elections::Election;
 pub use event::{
     ControlRequest, Effect, Event, Loaded, Reassignments, SubmittedIsrChange, Write, WriteResult,
 };
-pub use failure_detector::{FailureDetector, Tried};
+pub use failure_detector::{ConnectOutcome, FailureDetector};
 pub use machine::{Controller, Rules};
 pub(crate) use reachability::Neighbours;
 pub use reassignment::Refusal;
-pub(crate) use remote::{Dialer, Sign};
+pub(crate) use remote::{ConnectFailure, Dialer};
 pub use transport::BrokerTransport;

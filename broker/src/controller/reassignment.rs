@@ -19,7 +19,7 @@ use crate::zk::json::{Assignment, TopicAssignment};
 
 /// Unfinished part of the plan in /admin/reassign_partitions, with the znode's version.
 #[derive(Debug, Default)]
-pub(super) struct Requested {
+pub(super) struct PendingPlan {
     partitions: BTreeMap<TopicPartition, Vec<i32>>,
     version: i32,
     /// some of it has been overruled, and is to go
@@ -88,7 +88,7 @@ impl Controller {
             }
         }
         let is_stale = is_there && wanted.is_empty();
-        self.requested = Requested {
+        self.requested = PendingPlan {
             partitions: wanted,
             version,
             // what can't be understood asks for nothing, and goes

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::channel::{Item, Timeouts, deletion_results, leader_and_isr_results};
-use super::failure_detector::{FailureDetector, Tried};
+use super::failure_detector::{ConnectOutcome, FailureDetector};
 use super::reachability::Neighbours;
 use super::{ControlRequest, Event};
 use crate::zk::json::BrokerInfo;
@@ -36,7 +36,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Result of a failed attempt to connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sign {
+pub(crate) enum ConnectFailure {
     Nothing,
     /// the process has died
     Dead,
@@ -106,7 +106,7 @@ impl Dialer {
     pub(crate) async fn connect(
         &mut self,
         client_id: &str,
-    ) -> Result<Connection, (CallError, Sign)> {
+    ) -> Result<Connection, (CallError, ConnectFailure)> {
         // a port forwarder accepts the connection for an absent broker, and then closes it
         let is_early = self
             .connected
@@ -124,13 +124,13 @@ impl Dialer {
         };
         let connected = Connection::connect(&self.host, self.port, options).await;
         let tried = match &connected {
-            Ok(_) => Tried::Connected,
-            Err(error) if error.is_refused() => Tried::Refused,
-            Err(_) => Tried::Failed,
+            Ok(_) => ConnectOutcome::Connected,
+            Err(error) if error.is_refused() => ConnectOutcome::Refused,
+            Err(_) => ConnectOutcome::Failed,
         };
         let now_ms = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         let has_died = self.detector.record_attempt(tried, now_ms);
-        self.is_silent &= tried == Tried::Failed;
+        self.is_silent &= tried == ConnectOutcome::Failed;
         match connected {
             Ok(connection) => {
                 self.connected = Some(Instant::now());
@@ -140,11 +140,11 @@ impl Dialer {
             Err(error) => {
                 self.failed += 1;
                 let sign = match (has_died, self.is_silent) {
-                    (true, _) => Sign::Dead,
-                    (false, true) => Sign::Silent,
-                    (false, false) => Sign::Nothing,
+                    (true, _) => ConnectFailure::Dead,
+                    (false, true) => ConnectFailure::Silent,
+                    (false, false) => ConnectFailure::Nothing,
                 };
-                if sign == Sign::Nothing {
+                if sign == ConnectFailure::Nothing {
                     tokio::time::sleep(Duration::from_millis(self.detector.pause_ms())).await;
                 }
                 Err((error, sign))
@@ -229,7 +229,7 @@ impl Remote {
                     let _ = events.send(Event::Reached(id, epoch)).await;
                     return connection;
                 }
-                Err((_, Sign::Silent)) if !is_dark => {
+                Err((_, ConnectFailure::Silent)) if !is_dark => {
                     is_dark = self.neighbours.is_unreachable_for_most(id).await;
                     if is_dark {
                         let _ = events.send(Event::Died(id, epoch)).await;
@@ -240,7 +240,7 @@ impl Remote {
                         );
                     }
                 }
-                Err((_, Sign::Dead)) => {
+                Err((_, ConnectFailure::Dead)) => {
                     died = Some(Instant::now());
                     if self.neighbours.is_any_other_reachable(id).await {
                         let _ = events.send(Event::Died(id, epoch)).await;

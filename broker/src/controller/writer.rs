@@ -9,7 +9,7 @@ use service_common::pause::pause;
 use service_common::zk_client::{Error, Op, ZkClient};
 use tracing::{info, warn};
 
-use super::driver::Lost;
+use super::driver::ControlLoss;
 use super::writes::{MOST_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
 use super::znodes::read_topic;
 use super::{Write, WriteResult};
@@ -37,7 +37,7 @@ impl Writer {
     pub(super) async fn write(
         &self,
         writes: Vec<Write>,
-    ) -> Result<Vec<(Write, WriteResult)>, Lost> {
+    ) -> Result<Vec<(Write, WriteResult)>, ControlLoss> {
         let is_state =
             |write: &Write| matches!(write, Write::CreateState(..) | Write::SetState(..));
         let (states, others): (Vec<_>, Vec<_>) = writes.into_iter().partition(is_state);
@@ -59,7 +59,7 @@ impl Writer {
     }
 
     /// Creates the parent znodes of new partitions.
-    async fn create_parents(&self, states: &[Write]) -> Result<(), Lost> {
+    async fn create_parents(&self, states: &[Write]) -> Result<(), ControlLoss> {
         let new = states.iter().filter_map(|write| match write {
             Write::CreateState(tp, _) => Some(&*tp.topic),
             _ => None,
@@ -73,12 +73,15 @@ impl Writer {
 
     /// Creates each znode. A refused one concerns its topic alone, and shows when its state is
     /// written.
-    async fn create_all(&self, path: &str) -> Result<(), Lost> {
+    async fn create_all(&self, path: &str) -> Result<(), ControlLoss> {
         split_refusal(create_all(&self.client, path, None).await).map(drop)
     }
 
     /// One multi; where one state is in the way, each for itself.
-    async fn write_states(&self, writes: Vec<Write>) -> Result<Vec<(Write, WriteResult)>, Lost> {
+    async fn write_states(
+        &self,
+        writes: Vec<Write>,
+    ) -> Result<Vec<(Write, WriteResult)>, ControlLoss> {
         if self
             .run_fenced_multi(writes.iter().flat_map(ops_of).collect())
             .await?
@@ -95,7 +98,7 @@ impl Writer {
         Ok(writes.into_iter().zip(outcomes).collect())
     }
 
-    async fn write_state(&self, write: &Write) -> Result<WriteResult, Lost> {
+    async fn write_state(&self, write: &Write) -> Result<WriteResult, ControlLoss> {
         let (Write::CreateState(tp, state) | Write::SetState(tp, state, _)) = write else {
             return Ok(WriteResult::Failed("not a state".into()));
         };
@@ -125,14 +128,14 @@ impl Writer {
         tp: &TopicPartition,
         wanted: &LeaderAndIsr,
         code: ZkCode,
-    ) -> Result<WriteResult, Lost> {
+    ) -> Result<WriteResult, ControlLoss> {
         let path = paths::partition_state(&tp.topic, tp.partition);
         let node = match split_refusal(get(&self.client, &path, false).await)? {
             Ok(node) => node,
             Err(code) => return Ok(WriteResult::Failed(format!("{code:?}"))),
         };
         match node.map(|(data, stat)| (LeaderAndIsr::decode(&data), stat.version)) {
-            Some((Ok(state), _)) if state.controller_epoch > self.epoch => Err(Lost::Fenced),
+            Some((Ok(state), _)) if state.controller_epoch > self.epoch => Err(ControlLoss::Fenced),
             Some((Ok(state), version)) if state == *wanted => Ok(WriteResult::Done(version)),
             Some((Ok(state), version)) => Ok(WriteResult::State(state, version)),
             Some((Err(e), _)) => Ok(WriteResult::Failed(e.to_string())),
@@ -140,7 +143,7 @@ impl Writer {
         }
     }
 
-    async fn write_one(&self, write: &Write) -> Result<WriteResult, Lost> {
+    async fn write_one(&self, write: &Write) -> Result<WriteResult, ControlLoss> {
         if let Write::DeleteTopic(name) = write {
             return self.delete_topic(name).await;
         }
@@ -171,7 +174,7 @@ impl Writer {
         }
     }
 
-    pub(super) async fn delete(&self, path: String) -> Result<WriteResult, Lost> {
+    pub(super) async fn delete(&self, path: String) -> Result<WriteResult, ControlLoss> {
         match self.run_fenced_multi(vec![delete_op(path)]).await? {
             Ok(()) | Err(ZkCode::NoNode) => Ok(WriteResult::Done(0)),
             Err(code) => Ok(WriteResult::Failed(format!("{code:?}"))),
@@ -180,7 +183,7 @@ impl Writer {
 
     /// From the leaves up; the request to delete goes last, so that a successor continues with it. Without that request
     /// nothing is deleted: an operator has cancelled it, or a client has created the topic again.
-    async fn delete_topic(&self, name: &str) -> Result<WriteResult, Lost> {
+    async fn delete_topic(&self, name: &str) -> Result<WriteResult, ControlLoss> {
         let mark = paths::delete_topic(name);
         let is_marked = || Op::Check {
             path: mark.clone(),
@@ -228,7 +231,7 @@ impl Writer {
         Ok(WriteResult::Topic(read_topic(&self.client, name).await?))
     }
 
-    async fn exists(&self, path: &str) -> Result<bool, Lost> {
+    async fn exists(&self, path: &str) -> Result<bool, ControlLoss> {
         let stat = retry(|| self.client.exists(path, false)).await?;
         Ok(stat.is_some())
     }
@@ -261,7 +264,7 @@ impl Writer {
     }
 
     /// All of `ops` or none, and only while this is the controller.
-    async fn run_fenced_multi(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, Lost> {
+    async fn run_fenced_multi(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, ControlLoss> {
         let fence = Op::Check {
             path: paths::CONTROLLER_EPOCH.into(),
             version: match mutants::is_active(Mutant::WriteUnfenced) {
@@ -275,7 +278,7 @@ impl Writer {
         loop {
             return match self.client.multi(&ops).await {
                 Ok(_) => Ok(Ok(())),
-                Err(Error::Multi { index: 0, .. }) => Err(Lost::Fenced),
+                Err(Error::Multi { index: 0, .. }) => Err(ControlLoss::Fenced),
                 Err(Error::Multi { code, .. }) => Ok(Err(code)),
                 Err(e) if e.is_connection_loss() => {
                     may_be_too_long = may_be_too_long.map(|tries| tries - 1);
@@ -293,7 +296,7 @@ impl Writer {
 }
 
 /// Separates refusals that concern one topic from errors that end the leadership.
-fn split_refusal<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, Lost> {
+fn split_refusal<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, ControlLoss> {
     match result {
         Ok(done) => Ok(Ok(done)),
         Err(error) => match error.code() {

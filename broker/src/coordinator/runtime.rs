@@ -24,7 +24,7 @@ pub type Done = Box<dyn FnOnce(Result<i64, ErrorCode>) + Send>;
 
 /// A partition of a coordinator's topic, in the epoch in which the coordinator has read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Led {
+pub struct LedPartition {
     pub partition: i32,
     pub epoch: i32,
 }
@@ -33,17 +33,17 @@ pub struct Led {
 pub trait CoordinatorLog: Send + Sync {
     /// Appends one v2 batch, unless another broker has led the partition since that epoch. `done` is called without
     /// the caller's locks held, from any thread.
-    fn append(&self, led: Led, batch: Bytes, done: Done);
+    fn append(&self, led: LedPartition, batch: Bytes, done: Done);
 }
 
 /// Carries out a machine's effects other than replies and appends. Called under the machine's lock.
-pub type Others<M> = Box<dyn Fn(<M as Machine>::Other) + Send + Sync>;
+pub type EffectHandler<M> = Box<dyn Fn(<M as Machine>::Other) + Send + Sync>;
 
 /// The coordinator of one broker.
 pub struct Coordinator<M: Machine> {
     state: Mutex<State<M>>,
     log: Box<dyn CoordinatorLog>,
-    others: Others<M>,
+    others: EffectHandler<M>,
     compression: Compression,
     started: Instant,
     /// the earliest deadline may have changed
@@ -57,7 +57,7 @@ struct State<M: Machine> {
     /// when the timer's task wakes; `u64::MAX` while it is awake
     wakes_at_ms: u64,
     /// for the log, in the order in which the machine has decided
-    appends: VecDeque<(AppendId, Led, Content<M::Record>)>,
+    appends: VecDeque<(AppendId, LedPartition, Content<M::Record>)>,
     /// a task is submitting the appends
     is_appending: bool,
 }
@@ -74,7 +74,7 @@ impl<M: Machine> Coordinator<M> {
         machine: impl FnOnce(Now) -> M,
         compression: Compression,
         log: Box<dyn CoordinatorLog>,
-        others: Others<M>,
+        others: EffectHandler<M>,
     ) -> Arc<Self> {
         let started = Instant::now();
         let state = State {
@@ -148,7 +148,7 @@ impl<M: Machine> Coordinator<M> {
                 } => {
                     // none where it was given up in the same moment: the log refuses it
                     let epoch = state.machine.epoch_of(partition).unwrap_or(-1);
-                    let led = Led { partition, epoch };
+                    let led = LedPartition { partition, epoch };
                     state.appends.push_back((id, led, content));
                 }
                 Effect::Other(other) => (self.others)(other),
@@ -242,7 +242,7 @@ mod tests {
     }
 
     impl CoordinatorLog for Slow {
-        fn append(&self, _led: Led, batch: Bytes, done: Done) {
+        fn append(&self, _led: LedPartition, batch: Bytes, done: Done) {
             self.batches.send(batch).unwrap();
             let first = self.first.lock().unwrap().take();
             if let Some(release) = first {
@@ -268,7 +268,7 @@ mod tests {
     struct Never;
 
     impl CoordinatorLog for Never {
-        fn append(&self, _led: Led, batch: Bytes, _done: Done) {
+        fn append(&self, _led: LedPartition, batch: Bytes, _done: Done) {
             panic!("{} bytes for the log", batch.len());
         }
     }

@@ -17,7 +17,7 @@ use tracing::{error, info, warn};
 
 use super::batches::{self, warn_of_damage};
 use super::machine::Machine;
-use super::runtime::{Coordinator, CoordinatorLog, Done, Led};
+use super::runtime::{Coordinator, CoordinatorLog, Done, LedPartition};
 use crate::log::{Isolation, LogError};
 use crate::metadata::MetadataCache;
 use crate::names::TopicPartition;
@@ -254,7 +254,7 @@ impl ShardLog {
 }
 
 impl CoordinatorLog for ShardLog {
-    fn append(&self, led: Led, batch: Bytes, done: Done) {
+    fn append(&self, led: LedPartition, batch: Bytes, done: Done) {
         let partition = TopicPartition::new(self.topic, led.partition);
         let name = partition.clone();
         let done = Box::new(move |appended| done(end_of(&name, appended)));

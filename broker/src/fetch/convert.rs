@@ -69,12 +69,12 @@ impl Conversions {
 }
 
 /// Converted records, with their reservation.
-struct Held {
+struct ReservedRecords {
     bytes: Vec<u8>,
     _share: Share,
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for ReservedRecords {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -121,7 +121,7 @@ impl Stored {
         let work = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let bytes = self.convert_here(magic)?;
-            Ok(Bytes::from_owner(Held {
+            Ok(Bytes::from_owner(ReservedRecords {
                 bytes,
                 _share: share,
             }))

@@ -129,7 +129,7 @@ impl ReadConditions {
 
 /// A partition of a session: what was asked last, what was answered last.
 #[derive(Debug)]
-struct Cached {
+struct CachedPartition {
     wanted: Wanted,
     /// Partitions share a request's budget in this order. One that had records goes to the end.
     turn: u64,
@@ -137,7 +137,7 @@ struct Cached {
     log_start: i64,
 }
 
-impl Cached {
+impl CachedPartition {
     /// Remembers an answer; whether the client has to see it.
     fn record_answer(&mut self, answer: &PartitionData) -> bool {
         let mut is_new = !answer.records.is_empty()
@@ -167,7 +167,7 @@ pub struct Session {
     pub(super) id: i32,
     epoch: i32,
     conditions: ReadConditions,
-    slots: Slab<Cached>,
+    slots: Slab<CachedPartition>,
     index: HashMap<Key, Slot>,
     /// The next request reads these. All others are idle.
     active: BTreeSet<Slot>,
@@ -190,7 +190,7 @@ impl Session {
             cached.wanted = wanted;
         } else {
             self.last_turn += 1;
-            self.slots.insert(Cached {
+            self.slots.insert(CachedPartition {
                 wanted,
                 turn: self.last_turn,
                 high_watermark: -1,
@@ -496,7 +496,7 @@ impl FetchSessions {
         }
         let id = cache.new_id(self.random);
         let cached = answers.iter().zip(1..).map(|(answer, turn)| {
-            let cached = Cached {
+            let cached = CachedPartition {
                 wanted: answer.wanted.clone(),
                 turn,
                 high_watermark: answer.data.high_watermark,

@@ -21,9 +21,9 @@ const MAX_LOGGED_NAMES: usize = 1000;
 
 /// Names that the client may not use. Empty without an authorizer.
 #[derive(Debug, Default)]
-pub(super) struct Denied(HashMap<Str, usize>);
+pub(super) struct DeniedNames(HashMap<Str, usize>);
 
-impl Denied {
+impl DeniedNames {
     pub(super) fn contains(&self, name: &str) -> bool {
         !self.0.is_empty() && self.0.contains_key(name)
     }
@@ -98,8 +98,8 @@ impl Call {
         operation: Operation,
         resource_type: ResourceType,
         names: impl IntoIterator<Item = &'a Str>,
-    ) -> Denied {
-        let mut denied = Denied::default();
+    ) -> DeniedNames {
+        let mut denied = DeniedNames::default();
         let Some(control) = &self.broker.access else {
             return denied;
         };
@@ -121,7 +121,7 @@ impl Call {
             self.log_refusal(control, operation, (resource_type, name), *references);
         }
         match control.is_dry_run {
-            true => Denied::default(),
+            true => DeniedNames::default(),
             false => denied,
         }
     }

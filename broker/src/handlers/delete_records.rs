@@ -10,7 +10,7 @@ use proto::kafka::messages::delete_records::{
     DeleteRecordsTopicResult,
 };
 
-use super::access::Denied;
+use super::access::DeniedNames;
 use super::records::{check_allowed, partition};
 use super::{Call, Handled};
 use crate::log::LogError;
@@ -95,7 +95,7 @@ async fn wait_for_low_watermark(
 /// Deletes below `offset`; gives where the log starts now.
 async fn delete(
     call: &Call,
-    denied: &Denied,
+    denied: &DeniedNames,
     (topic, index): (&str, i32),
     offset: i64,
 ) -> Result<i64, ErrorCode> {

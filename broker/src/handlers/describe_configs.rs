@@ -11,7 +11,7 @@ use proto::kafka::{ErrorCode, Str};
 use super::topics::{self, Refused, TimeLeft};
 use super::{Call, Handled, unique_by};
 use crate::config::describe::{
-    Described, describe_broker, describe_cluster_default, describe_topic,
+    DescribedKey, describe_broker, describe_cluster_default, describe_topic,
 };
 use crate::loggers;
 use crate::security::{Operation, ResourceType};
@@ -79,7 +79,7 @@ fn describe(
     match config_entries(call, resource) {
         Ok(entries) => {
             result.error_message = Some(Str::EMPTY);
-            let wanted = |entry: &Described| match &resource.configuration_keys {
+            let wanted = |entry: &DescribedKey| match &resource.configuration_keys {
                 Some(keys) if !keys.is_empty() => keys.iter().any(|key| **key == *entry.name),
                 _ => true,
             };
@@ -97,10 +97,10 @@ fn describe(
 }
 
 /// KIP-412
-fn describe_loggers() -> Vec<Described> {
+fn describe_loggers() -> Vec<DescribedKey> {
     const DYNAMIC_BROKER_LOGGER_CONFIG: i8 = 6;
     let levels = service_common::logging::levels();
-    let logger = |(name, level): (&str, tracing::Level)| Described {
+    let logger = |(name, level): (&str, tracing::Level)| DescribedKey {
         name: name.to_owned(),
         value: Some(level.to_string()),
         source: DYNAMIC_BROKER_LOGGER_CONFIG,
@@ -141,7 +141,7 @@ pub(super) fn check_allowed(
 fn config_entries(
     call: &Call,
     resource: &DescribeConfigsResource,
-) -> Result<Vec<Described>, Refused> {
+) -> Result<Vec<DescribedKey>, Refused> {
     let asked = (resource.resource_type, &*resource.resource_name);
     check_allowed(call, Operation::DescribeConfigs, asked).map_err(|code| {
         let why = match code {
@@ -195,7 +195,7 @@ fn check_broker(call: &Call, name: &str) -> Result<(), Refused> {
 fn in_version(
     version: i16,
     request: &DescribeConfigsRequest,
-    entry: Described,
+    entry: DescribedKey,
 ) -> DescribeConfigsResourceResult {
     const STATIC: i8 = 4;
     const DEFAULT: i8 = 5;

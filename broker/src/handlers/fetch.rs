@@ -14,7 +14,7 @@ use proto::kafka::messages::fetch::{
 use proto::kafka::{ErrorCode, Records, Region, Uuid};
 use tracing::{debug, warn};
 
-use super::access::Denied;
+use super::access::DeniedNames;
 use super::records::{self, leader_of};
 use super::{Answer, Call, Handled};
 use crate::fetch::convert::{self, ConvertError, Stored};
@@ -53,7 +53,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     let is_foreign = follower.is_some() && !call.authorize_on_cluster(&[Operation::ClusterAction]);
     call.account.follower = follower.is_some() && !is_foreign;
     let denied = match follower {
-        Some(_) => Denied::default(),
+        Some(_) => DeniedNames::default(),
         None => {
             let names = wanted.iter().filter_map(|one| one.topic.as_ref());
             call.denied_names(Operation::Read, ResourceType::Topic, names)
@@ -186,7 +186,7 @@ struct Fetch {
 
 impl Fetch {
     /// Why a partition is not even looked for.
-    fn precheck_error(&self, one: &Wanted, denied: &Denied) -> Option<ErrorCode> {
+    fn precheck_error(&self, one: &Wanted, denied: &DeniedNames) -> Option<ErrorCode> {
         let Some(topic) = &one.topic else {
             return Some(ErrorCode::UNKNOWN_TOPIC_ID);
         };

@@ -10,7 +10,7 @@ use proto::kafka::messages::find_coordinator::{
 use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
-use super::access::Denied;
+use super::access::DeniedNames;
 use super::topics::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimeLeft};
 use super::{Call, Handled};
 use crate::coordinator::partition_for;
@@ -98,7 +98,7 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
         4.. => &request.coordinator_keys[..],
         _ => std::slice::from_ref(&request.key),
     };
-    let denied = kind.map_or_else(Denied::default, |kind| {
+    let denied = kind.map_or_else(DeniedNames::default, |kind| {
         call.denied_names(Operation::Describe, kind.resource_type(), keys)
     });
     let may_ask = keys.iter().any(|key| !denied.contains(key));
@@ -137,7 +137,7 @@ fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
 fn respond(
     call: &Call,
     request: &FindCoordinatorRequest,
-    denied: &Denied,
+    denied: &DeniedNames,
     why: Option<&str>,
 ) -> FindCoordinatorResponse {
     let mut response = FindCoordinatorResponse::default();
@@ -162,7 +162,13 @@ fn respond(
     response
 }
 
-fn find(call: &Call, key: &Str, key_type: i8, denied: &Denied, why: Option<&str>) -> Coordinator {
+fn find(
+    call: &Call,
+    key: &Str,
+    key_type: i8,
+    denied: &DeniedNames,
+    why: Option<&str>,
+) -> Coordinator {
     let no_coordinator = |error_code: ErrorCode, why: Option<&str>| Coordinator {
         key: key.clone(),
         node_id: -1,

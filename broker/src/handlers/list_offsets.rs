@@ -33,7 +33,7 @@ const MAX_REPEATED_PARTITIONS: usize = 100;
 type Question = (TopicPartition, OffsetQuery, Option<i32>);
 
 /// Answer for a partition before the logs are read.
-enum Early {
+enum Precheck {
     Known(ListOffsetsPartitionResponse),
     /// the next of the logs' answers belongs here
     Asked(i32),
@@ -49,7 +49,7 @@ fn precheck_partitions(
     call: &Call,
     request: &ListOffsetsRequest,
     questions: &mut Vec<Question>,
-) -> Vec<Vec<Early>> {
+) -> Vec<Vec<Precheck>> {
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.name);
     let denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
@@ -62,11 +62,11 @@ fn precheck_partitions(
             let index = asked.partition_index;
             let known = check_known(&image, &topic.name, index);
             partitions.push(if denied.contains(&topic.name) {
-                Early::Known(error_response(index, ErrorCode::TOPIC_AUTHORIZATION_FAILED))
+                Precheck::Known(error_response(index, ErrorCode::TOPIC_AUTHORIZATION_FAILED))
             } else if refuses_duplicates && duplicates.contains(&(&*topic.name, index)) {
-                Early::Known(error_response(index, ErrorCode::INVALID_REQUEST))
+                Precheck::Known(error_response(index, ErrorCode::INVALID_REQUEST))
             } else if call.api_version > 0 && asked.timestamp == LATEST_TIERED {
-                Early::Known(tiered_offset_response(call.api_version, index, known))
+                Precheck::Known(tiered_offset_response(call.api_version, index, known))
             } else {
                 match parse_query(call.api_version, request, asked)
                     .and_then(|query| known.map(|()| query))
@@ -75,9 +75,9 @@ fn precheck_partitions(
                         let epoch = asked.current_leader_epoch;
                         let epoch = (epoch >= 0).then_some(epoch);
                         questions.push((partition(&topic.name, index), query, epoch));
-                        Early::Asked(index)
+                        Precheck::Asked(index)
                     }
-                    Err(error) => Early::Known(error_response(index, error)),
+                    Err(error) => Precheck::Known(error_response(index, error)),
                 }
             });
         }
@@ -156,7 +156,7 @@ fn error_response(partition_index: i32, error_code: ErrorCode) -> ListOffsetsPar
 async fn answer(
     call: Call,
     request: ListOffsetsRequest,
-    early: Vec<Vec<Early>>,
+    early: Vec<Vec<Precheck>>,
     questions: Vec<Question>,
 ) -> Answer {
     let Ok(found) = call.broker.shards().list_offsets(questions).await else {
@@ -171,8 +171,8 @@ async fn answer(
         let mut partitions = Vec::with_capacity(early.len());
         for early in early {
             partitions.push(match early {
-                Early::Known(known) => known,
-                Early::Asked(index) => match found.next() {
+                Precheck::Known(known) => known,
+                Precheck::Asked(index) => match found.next() {
                     Some(found) => partition_response(call.api_version, index, found),
                     None => error_response(index, ErrorCode::UNKNOWN_SERVER_ERROR),
                 },

@@ -13,7 +13,7 @@ use proto::kafka::messages::metadata::{
 use proto::kafka::{ErrorCode, Str, Uuid};
 use tracing::{info, warn};
 
-use super::access::{Denied, NOT_ASKED};
+use super::access::{DeniedNames, NOT_ASKED};
 use super::topics::{self, TimeLeft};
 use super::{Call, Handled, unique_by};
 use crate::metadata::{ClusterImage, PartitionImage, TopicImage};
@@ -92,7 +92,7 @@ fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &
 #[derive(Default)]
 struct Known {
     /// names of topics that the client may not describe
-    denied: Denied,
+    denied: DeniedNames,
     /// of names that there are no topics of
     errors: HashMap<Str, ErrorCode>,
 }

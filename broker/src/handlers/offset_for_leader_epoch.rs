@@ -7,7 +7,7 @@ use proto::kafka::messages::offset_for_leader_epoch::{
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
 
-use super::access::Denied;
+use super::access::DeniedNames;
 use super::records::{check_allowed, partition};
 use super::{Call, Handled};
 use crate::security::{Operation, ResourceType};
@@ -17,7 +17,7 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
         let mut response = OffsetForLeaderEpochResponse::default();
         // brokers ask as well as consumers (KIP-320)
         let denied = match call.is_allowed_on_cluster(Operation::ClusterAction) {
-            true => Denied::default(),
+            true => DeniedNames::default(),
             false => {
                 let names = request.topics.iter().map(|topic| &topic.topic);
                 call.denied_names(Operation::Describe, ResourceType::Topic, names)
@@ -51,7 +51,7 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
 
 async fn end_of_epoch(
     call: &Call,
-    denied: &Denied,
+    denied: &DeniedNames,
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ErrorCode> {

@@ -13,13 +13,13 @@ use proto::kafka::{ErrorCode, Str};
 use proto::records::{Batches, Compression, Origin};
 use tracing::{debug, info};
 
-use super::access::Denied;
+use super::access::DeniedNames;
 use super::offload;
 use super::records::{check_allowed, leader_of, partition};
 use super::{Answer, Call, Handled, transactions};
 use crate::log::{AppendInfo, LogError};
 use crate::metadata::{ClusterImage, is_internal};
-use crate::metrics::Produced;
+use crate::metrics::ProduceOutcome;
 use crate::security::{Operation, ResourceType};
 use crate::shard::{AppendCondition, AppendItem, Appended, PendingAppend, ShardGone, Submitted};
 
@@ -235,7 +235,7 @@ impl Produce {
 
     fn check(
         &self,
-        (denied, image): (&Denied, &ClusterImage),
+        (denied, image): (&DeniedNames, &ClusterImage),
         topic: &str,
         data: &PartitionProduceData,
         transactional_id: bool,
@@ -316,7 +316,7 @@ impl Produce {
                 } else {
                     0
                 };
-                Produced::Appended {
+                ProduceOutcome::Appended {
                     messages: u64::try_from(messages).unwrap_or(0),
                     bytes,
                     converted: self.call.api_version < 3,
@@ -324,14 +324,14 @@ impl Produce {
             }
             Err(error) => match error.code() {
                 ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
-                    Produced::TooLarge(bytes)
+                    ProduceOutcome::TooLarge(bytes)
                 }
-                ErrorCode::CORRUPT_MESSAGE => Produced::Corrupt,
+                ErrorCode::CORRUPT_MESSAGE => ProduceOutcome::Corrupt,
                 ErrorCode::INVALID_RECORD => {
                     let (fault, count) = error.fault();
-                    Produced::Invalid(fault, count as u64)
+                    ProduceOutcome::Invalid(fault, count as u64)
                 }
-                code => Produced::Refused {
+                code => ProduceOutcome::Refused {
                     our_fault: !is_expected(code),
                 },
             },

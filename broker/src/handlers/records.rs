@@ -1,6 +1,6 @@
 //! Common parts of the handlers of records: names of partitions, what the cluster knows of them.
 
-use super::access::Denied;
+use super::access::DeniedNames;
 use crate::metadata::ClusterImage;
 use crate::names::TopicPartition;
 use proto::kafka::{ErrorCode, Str};
@@ -23,7 +23,7 @@ pub(super) fn check_known(
 
 /// Whether the client may use a partition. An unauthorized client does not learn whether the partition exists.
 pub(super) fn check_allowed(
-    denied: &Denied,
+    denied: &DeniedNames,
     image: &ClusterImage,
     topic: &str,
     partition: i32,

@@ -32,8 +32,8 @@ pub use broker_common::log_files::{AbortedTxn, EpochEntry};
 
 pub use append::{AppendInfo, valid_batch_prefix};
 pub use cleaner::{
-    CleanError, Cleaned, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LogSummary,
-    Stats, remove_unfinished,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job,
+    LogSummary, Stats, remove_unfinished,
 };
 pub use config::LogConfig;
 pub use decompression_cost::{Search, is_slow_to_decompress};

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use proto::records::{BatchHeader, NO_TIMESTAMP, V2_OVERHEAD};
 
 use super::AbortedTxn;
-use super::cleaner::Sealed;
+use super::cleaner::SealedSegment;
 use super::file::{self, DataFile, Disk, WriteBack};
 use super::index::{OffsetIndex, TimeIndex, TxnIndex};
 use super::scan::{ScanError, Scanner};
@@ -207,8 +207,8 @@ impl Segment {
     }
 
     /// Describes the segment for the cleaner.
-    pub(super) fn describe(&self) -> Sealed {
-        Sealed {
+    pub(super) fn describe(&self) -> SealedSegment {
+        SealedSegment {
             base_offset: self.base_offset,
             size: self.log.len(),
             index_size: self.offsets.size().max(self.times.size()),

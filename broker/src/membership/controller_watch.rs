@@ -9,7 +9,7 @@ use std::sync::Arc;
 use service_common::zk_client::{Error, ZkClient};
 use tracing::warn;
 
-use crate::controller::{Dialer, Neighbours, Sign, Timeouts};
+use crate::controller::{ConnectFailure, Dialer, Neighbours, Timeouts};
 use crate::service::Broker;
 use crate::zk::json::{self, BrokerInfo};
 use crate::zk::{access, paths};
@@ -50,7 +50,7 @@ pub(crate) async fn wait_for_controller_death(
                 connection.wait_until_closed().await;
                 dialer.on_connection_lost(&connection);
             }
-            Err((_, Sign::Silent)) => {
+            Err((_, ConnectFailure::Silent)) => {
                 if other_brokers(&broker)
                     .is_unreachable_for_most(controller.id)
                     .await
@@ -58,7 +58,7 @@ pub(crate) async fn wait_for_controller_death(
                     return controller;
                 }
             }
-            Err((_, Sign::Dead)) => {
+            Err((_, ConnectFailure::Dead)) => {
                 if other_brokers(&broker)
                     .is_any_other_reachable(controller.id)
                     .await
@@ -71,7 +71,7 @@ pub(crate) async fn wait_for_controller_death(
                     controller.id
                 );
             }
-            Err((_, Sign::Nothing)) => {}
+            Err((_, ConnectFailure::Nothing)) => {}
         }
     }
 }

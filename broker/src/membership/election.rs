@@ -7,12 +7,12 @@ use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use tracing::info;
 
 use super::controller_watch::DeadController;
-use crate::controller::driver::Lost;
+use crate::controller::driver::ControlLoss;
 use crate::zk::{access, json, paths};
 
 /// The result of standing for election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Elected {
+pub enum ElectionResult {
     /// another broker is the controller
     Elsewhere,
     Here {
@@ -28,7 +28,7 @@ pub async fn try_become_controller(
     id: i32,
     now_ms: i64,
     dead: Option<DeadController>,
-) -> Result<Elected, Lost> {
+) -> Result<ElectionResult, ControlLoss> {
     loop {
         let now = access::retry(|| client.exists(paths::CONTROLLER, true)).await?;
         let mut claim = Vec::new();
@@ -41,7 +41,7 @@ pub async fn try_become_controller(
                 });
             }
             Some(stat) if stat.ephemeral_owner != client.session().id => {
-                return Ok(Elected::Elsewhere);
+                return Ok(ElectionResult::Elsewhere);
             }
             Some(stat) => {
                 // ours from before a resignation: begin with a new epoch
@@ -61,7 +61,7 @@ pub async fn try_become_controller(
         let text = String::from_utf8_lossy(&data);
         let last: Option<i32> = text.trim().parse().ok();
         let Some(epoch) = last.and_then(|last| last.checked_add(1)) else {
-            return Err(Lost::NoEpoch(text.into_owned()));
+            return Err(ControlLoss::NoEpoch(text.into_owned()));
         };
         claim.extend([
             Op::Create {
@@ -93,7 +93,7 @@ pub async fn try_become_controller(
              {epoch} and epoch zk version is now {}",
             stat.version + 1
         );
-        return Ok(Elected::Here {
+        return Ok(ElectionResult::Here {
             epoch,
             epoch_version: stat.version + 1,
         });

@@ -65,7 +65,7 @@ pub(crate) async fn take_over_replicas(
         .map_err(|e: io::Error| e.to_string())?;
     let topics = access::children(client, paths::TOPICS, false).await;
     let topics = topics.map_err(|e| e.to_string())?;
-    let heir = Heir { former, new, here };
+    let heir = IdSuccessor { former, new, here };
     let replace = topics.iter().map(|topic| heir.replace_in(client, topic));
     let replaced = try_join_bounded(replace.collect()).await;
     let replaced = replaced.map_err(|e| e.to_string())?;
@@ -182,14 +182,14 @@ async fn wait_for_its_end(
 }
 
 /// A broker with another id than before.
-struct Heir {
+struct IdSuccessor {
     former: i32,
     new: i32,
     /// its logs
     here: HashSet<TopicPartition>,
 }
 
-impl Heir {
+impl IdSuccessor {
     /// Replaces the former id in one topic, and returns the number of its partitions.
     async fn replace_in(&self, client: &ZkClient, topic: &str) -> Result<usize, Error> {
         let (former, new) = (self.former, self.new);

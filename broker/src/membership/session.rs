@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
-use service_common::zk_client::{Credentials, Reach, SessionState, ZkEvent, ZkEvents};
+use service_common::zk_client::{ConnectHistory, Credentials, SessionState, ZkEvent, ZkEvents};
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
@@ -51,7 +51,7 @@ impl Inbox {
     pub(crate) fn spawn(
         mut events: ZkEvents,
         metrics: Arc<Metrics>,
-        reach: Arc<Reach>,
+        reach: Arc<ConnectHistory>,
     ) -> Arc<Self> {
         let inbox = Arc::new(Self::default());
         let sink = inbox.clone();
@@ -79,7 +79,7 @@ impl Inbox {
     }
 
     /// Logs once that a connection is lost, and once that it is back.
-    fn log_state(&self, state: SessionState, reach: &Reach) {
+    fn log_state(&self, state: SessionState, reach: &ConnectHistory) {
         let mut own = self.lock();
         let server = reach.connected_server().unwrap_or_default();
         match state {

@@ -20,7 +20,7 @@ use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
 use super::controller_watch::{self, DeadController};
-use super::election::{self, Elected};
+use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
@@ -29,7 +29,7 @@ use super::tokens::TokenChanges;
 use crate::clock::now_ms;
 use crate::config::KafkaConfig;
 use crate::controller::Event;
-use crate::controller::driver::{ActiveController, Lost};
+use crate::controller::driver::{ActiveController, ControlLoss};
 use crate::controller::isr_withdrawal::{Reason, leave_all_isrs};
 use crate::controller::request::ControllerRequest;
 use crate::security::TOKEN_CHANGES;
@@ -125,20 +125,20 @@ impl Controllership {
     }
 
     /// Waits for the next work that comes with time, which may be for ever.
-    async fn wait_until_due(&mut self) -> Due {
+    async fn wait_until_due(&mut self) -> DueWork {
         match self {
             Self::Here(_, Some(balances)) => {
                 balances.tick().await;
-                Due::Balance
+                DueWork::Balance
             }
-            Self::Elsewhere(death) => Due::Election(death.await),
+            Self::Elsewhere(death) => DueWork::Election(death.await),
             Self::Here(_, None) | Self::Resigned => std::future::pending().await,
         }
     }
 }
 
 /// Work that is due.
-enum Due {
+enum DueWork {
     /// leaders are to be where they should be
     Balance,
     /// the process of the controller, another broker, has died
@@ -459,9 +459,9 @@ impl ClusterMembership {
                     self.run_election(client, &events, None).await.map(|elected| controllership = elected)
                 }
                 due = controllership.wait_until_due() => match (due, controllership.active()) {
-                    (Due::Balance, Some(rule)) => rule.handle_event(Event::BalanceLeaders).await,
-                    (Due::Balance, None) => Ok(()),
-                    (Due::Election(dead), _) => {
+                    (DueWork::Balance, Some(rule)) => rule.handle_event(Event::BalanceLeaders).await,
+                    (DueWork::Balance, None) => Ok(()),
+                    (DueWork::Election(dead), _) => {
                         warn!(
                             target: CONTROLLER,
                             "the controller, broker {}, has died: it refuses connections, or no broker gets an answer \
@@ -511,10 +511,12 @@ impl ClusterMembership {
         }
     }
 
-    fn resign(&self, client: &ZkClient, lost: &Lost) -> Controllership {
+    fn resign(&self, client: &ZkClient, lost: &ControlLoss) -> Controllership {
         let id = self.broker.id;
         match lost {
-            Lost::Fenced => info!(target: CONTROLLER, "[Controller id={id}] resigned: {lost}"),
+            ControlLoss::Fenced => {
+                info!(target: CONTROLLER, "[Controller id={id}] resigned: {lost}")
+            }
             lost if client.state().is_alive() => error!(
                 target: CONTROLLER,
                 "[Controller id={id}] resigned: {lost}; trying again in {} s",
@@ -532,7 +534,7 @@ impl ClusterMembership {
         changes: &mut Changes,
         controllership: &mut Controllership,
         events: &mpsc::Sender<Event>,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), ControlLoss> {
         match path {
             paths::CONFIG_CHANGES => {
                 changes.handle(client, &self.broker).await?;
@@ -564,7 +566,7 @@ impl ClusterMembership {
         command: ControllerRequest,
         active: Option<&mut ActiveController<Channels>>,
         events: usize,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), ControlLoss> {
         if let ControllerRequest::Figures { answer } = command {
             let figures = active
                 .as_ref()
@@ -617,10 +619,10 @@ impl ClusterMembership {
         client: &ZkClient,
         events: &mpsc::Sender<Event>,
         dead: Option<DeadController>,
-    ) -> Result<Controllership, Lost> {
+    ) -> Result<Controllership, ControlLoss> {
         let elected =
             election::try_become_controller(client, self.broker.id, now_ms(), dead).await?;
-        let Elected::Here {
+        let ElectionResult::Here {
             epoch,
             epoch_version,
         } = elected

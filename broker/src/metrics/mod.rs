@@ -19,9 +19,9 @@ pub use meters::{
     BrokerState, ControllerMeters, ControllerTask, IsrMeters, StateMeter, VerificationMeters,
     WaitMeter, Waiting, Waits, ZooKeeperMeters,
 };
-pub use requests::{Account, RequestMetrics, Timed};
+pub use requests::{Account, RequestMetrics, RequestTimer};
 pub use threads::ThreadMeters;
-pub use topics::{BrokerTopicStats, Produced, TopicMeters};
+pub use topics::{BrokerTopicStats, ProduceOutcome, TopicMeters};
 
 /// All counters of one broker.
 #[derive(Debug, Default)]

@@ -96,7 +96,7 @@ impl Account {
 
 /// A request on its way, with the times at which it got from one stage to the next.
 #[derive(Debug, Clone, Copy)]
-pub struct Timed {
+pub struct RequestTimer {
     api: u8,
     version: u8,
     bytes: usize,
@@ -109,7 +109,7 @@ pub struct Timed {
     account: Account,
 }
 
-impl Timed {
+impl RequestTimer {
     /// A request that was read at `read` goes to its handler now. `None` for what is not counted.
     pub fn begin(frame: &[u8], read: Instant) -> Option<Self> {
         let number = |at: usize, limit: usize| {
@@ -205,7 +205,7 @@ pub(crate) struct PartFigures {
 
 impl RequestMetrics {
     /// The answer has left, or there was none to be sent.
-    pub fn record_request(&self, timed: &Timed, now: Instant) {
+    pub fn record_request(&self, timed: &RequestTimer, now: Instant) {
         let at = match (usize::from(timed.api), timed.account.follower) {
             (FETCH, true) => FETCH_FOLLOWER,
             (api, _) => api,
@@ -329,8 +329,8 @@ fn to_display_unit(part: usize, value: u64) -> f64 {
 mod tests {
     use super::*;
 
-    fn timed(frame: &[u8]) -> Option<Timed> {
-        Timed::begin(frame, Instant::now())
+    fn timed(frame: &[u8]) -> Option<RequestTimer> {
+        RequestTimer::begin(frame, Instant::now())
     }
 
     #[test]

@@ -20,12 +20,12 @@ struct Watched {
     runtimes: Vec<RuntimeMetrics>,
     /// how long the threads before these have idled, on average
     before: Duration,
-    last: Look,
+    last: BusySample,
 }
 
 /// Sample of the threads' busy time.
 #[derive(Debug)]
-struct Look {
+struct BusySample {
     at: Instant,
     busy: Vec<Duration>,
     /// since the look before
@@ -41,7 +41,7 @@ impl ThreadMeters {
         *watched = Some(Watched {
             since: now,
             before: watched.as_ref().map_or(Duration::ZERO, Watched::idle_time),
-            last: Look {
+            last: BusySample {
                 at: now,
                 idle: vec![1.0; busy.len()],
                 busy,
@@ -80,7 +80,7 @@ impl Watched {
         let time = now - self.last.at;
         if time >= MIN_SAMPLE_TIME {
             let busy = busy_times(&self.runtimes);
-            self.last = Look {
+            self.last = BusySample {
                 at: now,
                 idle: idle_ratios_between(time, &self.last.busy, &busy),
                 busy,

@@ -33,7 +33,7 @@ pub struct TopicMeters {
 
 /// Outcome of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Produced {
+pub enum ProduceOutcome {
     /// appended records and their size, converted from an old format or not
     Appended {
         messages: u64,
@@ -65,11 +65,11 @@ impl BrokerTopicStats {
     }
 
     /// An append was asked for.
-    pub fn record_produce(&self, topic: &str, produced: Produced) {
+    pub fn record_produce(&self, topic: &str, produced: ProduceOutcome) {
         self.count(topic, |meters| {
             meters.produce_requests.add(1);
             match produced {
-                Produced::Appended {
+                ProduceOutcome::Appended {
                     messages,
                     bytes,
                     converted,
@@ -80,9 +80,9 @@ impl BrokerTopicStats {
                         meters.produce_conversions.add(messages);
                     }
                 }
-                Produced::TooLarge(bytes) => meters.bytes_rejected.add(bytes),
-                Produced::Corrupt => meters.corrupt.add(1),
-                Produced::Invalid(fault, count) => {
+                ProduceOutcome::TooLarge(bytes) => meters.bytes_rejected.add(bytes),
+                ProduceOutcome::Corrupt => meters.corrupt.add(1),
+                ProduceOutcome::Invalid(fault, count) => {
                     meters.failed_produce_requests.add(1);
                     match fault {
                         Fault::Magic => meters.invalid_magic.add(count),
@@ -91,7 +91,7 @@ impl BrokerTopicStats {
                         Fault::Other => {}
                     }
                 }
-                Produced::Refused { our_fault } => {
+                ProduceOutcome::Refused { our_fault } => {
                     meters.failed_produce_requests.add(u64::from(our_fault));
                 }
             }
@@ -163,14 +163,14 @@ mod tests {
     #[test]
     fn all_and_each_topic() {
         let stats = BrokerTopicStats::default();
-        let appended = Produced::Appended {
+        let appended = ProduceOutcome::Appended {
             messages: 3,
             bytes: 100,
             converted: true,
         };
         stats.record_produce("a", appended);
-        stats.record_produce("b", Produced::Refused { our_fault: true });
-        stats.record_produce("a", Produced::TooLarge(9));
+        stats.record_produce("b", ProduceOutcome::Refused { our_fault: true });
+        stats.record_produce("a", ProduceOutcome::TooLarge(9));
         stats.record_fetch("a", 70, false, false);
         stats.record_fetch("a", 7, true, false);
         let all = stats.all();

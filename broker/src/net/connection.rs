@@ -20,10 +20,10 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::buffers::ReadBuffer;
 use super::close_reason::CloseReason;
-use super::entrance::Entered;
+use super::entrance::AdmittedClient;
 use super::frames::{self, Next};
 use super::login::Wire;
-use super::memory::{Memory, Reserved};
+use super::memory::{Memory, Reservation};
 use super::open::Activity;
 use super::outbox::Outbox;
 use super::page_cache::Readers;
@@ -31,10 +31,10 @@ use super::session::Session;
 use super::signals::Signals;
 use crate::handlers::Peer;
 use crate::handlers::{Answer, Handled, dispatch};
-use crate::metrics::{Account, Timed};
+use crate::metrics::{Account, RequestTimer};
 use crate::service::Broker;
 use direct_send::Loan;
-use in_progress::{Answering, InProgress, LazyClock, Work};
+use in_progress::{InProgress, LazyClock, PendingAnswer, Work};
 
 /// Bytes of answers that may wait to be written, or for their turn, before no further request is begun.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -60,13 +60,13 @@ pub(super) struct Rules {
 }
 
 /// A request that has to get into a queue before the next one is begun.
-struct Entering {
+struct PendingBarrier {
     handled: Pin<Box<dyn Future<Output = Handled> + Send>>,
-    timed: Option<Timed>,
-    reserved: Reserved,
+    timed: Option<RequestTimer>,
+    reserved: Reservation,
 }
 
-type Reserving = Pin<Box<dyn Future<Output = Reserved> + Send>>;
+type PendingMemory = Pin<Box<dyn Future<Output = Reservation> + Send>>;
 
 pub(super) struct Connection {
     activity: Arc<Activity>,
@@ -86,19 +86,19 @@ pub(super) struct Connection {
     /// room for the numbers of those that can continue
     rung: Vec<u64>,
     /// behind those in progress
-    entering: Option<Entering>,
+    entering: Option<PendingBarrier>,
     outbox: Outbox,
     /// memory of the request at the start of `buf`, once there is some
-    reserved: Option<Reserved>,
+    reserved: Option<Reservation>,
     /// the rest of that request is awaited
     expects: bool,
-    reserving: Option<Reserving>,
+    reserving: Option<PendingMemory>,
     /// bytes to read at once, beyond what the request at the start of `buf` lacks
     reach: usize,
     /// when the bytes in `buf` came
     read_at: std::time::Instant,
     /// answers in the outbox, and what it has to have written for each
-    sending: VecDeque<(u64, Timed)>,
+    sending: VecDeque<(u64, RequestTimer)>,
     /// the peer sends no more, but may still read
     read_closed: bool,
     /// rings when a quota no longer holds it back
@@ -146,7 +146,7 @@ impl Connection {
     }
 
     /// Continues after the handshakes of a listener.
-    pub(super) fn with_handshake(mut self, entered: Entered) -> Self {
+    pub(super) fn with_handshake(mut self, entered: AdmittedClient) -> Self {
         (self.buf, self.session) = (entered.received, entered.session);
         if let Some(tls) = entered.tls {
             self.outbox.set_tls(tls);
@@ -293,7 +293,7 @@ impl Connection {
         Ok(())
     }
 
-    fn send(&mut self, frame: FrameOut, timed: Option<Timed>) {
+    fn send(&mut self, frame: FrameOut, timed: Option<RequestTimer>) {
         self.outbox.push(frame);
         if let Some(timed) = timed {
             self.sending.push_back((self.outbox.pushed(), timed));
@@ -337,7 +337,7 @@ impl Connection {
             }
             let frame = frames::take_frame(&mut self.buf.bytes, size);
             begun = true;
-            let timed = Timed::begin(&frame, self.read_at);
+            let timed = RequestTimer::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
             self.accept_handler_result(handled, timed, reserved, cx)?;
         }
@@ -348,8 +348,8 @@ impl Connection {
     fn accept_handler_result(
         &mut self,
         handled: Handled,
-        mut timed: Option<Timed>,
-        reserved: Reserved,
+        mut timed: Option<RequestTimer>,
+        reserved: Reservation,
         cx: &mut Context<'_>,
     ) -> Result<(), CloseReason> {
         let is_direct = matches!(handled, Handled::Direct(_));
@@ -366,7 +366,7 @@ impl Connection {
             }
             Handled::Pending(answer) | Handled::Direct(answer) => Work::Answering(answer),
             Handled::Barrier(handled) => {
-                self.entering = Some(Entering {
+                self.entering = Some(PendingBarrier {
                     handled,
                     timed,
                     reserved,
@@ -558,7 +558,7 @@ impl Connection {
         Ok(any)
     }
 
-    fn record_no_reply(&self, timed: Option<Timed>) {
+    fn record_no_reply(&self, timed: Option<RequestTimer>) {
         if let Some(mut timed) = timed {
             let now = std::time::Instant::now();
             timed.mark_ready(now, Account::default());
@@ -574,7 +574,7 @@ impl Connection {
         let Poll::Ready(handled) = entering.handled.as_mut().poll(cx) else {
             return Ok(false);
         };
-        if let Some(Entering {
+        if let Some(PendingBarrier {
             timed, reserved, ..
         }) = self.entering.take()
         {

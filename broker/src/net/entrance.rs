@@ -30,7 +30,7 @@ pub(super) struct Entrance {
 pub(super) type Entrances = BTreeMap<String, Arc<Entrance>>;
 
 /// A client that may send requests.
-pub(super) struct Entered {
+pub(super) struct AdmittedClient {
     pub(super) tls: Option<Tls>,
     /// bytes that it has sent behind the handshakes
     pub(super) received: ReadBuffer,
@@ -108,8 +108,8 @@ impl Entrance {
         stream: &TcpStream,
         peer: &Peer,
         broker: &Arc<Broker>,
-    ) -> Option<Entered> {
-        let mut entered = Entered {
+    ) -> Option<AdmittedClient> {
+        let mut entered = AdmittedClient {
             tls: None,
             received: ReadBuffer::default(),
             principal: Principal::anonymous(),

@@ -16,21 +16,21 @@ const UNCOUNTED_REQUEST_BYTES: usize = 16 * 1024;
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Called when a request waits for long.
-pub(super) type Short = Arc<dyn Fn() + Send + Sync>;
+pub(super) type ShortageCallback = Arc<dyn Fn() + Send + Sync>;
 
 /// The bytes that all requests share.
 #[derive(Clone)]
 pub(super) struct Memory {
     bytes: Arc<Semaphore>,
     size: usize,
-    is_short: Short,
+    is_short: ShortageCallback,
 }
 
 /// A request's share, given back when it is dropped.
-pub(super) type Reserved = Option<OwnedSemaphorePermit>;
+pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 
 impl Memory {
-    pub(super) fn new(bytes: usize, is_short: Short) -> Self {
+    pub(super) fn new(bytes: usize, is_short: ShortageCallback) -> Self {
         let bytes = bytes.min(Semaphore::MAX_PERMITS);
         Self {
             bytes: Arc::new(Semaphore::new(bytes)),
@@ -53,7 +53,7 @@ impl Memory {
     }
 
     /// Reserves at once, if there is room.
-    pub(super) fn try_reserve(&self, size: usize) -> Option<Reserved> {
+    pub(super) fn try_reserve(&self, size: usize) -> Option<Reservation> {
         match Self::counted_bytes(size) {
             None => Some(None),
             Some(size) => self
@@ -66,7 +66,7 @@ impl Memory {
     }
 
     /// Waits for room, in the order of asking.
-    pub(super) async fn reserve(self, size: usize) -> Reserved {
+    pub(super) async fn reserve(self, size: usize) -> Reservation {
         let mut acquire = pin!(self.bytes.acquire_many_owned(Self::counted_bytes(size)?));
         loop {
             match timeout(REPORT_INTERVAL, acquire.as_mut()).await {

@@ -7,7 +7,7 @@ use crate::mutants::{self, Mutant};
 
 /// A replica that leaves the ISR, and how far it is behind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lagging {
+pub struct ReplicaLag {
     pub replica: i32,
     /// records that it is missing; `None`: it has not fetched from this leader yet
     pub records: Option<i64>,
@@ -21,7 +21,7 @@ pub struct Lagging {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangeKind {
     Join(i32),
-    Leave(Vec<Lagging>),
+    Leave(Vec<ReplicaLag>),
 }
 
 /// ChangeKind of the ISR, as the leader requests it from the controller.
@@ -37,7 +37,7 @@ pub struct IsrChange {
 
 /// A partition's state as the controller has written it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Confirmed {
+pub struct ConfirmedIsr {
     pub leader_epoch: i32,
     pub partition_epoch: i32,
     pub isr: Vec<i32>,
@@ -146,12 +146,12 @@ impl Isr {
     pub fn on_answer(
         &mut self,
         proposal: &IsrChange,
-        answer: Result<Confirmed, ErrorCode>,
+        answer: Result<ConfirmedIsr, ErrorCode>,
         now_ms: i64,
     ) -> IsrChangeResult {
         if self.pending.as_ref() != Some(proposal) {
             // a controller that sends a LeaderAndIsr for each change may send it before its answer
-            let is_known = |now: &Confirmed| {
+            let is_known = |now: &ConfirmedIsr| {
                 (now.partition_epoch, &now.isr) == (self.partition_epoch, &self.committed)
             };
             return match answer {
@@ -192,8 +192,8 @@ impl Isr {
 mod tests {
     use super::*;
 
-    fn confirmed(isr: &[i32], partition_epoch: i32) -> Result<Confirmed, ErrorCode> {
-        Ok(Confirmed {
+    fn confirmed(isr: &[i32], partition_epoch: i32) -> Result<ConfirmedIsr, ErrorCode> {
+        Ok(ConfirmedIsr {
             leader_epoch: 5,
             partition_epoch,
             isr: isr.to_vec(),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     fn leaving(replica: i32) -> ChangeKind {
-        ChangeKind::Leave(vec![Lagging {
+        ChangeKind::Leave(vec![ReplicaLag {
             replica,
             records: None,
             behind_ms: 0,

@@ -4,7 +4,7 @@
 use proto::kafka::ErrorCode;
 
 use super::Assignment;
-use super::isr::{ChangeKind, Confirmed, Isr, IsrChange, IsrChangeResult, Lagging};
+use super::isr::{ChangeKind, ConfirmedIsr, Isr, IsrChange, IsrChangeResult, ReplicaLag};
 use crate::mutants::{self, Mutant};
 
 /// An end or a start of a log that is not known.
@@ -75,8 +75,8 @@ impl Follower {
         }
     }
 
-    fn lag(&self, log_end: i64, now_ms: i64) -> Lagging {
-        Lagging {
+    fn lag(&self, log_end: i64, now_ms: i64) -> ReplicaLag {
+        ReplicaLag {
             replica: self.id,
             records: (self.log_end >= 0).then_some(log_end - self.log_end),
             behind_ms: now_ms - self.caught_up_ms,
@@ -126,7 +126,7 @@ impl Leader {
         assigned: &Assignment,
         log_end: i64,
         now_ms: i64,
-    ) -> Vec<Lagging> {
+    ) -> Vec<ReplicaLag> {
         let newer = (assigned.leader_epoch, assigned.partition_epoch)
             > (self.epoch, self.isr.partition_epoch());
         if !newer {
@@ -339,7 +339,7 @@ impl Leader {
     pub fn on_isr_answer(
         &mut self,
         proposal: &IsrChange,
-        answer: Result<Confirmed, ErrorCode>,
+        answer: Result<ConfirmedIsr, ErrorCode>,
         now_ms: i64,
     ) -> IsrChangeResult {
         if proposal.leader_epoch != self.epoch {
@@ -452,7 +452,7 @@ mod tests {
         leader.record_fetch(&position(3, 5), 9, 110).unwrap();
         assert_eq!(leader.propose_shrink(13, &at(100)), None);
         let gone = leader.propose_shrink(13, &at(210)).unwrap();
-        let lagging = Lagging {
+        let lagging = ReplicaLag {
             replica: 3,
             records: Some(8),
             behind_ms: 210,
@@ -540,7 +540,7 @@ mod tests {
             (2, 1, 5)
         );
         assert_eq!(leader.isr().committed(), [1, 3]);
-        let late = Confirmed {
+        let late = ConfirmedIsr {
             leader_epoch: 1,
             partition_epoch: 99,
             isr: vec![1, 2],

@@ -24,7 +24,7 @@ pub fn is_for_former_run(broker_epoch: i64, current: i64) -> bool {
 
 /// A partition that this broker has a replica of.
 #[derive(Debug, Clone, Copy)]
-pub struct Hosted {
+pub struct HostedReplica {
     pub leader_epoch: i32,
     /// zero where no controller has given one
     pub topic_id: Uuid,
@@ -33,13 +33,13 @@ pub struct Hosted {
 
 /// Assignment of a partition by the controller.
 #[derive(Debug, Clone)]
-pub struct Assigned {
+pub struct AssignedRole {
     pub partition: TopicPartition,
     pub topic_id: Uuid,
     pub state: Assignment,
 }
 
-impl Assigned {
+impl AssignedRole {
     fn new(topic: &Arc<str>, topic_id: Uuid, state: &LeaderAndIsrPartitionState) -> Self {
         Self {
             partition: TopicPartition {
@@ -86,13 +86,13 @@ pub enum AssignmentAction {
 
 /// One partition of a StopReplica.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stopped {
+pub struct StopOrder {
     pub partition: TopicPartition,
     pub leader_epoch: i32,
     pub delete: bool,
 }
 
-impl Stopped {
+impl StopOrder {
     /// The partitions of a StopReplica of any version.
     pub fn from_request(request: &StopReplicaRequest) -> Vec<Self> {
         let all = request.delete_partitions;
@@ -127,10 +127,10 @@ pub type Reassigned = HashMap<TopicPartition, Vec<i32>>;
 pub struct Fence {
     /// of this broker
     id: i32,
-    hosted: HashMap<TopicPartition, Hosted>,
+    hosted: HashMap<TopicPartition, HostedReplica>,
     reassigned: Arc<Reassigned>,
     /// assigned, and without a role until their logs are ready
-    waiting: HashMap<TopicPartition, Assigned>,
+    waiting: HashMap<TopicPartition, AssignedRole>,
     /// leader epochs of those that were stopped and keep their logs: an older assignment may still be on its way
     stopped: HashMap<TopicPartition, i32>,
     /// of the last controller that was obeyed
@@ -155,18 +155,18 @@ impl Fence {
         epoch >= self.controller_epoch || mutants::is_active(Mutant::ObeyFormerController)
     }
 
-    pub fn get(&self, partition: &TopicPartition) -> Option<&Hosted> {
+    pub fn get(&self, partition: &TopicPartition) -> Option<&HostedReplica> {
         self.hosted.get(partition)
     }
 
     /// Partitions that this broker hosts.
-    pub fn hosted(&self) -> impl Iterator<Item = (&TopicPartition, &Hosted)> {
+    pub fn hosted(&self) -> impl Iterator<Item = (&TopicPartition, &HostedReplica)> {
         self.hosted.iter()
     }
 
     /// Returns the action that an assignment asks for, or the reason why it is refused.
-    pub fn check(&self, assigned: &Assigned) -> Result<AssignmentAction, ErrorCode> {
-        let Assigned {
+    pub fn check(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
+        let AssignedRole {
             partition,
             topic_id,
             state,
@@ -209,7 +209,7 @@ impl Fence {
     }
 
     /// A controller that has learnt of topic ids repeats its last assignment, with the id.
-    pub fn only_adds_topic_id(&mut self, assigned: &Assigned) -> bool {
+    pub fn only_adds_topic_id(&mut self, assigned: &AssignedRole) -> bool {
         let known = self.hosted.get_mut(&assigned.partition);
         let known = known.filter(|known| known.leader_epoch == assigned.state.leader_epoch);
         known.is_some_and(|known| {
@@ -219,8 +219,8 @@ impl Fence {
     }
 
     /// A partition has taken the role that it was assigned.
-    pub fn record_role(&mut self, assigned: &Assigned) {
-        let hosted = Hosted {
+    pub fn record_role(&mut self, assigned: &AssignedRole) {
+        let hosted = HostedReplica {
             leader_epoch: assigned.state.leader_epoch,
             topic_id: assigned.topic_id,
             leads: assigned.state.leader == self.id,
@@ -249,12 +249,12 @@ impl Fence {
     }
 
     /// A partition takes its role once its log is ready.
-    pub fn defer(&mut self, assigned: Assigned) {
+    pub fn defer(&mut self, assigned: AssignedRole) {
         self.waiting.insert(assigned.partition.clone(), assigned);
     }
 
     /// Returns the deferred assignments that are due.
-    pub fn take_due(&mut self, is_ready: impl Fn(&TopicPartition) -> bool) -> Vec<Assigned> {
+    pub fn take_due(&mut self, is_ready: impl Fn(&TopicPartition) -> bool) -> Vec<AssignedRole> {
         let waiting = std::mem::take(&mut self.waiting).into_iter();
         let (due, waiting): (Vec<_>, _) = waiting.partition(|(partition, _)| is_ready(partition));
         self.waiting = waiting.into_iter().collect();
@@ -262,8 +262,8 @@ impl Fence {
     }
 
     /// Returns the state of a partition that is to stop, or the reason why it continues.
-    pub fn check_stop(&self, stopped: &Stopped) -> Result<Option<Hosted>, ErrorCode> {
-        let Stopped {
+    pub fn check_stop(&self, stopped: &StopOrder) -> Result<Option<HostedReplica>, ErrorCode> {
+        let StopOrder {
             partition,
             leader_epoch,
             ..
@@ -282,7 +282,7 @@ impl Fence {
         Ok(known)
     }
 
-    pub fn record_stopped(&mut self, stopped: &Stopped) {
+    pub fn record_stopped(&mut self, stopped: &StopOrder) {
         let partition = &stopped.partition;
         self.forget_reassignment(partition);
         let known = self.hosted.remove(partition).map(|one| one.leader_epoch);
@@ -315,7 +315,7 @@ mod tests {
     fn the_latest_assignment_waits_for_the_log() {
         let mut fence = Fence::new(1);
         let partition = TopicPartition::new("t", 0);
-        let assigned = |leader_epoch| Assigned {
+        let assigned = |leader_epoch| AssignedRole {
             partition: partition.clone(),
             topic_id: Uuid::ZERO,
             state: Assignment {
@@ -324,7 +324,7 @@ mod tests {
                 ..Assignment::default()
             },
         };
-        let stopped = |leader_epoch| Stopped {
+        let stopped = |leader_epoch| StopOrder {
             partition: partition.clone(),
             leader_epoch,
             delete: false,
@@ -349,7 +349,7 @@ mod tests {
         let late = fence.check(&assigned(4));
         assert_eq!(late, Err(ErrorCode::STALE_CONTROLLER_EPOCH));
         // the topic is deleted, and may be created again
-        fence.record_stopped(&Stopped {
+        fence.record_stopped(&StopOrder {
             delete: true,
             ..stopped(5)
         });

@@ -14,7 +14,7 @@ use tracing::{debug, info, warn};
 
 use super::apply::{Done, Work};
 use super::fetch_session::{Changes, FetchSession};
-use super::lag_diagnosis::Lacking;
+use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
 use crate::log::{LogError, valid_batch_prefix};
 use crate::names::TopicPartition;
@@ -40,7 +40,7 @@ pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
 }
 
 #[derive(Debug)]
-struct Followed {
+struct FollowedPartition {
     leader_epoch: i32,
     topic_id: Uuid,
     /// none until its log was looked at
@@ -53,7 +53,7 @@ struct Followed {
     paused: bool,
 }
 
-impl Followed {
+impl FollowedPartition {
     /// Committed records that are not here, by the leader's last answer.
     fn lag(&self) -> Option<i64> {
         let end = self.follower.as_ref()?.log().end;
@@ -92,7 +92,7 @@ pub(super) struct Followers {
     name: String,
     /// replica.fetch.backoff.ms
     pub(super) longest_pause: Duration,
-    partitions: HashMap<TopicPartition, Followed>,
+    partitions: HashMap<TopicPartition, FollowedPartition>,
     /// to be looked at before the next request
     due: Vec<TopicPartition>,
     /// where to fetch from is known, and the leader has to be sent it
@@ -130,7 +130,7 @@ impl Followers {
 
     pub(super) fn follow(&mut self, partition: TopicPartition, topic_id: Uuid, leader_epoch: i32) {
         self.leave(&partition);
-        let followed = Followed {
+        let followed = FollowedPartition {
             leader_epoch,
             topic_id,
             follower: None,
@@ -185,7 +185,7 @@ impl Followers {
     /// Whether a replica had all that its leader had committed by the last answer.
     fn has_all(&self, partition: &TopicPartition) -> bool {
         let followed = self.partitions.get(partition);
-        let lacks = followed.and_then(Followed::lag);
+        let lacks = followed.and_then(FollowedPartition::lag);
         lacks.is_some_and(|records| records <= 0)
     }
 
@@ -468,15 +468,15 @@ impl Followers {
     }
 
     /// Partitions that lack committed records; `None`: there are none.
-    pub(super) fn lag_summary(&self, throttle: &Throttle) -> Option<Lacking> {
+    pub(super) fn lag_summary(&self, throttle: &Throttle) -> Option<LagSummary> {
         let all = self.partitions.iter().filter_map(|(partition, followed)| {
             let records = followed.lag().filter(|records| *records > 0)?;
             Some((partition.clone(), records))
         });
-        let mut lacking: Option<Lacking> = None;
+        let mut lacking: Option<LagSummary> = None;
         for worst in all {
             let is_held_back = throttle.applies_to(&worst.0.topic, worst.0.partition);
-            let lacking = lacking.get_or_insert_with(|| Lacking {
+            let lacking = lacking.get_or_insert_with(|| LagSummary {
                 partitions: 0,
                 worst: worst.clone(),
                 is_held_back: false,

@@ -12,7 +12,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Records that the replicas of one fetcher lack.
 #[derive(Debug)]
-pub(super) struct Lacking {
+pub(super) struct LagSummary {
     pub(super) partitions: usize,
     /// the partition with the largest lag, and that lag in records
     pub(super) worst: (TopicPartition, i64),
@@ -54,7 +54,7 @@ impl Behind {
         &mut self,
         now: Instant,
         longest: Duration,
-        lacking: Option<&Lacking>,
+        lacking: Option<&LagSummary>,
     ) -> Option<Line> {
         self.looked = Some(now);
         let Some(lacking) = lacking else {
@@ -81,7 +81,7 @@ impl Behind {
         )))
     }
 
-    fn describe_cause(&self, lacking: &Lacking) -> String {
+    fn describe_cause(&self, lacking: &LagSummary) -> String {
         if lacking.is_held_back {
             return "follower.replication.throttled.rate holds it back".into();
         }
@@ -107,8 +107,8 @@ mod tests {
 
     const MAX_LAG_TIME: Duration = Duration::from_secs(30);
 
-    fn lacking(partitions: usize, is_held_back: bool) -> Lacking {
-        Lacking {
+    fn lacking(partitions: usize, is_held_back: bool) -> LagSummary {
+        LagSummary {
             partitions,
             worst: (TopicPartition::new("t", 3), 700),
             is_held_back,
@@ -116,7 +116,7 @@ mod tests {
     }
 
     /// The line that is logged 30 seconds later.
-    fn said(waiting: u64, writing: u64, lacking: &Lacking) -> String {
+    fn said(waiting: u64, writing: u64, lacking: &LagSummary) -> String {
         let mut behind = Behind::default();
         let begin = Instant::now();
         assert!(behind.is_due(begin));

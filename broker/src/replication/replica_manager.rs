@@ -17,7 +17,7 @@ use proto::kafka::{ErrorCode, Str, Uuid};
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tracing::{error, info, warn};
 
-use super::fence::{Assigned, AssignmentAction, Fence, Reassigned, Stopped, log_other_topic};
+use super::fence::{AssignedRole, AssignmentAction, Fence, Reassigned, StopOrder, log_other_topic};
 use super::fetchers::{Fetchers, Following};
 use crate::join_bounded::join_bounded;
 use crate::log::{LogConfig, LogError};
@@ -164,7 +164,7 @@ impl ReplicaManager {
                 ..LeaderAndIsrResponse::default()
             };
         }
-        let all = Assigned::from_request(request);
+        let all = AssignedRole::from_request(request);
         let errors = all.iter().map(|assigned| LeaderAndIsrPartitionError {
             topic_name: Str::from(&*assigned.partition.topic),
             partition_index: assigned.partition.partition,
@@ -220,7 +220,7 @@ impl ReplicaManager {
     /// An error code for each.
     async fn assign_roles(
         &self,
-        all: Vec<Assigned>,
+        all: Vec<AssignedRole>,
         lost: &HashSet<TopicPartition>,
         config: &ConfigOf<'_>,
     ) -> Vec<ErrorCode> {
@@ -313,8 +313,12 @@ impl ReplicaManager {
     }
 
     /// Whether the log is there. One that is still being recovered will be.
-    async fn open(&self, assigned: &Assigned, config: &ConfigOf<'_>) -> Result<bool, ErrorCode> {
-        let Assigned {
+    async fn open(
+        &self,
+        assigned: &AssignedRole,
+        config: &ConfigOf<'_>,
+    ) -> Result<bool, ErrorCode> {
+        let AssignedRole {
             partition,
             topic_id,
             state,
@@ -348,9 +352,9 @@ impl ReplicaManager {
     }
 
     /// A partition has its role; `led`: it was led here before. Gives whom it follows.
-    fn record_role(&self, assigned: Assigned, led: bool) -> (TopicPartition, Following) {
+    fn record_role(&self, assigned: AssignedRole, led: bool) -> (TopicPartition, Following) {
         self.lock().record_role(&assigned);
-        let Assigned {
+        let AssignedRole {
             partition,
             topic_id,
             state,
@@ -384,7 +388,7 @@ impl ReplicaManager {
                 ..StopReplicaResponse::default()
             };
         }
-        let stopped = Stopped::from_request(request);
+        let stopped = StopOrder::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
         let deleted = stopped.iter().any(|one| one.delete);
         if let Some(logs) = self.logs.read().await.as_ref().filter(|_| deleted) {
@@ -403,8 +407,8 @@ impl ReplicaManager {
         }
     }
 
-    async fn stop(&self, stopped: &Stopped) -> ErrorCode {
-        let Stopped {
+    async fn stop(&self, stopped: &StopOrder) -> ErrorCode {
+        let StopOrder {
             partition,
             leader_epoch,
             delete,

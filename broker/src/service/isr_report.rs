@@ -6,22 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use service_common::history::{Event, Kind, Partitions, text};
 
 use crate::names::TopicPartition;
-use crate::partition::isr::Lagging;
+use crate::partition::isr::ReplicaLag;
 
 /// ISR changes since the last lines.
 #[derive(Debug, Default)]
 pub(crate) struct IsrReport {
-    left: BTreeMap<i32, Vec<(TopicPartition, Lagging)>>,
+    left: BTreeMap<i32, Vec<(TopicPartition, ReplicaLag)>>,
     back: BTreeMap<i32, usize>,
     /// partitions that continue without a broker
     without: BTreeMap<i32, BTreeSet<TopicPartition>>,
     /// replicas that this leader took out, by broker and by whether they were silent; with the one furthest behind
-    removed: BTreeMap<(i32, bool), (Partitions, Lagging)>,
+    removed: BTreeMap<(i32, bool), (Partitions, ReplicaLag)>,
     added: BTreeMap<i32, Partitions>,
 }
 
 impl IsrReport {
-    pub(crate) fn record_left(&mut self, partition: &TopicPartition, all: &[Lagging]) {
+    pub(crate) fn record_left(&mut self, partition: &TopicPartition, all: &[ReplicaLag]) {
         for lagging in all {
             let without = self.without.entry(lagging.replica).or_default();
             if without.insert(partition.clone()) {
@@ -32,7 +32,7 @@ impl IsrReport {
     }
 
     /// Takes replicas that left at this leader's request. The controller records those that it takes out itself.
-    pub(crate) fn record_removed(&mut self, partition: &TopicPartition, all: &[Lagging]) {
+    pub(crate) fn record_removed(&mut self, partition: &TopicPartition, all: &[ReplicaLag]) {
         for lagging in all {
             let removed = self.removed.entry((lagging.replica, is_silent(lagging)));
             let (partitions, worst) = removed.or_insert((Partitions::default(), *lagging));
@@ -117,11 +117,11 @@ fn partition_count_text(count: usize) -> String {
 }
 
 /// Whether most of its time behind the leader passed without a fetch.
-fn is_silent(lagging: &Lagging) -> bool {
+fn is_silent(lagging: &ReplicaLag) -> bool {
     lagging.silent_ms >= lagging.behind_ms / 2
 }
 
-fn removal_reason(worst: &Lagging) -> String {
+fn removal_reason(worst: &ReplicaLag) -> String {
     let time = |ms: i64| match seconds(ms) {
         Some(_) => format!("for {}", text::format_duration(ms.unsigned_abs())),
         None => "since this broker became the leader".to_owned(),
@@ -142,7 +142,7 @@ fn removal_reason(worst: &Lagging) -> String {
     }
 }
 
-fn shrink_line(broker: i32, all: &[(TopicPartition, Lagging)]) -> String {
+fn shrink_line(broker: i32, all: &[(TopicPartition, ReplicaLag)]) -> String {
     let is_silent = all.iter().all(|(_, lagging)| is_silent(lagging));
     let worst = all.iter().max_by_key(|(_, lagging)| lagging.records);
     let Some((partition, worst)) = worst else {
@@ -189,8 +189,8 @@ fn seconds(ms: i64) -> Option<i64> {
 mod tests {
     use super::*;
 
-    fn lagging(records: Option<i64>, silent_ms: i64) -> Lagging {
-        Lagging {
+    fn lagging(records: Option<i64>, silent_ms: i64) -> ReplicaLag {
+        ReplicaLag {
             replica: 3,
             records,
             behind_ms: 30_000,
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn one_that_has_just_stopped_lacks_nothing() {
         let mut report = IsrReport::default();
-        let stopped = Lagging {
+        let stopped = ReplicaLag {
             behind_ms: 20,
             ..lagging(Some(0), 20)
         };

@@ -26,7 +26,7 @@ use super::isr_report::IsrReport;
 use crate::controller::request::ControllerRequest;
 use crate::controller::{SubmittedIsrChange, Timeouts};
 use crate::metadata::ClusterImage;
-use crate::partition::isr::{ChangeKind, Confirmed, IsrChangeResult};
+use crate::partition::isr::{ChangeKind, ConfirmedIsr, IsrChangeResult};
 use crate::replication::versions::Protocol;
 use crate::shard::{IsrEvent, RequestedIsrChange};
 use crate::zk::access::{self, ZkError};
@@ -45,7 +45,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 const REPORT_WINDOW: Duration = Duration::from_secs(1);
 
 /// An answer for each change that was asked for.
-type Answers = Vec<Result<Confirmed, ErrorCode>>;
+type Answers = Vec<Result<ConfirmedIsr, ErrorCode>>;
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
@@ -323,7 +323,7 @@ impl IsrSender {
 async fn write_one(
     client: &ZkClient,
     wanted: &RequestedIsrChange,
-) -> Result<Result<Confirmed, ErrorCode>, ZkError> {
+) -> Result<Result<ConfirmedIsr, ErrorCode>, ZkError> {
     let RequestedIsrChange {
         partition,
         proposal,
@@ -358,8 +358,8 @@ async fn write_one(
     }
 }
 
-fn to_confirmed(state: LeaderAndIsr, version: i32) -> Confirmed {
-    Confirmed {
+fn to_confirmed(state: LeaderAndIsr, version: i32) -> ConfirmedIsr {
+    ConfirmedIsr {
         leader_epoch: state.leader_epoch,
         partition_epoch: version,
         isr: state.isr,
@@ -422,7 +422,7 @@ fn match_answers(
         let key = key(&topic.topic_name, topic.topic_id);
         for one in topic.partitions {
             let answer = match one.error_code {
-                ErrorCode::NONE => Ok(Confirmed {
+                ErrorCode::NONE => Ok(ConfirmedIsr {
                     leader_epoch: one.leader_epoch,
                     partition_epoch: one.partition_epoch,
                     isr: one.isr,

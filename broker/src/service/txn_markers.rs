@@ -16,7 +16,7 @@ use super::connections::Unreachable;
 use super::write_markers::try_append_marker;
 use super::{Broker, write_markers};
 use crate::replication::versions::{Protocol, request_version};
-use crate::txn::effect::{Marked, Markers, Results};
+use crate::txn::effect::{MarkerResult, Markers, Results};
 use crate::txn::markers::{build_request, group_by_leader, results_of};
 
 /// The logger of markers, for its level in logging.yaml.
@@ -39,7 +39,7 @@ pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: M
         let (broker, all, at) = (broker.clone(), shared.clone(), partition.clone());
         let done = Box::new(move |code| {
             if let Some(broker) = broker.upgrade() {
-                notify_coordinator(&broker, &all, vec![(at, Marked::Answered(code))]);
+                notify_coordinator(&broker, &all, vec![(at, MarkerResult::Answered(code))]);
             }
         });
         let append = |broker: &Arc<Broker>| try_append_marker(broker, &markers, &partition, done);

@@ -16,8 +16,8 @@ use super::shards::Shards;
 use crate::clock::now_ms;
 use crate::config::KafkaConfig;
 use crate::log::{
-    CleanError, Cleaned, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LogSummary,
-    Stats, file, remove_unfinished,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job,
+    LogSummary, Stats, file, remove_unfinished,
 };
 use crate::names::TopicPartition;
 
@@ -102,7 +102,7 @@ pub struct CleanerFigures {
 
 /// A partition that is set aside.
 #[derive(Debug)]
-struct Aside {
+struct Uncleanable {
     dir: PathBuf,
     bytes: u64,
 }
@@ -118,7 +118,7 @@ struct State {
     queue: Vec<TopicPartition>,
     /// what a thread has
     busy: BTreeSet<TopicPartition>,
-    aside: BTreeMap<TopicPartition, Aside>,
+    aside: BTreeMap<TopicPartition, Uncleanable>,
     last: BTreeMap<usize, (Stats, Duration)>,
     max_dirty_ratio: f64,
     max_delay_ms: i64,
@@ -369,7 +369,7 @@ impl Thread {
                 now_ms,
             };
             let means = self.cleaner().lock().settings.buffers_per_thread();
-            let mut around = Around {
+            let mut around = CompactionHost {
                 thread: self,
                 partition,
                 survey: &survey,
@@ -469,7 +469,7 @@ impl Thread {
         tracing::warn!(
             "{partition} cannot be compacted, and keeps all its records until the next start of this broker: {why}"
         );
-        let aside = Aside {
+        let aside = Uncleanable {
             dir: survey.map_or_else(PathBuf::new, |survey| parent(&survey.dir)),
             bytes: 0,
         };
@@ -483,7 +483,7 @@ fn parent(dir: &Path) -> PathBuf {
 }
 
 /// Host of a compaction.
-struct Around<'a> {
+struct CompactionHost<'a> {
     thread: &'a Thread,
     partition: &'a TopicPartition,
     survey: &'a LogSummary,
@@ -492,7 +492,7 @@ struct Around<'a> {
     done_to: &'a mut i64,
 }
 
-impl CleanerHost for Around<'_> {
+impl CleanerHost for CompactionHost<'_> {
     fn pace(&mut self, bytes: usize) -> Result<(), CleanError> {
         self.unpaced += bytes;
         if self.unpaced < BYTES_PER_STEP {
@@ -502,7 +502,7 @@ impl CleanerHost for Around<'_> {
         self.thread.cleaner().throttle_io(self.thread.number, bytes)
     }
 
-    fn hand_over(&mut self, cleaned: Cleaned) -> Result<(), CleanError> {
+    fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
         let (survey, end) = (self.survey.clone(), cleaned.end);
         let taken = self
             .thread

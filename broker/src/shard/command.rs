@@ -187,7 +187,7 @@ pub enum OffsetsFound {
 
 /// Offsets for a directory's checkpoints.
 #[derive(Debug, Clone)]
-pub(super) struct Checkpointed {
+pub(super) struct LogCheckpoint {
     pub(super) partition: TopicPartition,
     pub(super) dir: PathBuf,
     pub(super) offsets: Offsets,
@@ -298,10 +298,10 @@ pub(super) enum Command {
         reply: std::sync::mpsc::Sender<Vec<(TopicPartition, LogSummary)>>,
     },
     Collect {
-        reply: std::sync::mpsc::Sender<Vec<Checkpointed>>,
+        reply: std::sync::mpsc::Sender<Vec<LogCheckpoint>>,
     },
     /// Closes all logs and ends the thread.
     Close {
-        reply: std::sync::mpsc::Sender<Vec<Checkpointed>>,
+        reply: std::sync::mpsc::Sender<Vec<LogCheckpoint>>,
     },
 }

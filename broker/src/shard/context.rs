@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::log::KnownProducers;
 use crate::metrics::WaitMeter;
 use crate::names::TopicPartition;
-use crate::partition::isr::{IsrChange, Lagging};
+use crate::partition::isr::{IsrChange, ReplicaLag};
 
 /// A leader of ours wants another ISR. The answer goes to [`super::Partition::on_isr_answer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct RequestedIsrChange {
 pub enum IsrEvent {
     Wanted(RequestedIsrChange),
     /// the controller has taken these out by itself, as their brokers are gone
-    Left(TopicPartition, Vec<Lagging>),
+    Left(TopicPartition, Vec<ReplicaLag>),
 }
 
 #[derive(Debug)]
@@ -129,7 +129,7 @@ impl ShardContext {
         }
     }
 
-    pub(super) fn report_left_isr(&self, partition: &TopicPartition, gone: Vec<Lagging>) {
+    pub(super) fn report_left_isr(&self, partition: &TopicPartition, gone: Vec<ReplicaLag>) {
         if !gone.is_empty() {
             let _ = self.events.send(IsrEvent::Left(partition.clone(), gone));
         }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use service_common::allocator::release_free_pages;
 use tokio::sync::oneshot;
 
-use super::command::{Checkpointed, Command};
+use super::command::{Command, LogCheckpoint};
 use super::manager::Dirs;
 use super::partition::Partition;
 use super::removal::{Removal, Removals};
@@ -44,8 +44,8 @@ pub(super) enum Event {
 /// Asks all shards and puts their answers together.
 pub(super) fn query_shards(
     shards: &Shards,
-    command: impl Fn(mpsc::Sender<Vec<Checkpointed>>) -> Command,
-) -> Vec<Checkpointed> {
+    command: impl Fn(mpsc::Sender<Vec<LogCheckpoint>>) -> Command,
+) -> Vec<LogCheckpoint> {
     let (reply, answers) = mpsc::channel();
     for sender in shards.senders() {
         let _ = sender.blocking_send(command(reply.clone()));
@@ -55,7 +55,7 @@ pub(super) fn query_shards(
 }
 
 /// All logs, with those that are not ready yet. A log that becomes ready meanwhile is in the shards' answers.
-pub(super) fn collect_checkpoints(shards: &Shards) -> Vec<Checkpointed> {
+pub(super) fn collect_checkpoints(shards: &Shards) -> Vec<LogCheckpoint> {
     let unready = shards.recovery().checkpoints();
     let mut logs = query_shards(shards, |reply| Command::Collect { reply });
     if !unready.is_empty() {
@@ -78,14 +78,14 @@ pub(super) type Written = HashMap<(PathBuf, &'static str), Offsets>;
 /// Gives the bytes that were written.
 pub(super) fn write_checkpoints(
     dir: &Path,
-    logs: &[Checkpointed],
+    logs: &[LogCheckpoint],
     names: &[&'static str],
     written: &mut Written,
 ) -> std::io::Result<usize> {
     let mut bytes = 0;
     let here = logs.iter().filter(|l| l.dir.parent() == Some(dir));
     for &name in names {
-        let of = |l: &Checkpointed| match name {
+        let of = |l: &LogCheckpoint| match name {
             checkpoint::RECOVERY_POINT => Some(l.offsets.recovery_point),
             checkpoint::HIGH_WATERMARK => Some(l.offsets.high_watermark),
             checkpoint::CLEANED => l.cleaned_to,
@@ -338,7 +338,7 @@ pub(super) fn run_control_loop(
 
 /// Fails the directory of a partition whose folder was removed: its writes would be lost when this process ends. Java meets
 /// that at the next new segment, and gives the log directory up too.
-fn fail_removed_logs(logs: &[Checkpointed], dirs: &Dirs, shards: &Shards) {
+fn fail_removed_logs(logs: &[LogCheckpoint], dirs: &Dirs, shards: &Shards) {
     let is_gone = |dir: &Path| matches!(dir.try_exists(), Ok(false));
     for log in logs.iter().filter(|log| is_gone(&log.dir)) {
         // a log that is deleted leaves its shard before its folder is renamed, and one that moves has another folder there

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use super::boot;
-use super::command::{Checkpointed, Command};
+use super::command::{Command, LogCheckpoint};
 use super::control::Event;
 use super::dirs::{DirKind, StartError, advice_for, delete_name, parse_dir};
 use super::manager::Dirs;
@@ -46,8 +46,8 @@ impl Job {
     }
 
     /// Reads the checkpoints of the directory.
-    pub(super) fn read_checkpointed(&self) -> std::io::Result<Checkpointed> {
-        Ok(Checkpointed {
+    pub(super) fn read_checkpointed(&self) -> std::io::Result<LogCheckpoint> {
+        Ok(LogCheckpoint {
             partition: self.partition.clone(),
             dir: self.dir.clone(),
             offsets: LogOffsets {
@@ -86,13 +86,13 @@ fn read_checkpoint(dir: &Path, name: &str, otherwise: &str) -> std::io::Result<O
 }
 
 /// A partition whose log was on its way to another log directory, and the folder of the copy there.
-pub(super) type Interrupted = (TopicPartition, PathBuf);
+pub(super) type InterruptedMove = (TopicPartition, PathBuf);
 
 /// Finds the partitions of all directories. One that cannot be read is left out from here on.
 fn find_jobs(
     dirs: &Dirs,
     events: &mpsc::Sender<Event>,
-) -> Result<(Vec<Job>, Vec<Interrupted>), StartError> {
+) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
     let mut jobs: Vec<Job> = Vec::new();
     let mut interrupted = Vec::new();
     for dir in dirs.log_dirs.paths() {
@@ -116,7 +116,7 @@ fn find_jobs(
 /// that did not get so far must not stay: another folder may have its name one day.
 fn remove_replaced(
     jobs: &mut Vec<Job>,
-    interrupted: &[Interrupted],
+    interrupted: &[InterruptedMove],
     dirs: &Dirs,
     events: &mpsc::Sender<Event>,
 ) -> std::io::Result<()> {
@@ -190,7 +190,7 @@ fn take_dir_offline(dirs: &Dirs, dir: &Path, text: String) -> Result<(), StartEr
 fn jobs_for_dir(
     dir: &Path,
     events: &mpsc::Sender<Event>,
-    interrupted: &mut Vec<Interrupted>,
+    interrupted: &mut Vec<InterruptedMove>,
 ) -> std::io::Result<Vec<Job>> {
     let mut jobs = Vec::new();
     let clean = checkpoint::take_clean_shutdown(dir)?;
@@ -302,7 +302,7 @@ pub(super) fn load_all(
     events: &mpsc::Sender<Event>,
     config: &(impl Fn(&str) -> LogConfig + Sync),
     settings: &LogManagerSettings,
-) -> Result<(Vec<Job>, Vec<Interrupted>), StartError> {
+) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
     let start = Instant::now();
     let (found, interrupted) = find_jobs(dirs, events)?;
     let (jobs, later) = split_deferred(found, settings.checked_before);

@@ -11,7 +11,7 @@ use service_common::metrics::Latency;
 use tokio::sync::{oneshot, watch};
 
 use super::boot;
-use super::command::{Checkpointed, Command};
+use super::command::{Command, LogCheckpoint};
 use super::context::ShardContext;
 use super::control::{
     Event, Written, collect_checkpoints, query_shards, run_control_loop, spawn_follower_checks,
@@ -517,7 +517,7 @@ impl Dirs {
         Ok(dir)
     }
 
-    fn describe(&self, logs: &[Checkpointed], moves: &Moves) -> Vec<LogDir> {
+    fn describe(&self, logs: &[LogCheckpoint], moves: &Moves) -> Vec<LogDir> {
         let moving = moves.all();
         let dirs = self.log_dirs.paths().chain(self.log_dirs.offline());
         let dirs = dirs.map(|dir| {

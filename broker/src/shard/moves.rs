@@ -44,7 +44,7 @@ pub(super) const REPLACED_BY: &str = "replaced-by";
 
 /// Progress of a move.
 #[derive(Debug, Clone)]
-pub(super) struct Moving {
+pub(super) struct MoveProgress {
     pub(super) partition: TopicPartition,
     /// the log directory
     pub(super) to: PathBuf,
@@ -84,7 +84,7 @@ struct Entry {
     is_begun: bool,
     /// of the copy
     folder: PathBuf,
-    moving: Moving,
+    moving: MoveProgress,
 }
 
 /// Why a move came to nothing.
@@ -136,7 +136,7 @@ impl Moves {
             id: state.next_id,
             is_begun: false,
             folder,
-            moving: Moving {
+            moving: MoveProgress {
                 partition: partition.clone(),
                 to: to.to_owned(),
                 size: 0,
@@ -168,7 +168,7 @@ impl Moves {
         }
     }
 
-    pub(super) fn all(&self) -> Vec<Moving> {
+    pub(super) fn all(&self) -> Vec<MoveProgress> {
         let state = self.0.lock();
         let all = state.moves.values();
         all.map(|entry| entry.moving.clone()).collect()
@@ -196,7 +196,7 @@ impl Shared {
     /// Moves one log after the other until there are none.
     fn run_moves(&self) {
         while let Some((id, moving, folder)) = self.next_move() {
-            let Moving { partition, to, .. } = &moving;
+            let MoveProgress { partition, to, .. } = &moving;
             let place = to.display();
             match self.run_move(id, partition, to, &folder) {
                 Ok(()) => tracing::info!("Log of {partition} has moved to {place}"),
@@ -225,7 +225,7 @@ impl Shared {
         }
     }
 
-    fn next_move(&self) -> Option<(u64, Moving, PathBuf)> {
+    fn next_move(&self) -> Option<(u64, MoveProgress, PathBuf)> {
         let mut state = self.lock();
         let waits = |entry: &&mut Entry| !entry.is_begun;
         let next = match state.is_over {

@@ -19,7 +19,7 @@ use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
 use crate::partition::Assignment;
-use crate::partition::isr::{Confirmed, IsrChange, IsrChangeResult};
+use crate::partition::isr::{ConfirmedIsr, IsrChange, IsrChangeResult};
 use crate::partition::leader::{LagInputs, Leader, RejectedFetch};
 
 /// Minimum interval between log lines about refused appends, for each partition.
@@ -489,7 +489,7 @@ impl Partition {
     pub fn on_isr_answer(
         &mut self,
         proposal: &IsrChange,
-        answer: Result<Confirmed, ErrorCode>,
+        answer: Result<ConfirmedIsr, ErrorCode>,
     ) -> IsrChangeResult {
         let now_ms = self.context.now_ms();
         let Role::Leader(leader) = &mut self.role else {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use super::command::{Checkpointed, Command};
+use super::command::{Command, LogCheckpoint};
 use super::control::fail_dir;
 use super::load::{Job, describe, load_one};
 use super::manager::Dirs;
@@ -34,16 +34,16 @@ pub struct Recovery {
 
 #[derive(Debug)]
 struct State {
-    logs: BTreeMap<TopicPartition, Unready>,
+    logs: BTreeMap<TopicPartition, PendingLog>,
     threads: Vec<JoinHandle<()>>,
     told: Instant,
     is_over: bool,
 }
 
 #[derive(Debug)]
-struct Unready {
+struct PendingLog {
     /// what the checkpoints have of it
-    known: Checkpointed,
+    known: LogCheckpoint,
     to_check: u64,
     /// a recovery thread reads the log and writes to its folder
     is_begun: bool,
@@ -109,13 +109,13 @@ impl Recovery {
     }
 
     /// For the checkpoints.
-    pub(super) fn checkpoints(&self) -> Vec<Checkpointed> {
+    pub(super) fn checkpoints(&self) -> Vec<LogCheckpoint> {
         let state = self.lock();
         state.logs.values().map(|log| log.known.clone()).collect()
     }
 
-    fn add(&self, known: Checkpointed, to_check: u64) {
-        let log = Unready {
+    fn add(&self, known: LogCheckpoint, to_check: u64) {
+        let log = PendingLog {
             known,
             to_check,
             is_begun: false,
@@ -196,7 +196,7 @@ impl Recovery {
     }
 }
 
-fn megabytes<'a>(logs: impl Iterator<Item = &'a Unready>) -> u64 {
+fn megabytes<'a>(logs: impl Iterator<Item = &'a PendingLog>) -> u64 {
     logs.map(|log| log.to_check).sum::<u64>() >> 20
 }
 
@@ -289,7 +289,7 @@ mod tests {
 
     fn add(recovery: &Recovery, partition: i32) -> TopicPartition {
         let partition = TopicPartition::new("t", partition);
-        let known = Checkpointed {
+        let known = LogCheckpoint {
             partition: partition.clone(),
             dir: format!("/logs/{partition}").into(),
             offsets: Offsets::default(),

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::append::StagedAppends;
 use super::command::{
-    Checkpointed, Command, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
+    Command, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
 use super::commit_wait::{FinishedAppend, WaitingAppends};
 use super::context::ShardContext;
@@ -481,14 +481,14 @@ impl Worker {
         }
     }
 
-    fn collect_checkpoints(&self) -> Vec<Checkpointed> {
+    fn collect_checkpoints(&self) -> Vec<LogCheckpoint> {
         self.partitions
             .values()
             .map(|h| checkpoint_of(h, !h.log.is_poisoned()))
             .collect()
     }
 
-    pub(super) fn close(&mut self) -> Vec<Checkpointed> {
+    pub(super) fn close(&mut self) -> Vec<LogCheckpoint> {
         let now = now_ms();
         self.waiting_appends.answer_all();
         self.dismiss_reads();
@@ -504,8 +504,8 @@ impl Worker {
     }
 }
 
-fn checkpoint_of(hosted: &Partition, sound: bool) -> Checkpointed {
-    Checkpointed {
+fn checkpoint_of(hosted: &Partition, sound: bool) -> LogCheckpoint {
+    LogCheckpoint {
         partition: hosted.name.clone(),
         dir: hosted.log.dir().to_owned(),
         offsets: hosted.log.offsets(),

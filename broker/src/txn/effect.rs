@@ -64,7 +64,7 @@ pub struct Markers {
 
 /// Result of a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Marked {
+pub enum MarkerResult {
     /// the partition's leader has answered
     Answered(ErrorCode),
     /// no leader, or no answer
@@ -74,7 +74,7 @@ pub enum Marked {
 }
 
 /// Results of several markers.
-pub type Results = Vec<(TopicPartition, Marked)>;
+pub type Results = Vec<(TopicPartition, MarkerResult)>;
 
 /// Effects other than replies and appends.
 #[derive(Debug)]

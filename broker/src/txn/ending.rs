@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::kafka::ErrorCode;
 
 use super::coordinator::{Asker, Step, Timer, TransactionCoordinator};
-use super::effect::{Marked, Markers, Now, Order, Reply, Token};
+use super::effect::{MarkerResult, Markers, Now, Order, Reply, Token};
 use super::state::Added;
 use crate::names::TopicPartition;
 
@@ -88,7 +88,7 @@ impl TransactionCoordinator {
         &mut self,
         now: Now,
         markers: &Markers,
-        results: Vec<(TopicPartition, Marked)>,
+        results: Vec<(TopicPartition, MarkerResult)>,
     ) {
         self.now = now;
         if !self.needs_markers(markers) {
@@ -102,16 +102,16 @@ impl TransactionCoordinator {
         let mut again = Vec::new();
         for (at, result) in results {
             let note = match result {
-                Marked::Answered(ErrorCode::NONE) => None,
+                MarkerResult::Answered(ErrorCode::NONE) => None,
                 // no record of a transaction can be there
-                Marked::Answered(
+                MarkerResult::Answered(
                     ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT | ErrorCode::UNSUPPORTED_VERSION,
                 ) => Some("it takes no transactions"),
                 // Java leaves the transactional id without use then
-                Marked::Answered(ErrorCode::INVALID_PRODUCER_EPOCH) => {
+                MarkerResult::Answered(ErrorCode::INVALID_PRODUCER_EPOCH) => {
                     Some("it has records of a later epoch of this producer")
                 }
-                Marked::NoPartition if is_gone => Some("it is deleted"),
+                MarkerResult::NoPartition if is_gone => Some("it is deleted"),
                 _ => {
                     again.push(at);
                     continue;

@@ -8,7 +8,7 @@ use proto::kafka::messages::write_txn_markers::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::effect::{Marked, Markers, Results};
+use super::effect::{MarkerResult, Markers, Results};
 use crate::metadata::ClusterImage;
 use crate::names::TopicPartition;
 
@@ -19,8 +19,8 @@ pub fn group_by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Ma
     let mut failed = Vec::new();
     for at in &markers.partitions {
         match image.partition(&at.topic, at.partition) {
-            None => failed.push((at.clone(), Marked::NoPartition)),
-            Some(known) if known.leader < 0 => failed.push((at.clone(), Marked::Unanswered)),
+            None => failed.push((at.clone(), MarkerResult::NoPartition)),
+            Some(known) if known.leader < 0 => failed.push((at.clone(), MarkerResult::Unanswered)),
             Some(known) => leaders.entry(known.leader).or_default().push(at.clone()),
         }
     }
@@ -80,7 +80,9 @@ pub(crate) fn results_of(
     let results = all.iter().map(|markers| {
         let results = markers.partitions.iter().map(|at| {
             let code = codes.get(&(markers.producer.id, at.clone()));
-            let marked = code.map_or(Marked::Unanswered, |code| Marked::Answered(*code));
+            let marked = code.map_or(MarkerResult::Unanswered, |code| {
+                MarkerResult::Answered(*code)
+            });
             (at.clone(), marked)
         });
         results.collect()

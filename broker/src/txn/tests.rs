@@ -24,7 +24,7 @@ struct World {
     /// what all appends come to
     fails: Option<ErrorCode>,
     /// what markers come to; `None`: they stay in `orders`
-    marks: Option<Marked>,
+    marks: Option<MarkerResult>,
     orders: Vec<Markers>,
 }
 
@@ -61,7 +61,7 @@ impl World {
             replies: Vec::new(),
             log: Vec::new(),
             fails: None,
-            marks: Some(Marked::Answered(ErrorCode::NONE)),
+            marks: Some(MarkerResult::Answered(ErrorCode::NONE)),
             orders: Vec::new(),
         }
     }
@@ -95,7 +95,7 @@ impl World {
         }
     }
 
-    fn mark(&mut self, markers: &Markers, marked: Marked) {
+    fn mark(&mut self, markers: &Markers, marked: MarkerResult) {
         let results = markers.partitions.iter().map(|at| (at.clone(), marked));
         let results = results.collect();
         self.coordinator
@@ -199,7 +199,7 @@ fn a_transaction_from_its_first_partition_to_its_end() {
         let busy = ErrorCode::CONCURRENT_TRANSACTIONS;
         assert_eq!(w.end(producer, commit), busy);
         assert_eq!(w.init(None), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-        w.mark(&markers, Marked::Answered(ErrorCode::NONE));
+        w.mark(&markers, MarkerResult::Answered(ErrorCode::NONE));
         w.settle();
         assert_eq!(
             w.written(),
@@ -236,7 +236,7 @@ fn the_next_transaction_waits_for_the_end_of_the_last() {
     w.replies.clear();
     add(&mut w, 102);
     assert!(w.replies.is_empty());
-    w.mark(&markers, Marked::Answered(ErrorCode::NONE));
+    w.mark(&markers, MarkerResult::Answered(ErrorCode::NONE));
     w.settle();
     assert_eq!(w.replies, [(Token(102), Reply::Done(ErrorCode::NONE))]);
     assert_eq!(w.status(), "Ongoing");
@@ -343,7 +343,7 @@ fn markers_are_sent_until_each_partition_has_one() {
         ErrorCode::INVALID_PRODUCER_EPOCH,
     ];
     let results = partitions(4).into_iter();
-    let results = results.zip(codes.map(Marked::Answered)).collect();
+    let results = results.zip(codes.map(MarkerResult::Answered)).collect();
     w.coordinator.on_markers_written(w.now, &first, results);
     w.settle();
     assert!(w.orders.is_empty(), "not at once");
@@ -353,7 +353,7 @@ fn markers_are_sent_until_each_partition_has_one() {
     assert_eq!(markers.partitions, partitions(3)[1..]);
     // a coordinator that has just taken over may not know the topic yet
     for _ in 0..100 {
-        w.mark(&markers, Marked::NoPartition);
+        w.mark(&markers, MarkerResult::NoPartition);
         w.settle();
         w.wait(1000);
         match w.orders.pop() {
@@ -397,7 +397,7 @@ fn failed_append_leaves_txn_state_unchanged() {
     w.end(producer, true);
     w.fails = Some(ErrorCode::NOT_ENOUGH_REPLICAS);
     let markers = w.orders.remove(0);
-    w.mark(&markers, Marked::Answered(ErrorCode::NONE));
+    w.mark(&markers, MarkerResult::Answered(ErrorCode::NONE));
     w.settle();
     w.wait(5000);
     assert_eq!(w.status(), "PrepareCommit");
@@ -417,10 +417,10 @@ fn the_next_coordinator_ends_what_was_decided() {
     w.move_away_and_back(8);
     let markers = w.orders.remove(0);
     assert_eq!((markers.commit, markers.coordinator_epoch), (true, 8));
-    w.mark(&of_the_first, Marked::Answered(ErrorCode::NONE));
+    w.mark(&of_the_first, MarkerResult::Answered(ErrorCode::NONE));
     w.settle();
     assert_eq!(w.status(), "PrepareCommit", "nobody's answer any more");
-    w.mark(&markers, Marked::Answered(ErrorCode::NONE));
+    w.mark(&markers, MarkerResult::Answered(ErrorCode::NONE));
     w.settle();
     assert_eq!(w.status(), "CompleteCommit");
 }

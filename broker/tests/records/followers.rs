@@ -2,7 +2,7 @@
 
 use broker::log::LogConfig;
 use broker::names::TopicPartition;
-use broker::partition::isr::{ChangeKind, Confirmed, IsrChangeResult};
+use broker::partition::isr::{ChangeKind, ConfirmedIsr, IsrChangeResult};
 use broker::shard::{IsrEvent, Partition, RequestedIsrChange};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::delete_records::{
@@ -126,7 +126,7 @@ async fn next(events: &mut UnboundedReceiver<IsrEvent>) -> RequestedIsrChange {
 /// As the controller would.
 async fn confirm(server: &Server, wanted: RequestedIsrChange) -> IsrChangeResult {
     let proposal = wanted.proposal;
-    let confirmed = Confirmed {
+    let confirmed = ConfirmedIsr {
         leader_epoch: proposal.leader_epoch,
         partition_epoch: proposal.partition_epoch + 1,
         isr: proposal.isr.clone(),

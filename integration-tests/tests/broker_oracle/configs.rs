@@ -1,6 +1,6 @@
 //! DescribeConfigs of every key, and what AlterConfigs and IncrementalAlterConfigs take and refuse.
 
-use broker::config::def::Age;
+use broker::config::def::VersionSpan;
 use broker::config::keys;
 use integration_tests::broker::metadata;
 use integration_tests::proc::wait_until;
@@ -233,7 +233,7 @@ pub(crate) fn describe(side: &mut Side, version: i16, kind: i8, name: &str, keys
             // which Java's brokers have not filled in since 2.6
             config.is_default = false;
             let known = keys::broker_key(&config.name);
-            if kind == BROKER && known.is_some_and(|key| key.age == Age::Until27) {
+            if kind == BROKER && known.is_some_and(|key| key.age == VersionSpan::Until27) {
                 continue;
             }
             if !OWN.contains(&config.name.as_str()) {

@@ -92,7 +92,7 @@ pub(super) fn compress_within(
         Compression::Gzip => {
             let level = level.and_then(|level| u32::try_from(level).ok());
             let level = level.map_or_else(Default::default, flate2::Compression::new);
-            let mut encoder = flate2::write::GzEncoder::new(Within { out, most }, level);
+            let mut encoder = flate2::write::GzEncoder::new(BoundedWriter { out, most }, level);
             encoder.write_all(input).map_err(failed)?;
             encoder.finish().map_err(failed)?;
         }
@@ -100,7 +100,7 @@ pub(super) fn compress_within(
         Compression::Lz4 => lz4::compress(input, magic == 0, out),
         Compression::Zstd => {
             let level = level.unwrap_or(ZSTD_LEVEL);
-            let out = Within { out, most };
+            let out = BoundedWriter { out, most };
             let mut encoder = zstd::stream::write::Encoder::new(out, level).map_err(failed)?;
             // else high levels take hundreds of megabytes, and their readers too, however little there is
             let size = Some(input.len() as u64);
@@ -113,12 +113,12 @@ pub(super) fn compress_within(
 }
 
 /// A writer that accepts at most `most` bytes.
-struct Within<'a> {
+struct BoundedWriter<'a> {
     out: &'a mut Vec<u8>,
     most: usize,
 }
 
-impl Write for Within<'_> {
+impl Write for BoundedWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         if bytes.len() > self.most.saturating_sub(self.out.len()) {
             return Err(ErrorKind::FileTooLarge.into());

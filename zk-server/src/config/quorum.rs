@@ -20,7 +20,7 @@ pub fn is_wildcard(host: &str) -> bool {
 
 /// One quorum or election address in the lines of two servers.
 #[derive(Debug)]
-pub struct Twice<'a> {
+pub struct SharedAddress<'a> {
     pub server: &'a QuorumServer,
     /// the one before it
     pub other: &'a QuorumServer,
@@ -30,7 +30,7 @@ pub struct Twice<'a> {
 
 /// Pairs of servers that have an address in common, each pair with the first of its addresses. A wildcard
 /// means another machine in each line; names are compared as they stand.
-pub fn find_shared_addresses(config: &QuorumConfig) -> Vec<Twice<'_>> {
+pub fn find_shared_addresses(config: &QuorumConfig) -> Vec<SharedAddress<'_>> {
     let mut found = Vec::new();
     for (at, server) in config.servers.iter().enumerate() {
         for other in &config.servers[..at] {
@@ -39,7 +39,7 @@ pub fn find_shared_addresses(config: &QuorumConfig) -> Vec<Twice<'_>> {
                     .any(|(name, taken)| taken == *port && name.eq_ignore_ascii_case(host))
             });
             if let Some((host, port)) = shared {
-                found.push(Twice {
+                found.push(SharedAddress {
                     server,
                     other,
                     host,

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::Net;
 use super::frames::{FrameBuffer, LenError};
 use super::outbox::Conn;
-use super::sniff::{First, detect_protocol};
+use super::sniff::{SniffedProtocol, detect_protocol};
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
@@ -79,7 +79,7 @@ pub(super) async fn reply_to_refused(mut stream: TcpStream, peer: SocketAddr, ne
     let exchange = async {
         let mut head = [0; 4];
         tokio::io::AsyncReadExt::read_exact(&mut stream, &mut head).await?;
-        if let Some(First::Word(word)) = detect_protocol(&head) {
+        if let Some(SniffedProtocol::Word(word)) = detect_protocol(&head) {
             let answer = super::four_letter::answer(word, &[], peer, net).await;
             stream.write_all(answer.as_bytes()).await?;
             stream.shutdown().await?;
@@ -112,7 +112,9 @@ async fn read_first_frame(
         if !known {
             match detect_protocol(buffer.partial_frame()) {
                 None => continue,
-                Some(First::Frames) => known = buffer.partial_frame().len() >= SNIFFED_BYTES,
+                Some(SniffedProtocol::Frames) => {
+                    known = buffer.partial_frame().len() >= SNIFFED_BYTES
+                }
                 Some(visitor) => {
                     answer_non_client(visitor, conn, read, buffer, net).await;
                     return None;
@@ -133,14 +135,14 @@ async fn read_first_frame(
 
 /// Answers a peer that is not a client, if there is an answer, and closes the connection.
 async fn answer_non_client(
-    visitor: First,
+    visitor: SniffedProtocol,
     conn: &Arc<Conn>,
     read: &mut OwnedReadHalf,
     buffer: &mut FrameBuffer,
     net: &Arc<Net>,
 ) {
     let answer: Bytes = match visitor {
-        First::Word(word) => {
+        SniffedProtocol::Word(word) => {
             // stmk takes eight bytes more.
             while word == "stmk" && buffer.partial_frame().len() < 12 {
                 let mut more = |bytes: &[u8]| buffer.buffer_bytes(bytes);
@@ -152,7 +154,7 @@ async fn answer_non_client(
             let text = super::four_letter::answer(word, arguments, conn.peer, net).await;
             text.into()
         }
-        First::Http => {
+        SniffedProtocol::Http => {
             net.wrong_port.warn_of_http(conn.peer, net.admin_port);
             let text = "This is the port of ZooKeeper's clients; it does not speak HTTP.\n";
             let length = text.len();
@@ -162,16 +164,16 @@ async fn answer_non_client(
             )
             .into()
         }
-        First::Tls => {
+        SniffedProtocol::Tls => {
             net.wrong_port.warn_of_tls(conn.peer);
             // A fatal alert, handshake_failure.
             Bytes::from_static(&[0x15, 0x03, 0x01, 0, 2, 2, 40])
         }
-        First::Kafka => {
+        SniffedProtocol::Kafka => {
             net.wrong_port.warn_of_kafka(conn.peer);
             Bytes::new()
         }
-        First::TelnetClose | First::Frames => Bytes::new(),
+        SniffedProtocol::TelnetClose | SniffedProtocol::Frames => Bytes::new(),
     };
     conn.queue_bytes(answer);
     conn.close_when_sent();

@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use crate::config::ClientPort;
 
 use super::admission::Refusal;
-use super::secure::{self, Speaks};
+use super::secure::{self, PortProtocols};
 use super::{Net, bind, connection};
 
 /// The system takes as much of it as it allows. Java's default, 50, makes clients that come together
@@ -97,7 +97,7 @@ fn format_address(host: &str, address: IpAddr) -> String {
 }
 
 /// Accepts until it is dropped.
-pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
+pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: PortProtocols) {
     let places = Arc::new(Semaphore::new(MAX_REFUSED));
     let warned = Mutex::new(HashSet::new());
     loop {
@@ -119,7 +119,7 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
             if let Some(complaint) = net.descriptors.warning_if_due() {
                 tracing::error!("{complaint}, or set maxCnxns in zoo.cfg");
             }
-            if !net.descriptors.is_crowded(&stream) && speaks != Speaks::Tls {
+            if !net.descriptors.is_crowded(&stream) && speaks != PortProtocols::Tls {
                 reply_to_refused(stream, peer, &net, &places);
             }
             continue;
@@ -129,7 +129,9 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
                 let net = net.clone();
                 tokio::spawn(async move {
                     match speaks {
-                        Speaks::PlainText => connection::serve(stream, None, peer, &net).await,
+                        PortProtocols::PlainText => {
+                            connection::serve(stream, None, peer, &net).await
+                        }
                         _ => Box::pin(secure::serve(stream, peer, &net, speaks)).await,
                     }
                     drop(place);
@@ -137,7 +139,7 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: Speaks) {
             }
             Err(refusal) => {
                 log_refusal(refusal, peer, &warned);
-                if speaks != Speaks::Tls {
+                if speaks != PortProtocols::Tls {
                     reply_to_refused(stream, peer, &net, &places);
                 }
             }

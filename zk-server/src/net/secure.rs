@@ -20,7 +20,7 @@ use super::{Net, connection};
 
 /// Protocols of a client port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Speaks {
+pub enum PortProtocols {
     PlainText,
     Tls,
     /// whichever the client's first byte is of (`client.portUnification`)
@@ -160,11 +160,16 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
 }
 
 /// Serves an admitted connection of a port that takes TLS.
-pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, net: &Arc<Net>, speaks: Speaks) {
+pub(super) async fn serve(
+    stream: TcpStream,
+    peer: SocketAddr,
+    net: &Arc<Net>,
+    speaks: PortProtocols,
+) {
     let Some(secure) = &net.secure else {
         return;
     };
-    if speaks == Speaks::Both {
+    if speaks == PortProtocols::Both {
         let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
         let mut first = [0];
         match tokio::time::timeout(limit, stream.peek(&mut first)).await {

@@ -8,7 +8,7 @@ pub(super) const WORDS: [&str; 18] = [
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum First {
+pub(super) enum SniffedProtocol {
     /// frames of the client protocol, as far as one can tell
     Frames,
     Word(&'static str),
@@ -20,19 +20,19 @@ pub(super) enum First {
 }
 
 /// `None`: too few bytes to tell.
-pub(super) fn detect_protocol(bytes: &[u8]) -> Option<First> {
+pub(super) fn detect_protocol(bytes: &[u8]) -> Option<SniffedProtocol> {
     let head = bytes.get(..4)?;
     if let Some(word) = WORDS.iter().find(|word| word.as_bytes() == head) {
-        return Some(First::Word(word));
+        return Some(SniffedProtocol::Word(word));
     }
     Some(match head {
-        [0xff, 0xf4, 0xff, 0xfd] => First::TelnetClose,
+        [0xff, 0xf4, 0xff, 0xfd] => SniffedProtocol::TelnetClose,
         b"GET " | b"POST" | b"HEAD" | b"PUT " | b"DELE" | b"OPTI" | b"PRI " | b"CONN" => {
-            First::Http
+            SniffedProtocol::Http
         }
-        [0x16, 0x03, 0..=4, _] => First::Tls,
-        _ if is_kafka(bytes)? => First::Kafka,
-        _ => First::Frames,
+        [0x16, 0x03, 0..=4, _] => SniffedProtocol::Tls,
+        _ if is_kafka(bytes)? => SniffedProtocol::Kafka,
+        _ => SniffedProtocol::Frames,
     })
 }
 
@@ -70,26 +70,32 @@ mod tests {
     fn visitors_are_distinguished() {
         for (bytes, expected) in [
             (&b"ru"[..], None),
-            (b"ruok", Some(First::Word("ruok"))),
-            (b"srvr\n", Some(First::Word("srvr"))),
-            (b"GET / HTTP/1.1\r\n", Some(First::Http)),
-            (&[0x16, 3, 1, 2, 0, 1], Some(First::Tls)),
-            (&[0, 0, 0, 45, 0, 0, 0, 0], Some(First::Frames)),
-            (&[0, 0, 0, 26, 0, 18, 0, 3, 0, 0], Some(First::Kafka)),
+            (b"ruok", Some(SniffedProtocol::Word("ruok"))),
+            (b"srvr\n", Some(SniffedProtocol::Word("srvr"))),
+            (b"GET / HTTP/1.1\r\n", Some(SniffedProtocol::Http)),
+            (&[0x16, 3, 1, 2, 0, 1], Some(SniffedProtocol::Tls)),
+            (&[0, 0, 0, 45, 0, 0, 0, 0], Some(SniffedProtocol::Frames)),
+            (
+                &[0, 0, 0, 26, 0, 18, 0, 3, 0, 0],
+                Some(SniffedProtocol::Kafka),
+            ),
             (&[0, 0, 0, 45, 0, 18, 0, 3, 0, 0], None),
-            (&[0xff, 0xf4, 0xff, 0xfd], Some(First::TelnetClose)),
-            (b"abcd", Some(First::Frames)),
+            (
+                &[0xff, 0xf4, 0xff, 0xfd],
+                Some(SniffedProtocol::TelnetClose),
+            ),
+            (b"abcd", Some(SniffedProtocol::Frames)),
         ] {
             assert_eq!(detect_protocol(bytes), expected, "{bytes:?}");
         }
         // Both have API key and version of Kafka; one ends with a password.
         for (password, read_only, expected) in [
-            (16, 1, First::Frames),
-            (16, 0, First::Frames),
-            (0, 1, First::Frames),
-            (u32::MAX, 1, First::Frames),
-            (15, 2, First::Kafka),
-            (0x6b61_666b, 1, First::Kafka),
+            (16, 1, SniffedProtocol::Frames),
+            (16, 0, SniffedProtocol::Frames),
+            (0, 1, SniffedProtocol::Frames),
+            (u32::MAX, 1, SniffedProtocol::Frames),
+            (15, 2, SniffedProtocol::Kafka),
+            (0x6b61_666b, 1, SniffedProtocol::Kafka),
         ] {
             let rest = if matches!(password, 0 | u32::MAX) {
                 0

@@ -27,7 +27,7 @@ use super::retire::Retiring;
 use super::retries::Retries;
 use super::settings::{PeerSettings, PeerStart};
 use super::status::{PeerStatus, ZabState};
-use super::unlogged::Unlogged;
+use super::unlogged::UnloggedBytes;
 
 /// The database has one owner at a time.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ pub struct Peer {
     pub(super) seen: View,
     /// end of the log, durable or not
     pub(super) last_appended: Zxid,
-    pub(super) unlogged: Unlogged,
+    pub(super) unlogged: UnloggedBytes,
     /// connections to other servers that this role has opened or taken
     pub(super) links: BTreeSet<LinkId>,
     pub(super) next_link: LinkId,
@@ -134,7 +134,7 @@ impl Peer {
             now,
             role: Role::Looking(Looking::default()),
             last_appended: last,
-            unlogged: Unlogged::default(),
+            unlogged: UnloggedBytes::default(),
             db_owner: DatabaseOwner::Idle(Box::new(database)),
             current_epoch,
             accepted_epoch,

@@ -12,7 +12,7 @@ const MAX_UNSYNCED_BYTES: u64 = 512 << 20;
 const BYTES_BETWEEN_MARKS: u64 = 64 << 10;
 
 #[derive(Debug)]
-pub(super) struct Unlogged {
+pub(super) struct UnloggedBytes {
     pub(super) most: u64,
     /// bytes, since the start of this server
     given: u64,
@@ -21,7 +21,7 @@ pub(super) struct Unlogged {
     marks: VecDeque<(Zxid, u64)>,
 }
 
-impl Default for Unlogged {
+impl Default for UnloggedBytes {
     fn default() -> Self {
         Self {
             most: MAX_UNSYNCED_BYTES,
@@ -32,7 +32,7 @@ impl Default for Unlogged {
     }
 }
 
-impl Unlogged {
+impl UnloggedBytes {
     /// Whether it is too much now.
     pub(super) fn record_append(&mut self, zxid: Zxid, bytes: usize) -> bool {
         self.given += bytes as u64;
@@ -64,12 +64,12 @@ mod tests {
 
     #[test]
     fn unsynced_bytes_are_counted_within_a_step() {
-        let mut unlogged = Unlogged {
+        let mut unlogged = UnloggedBytes {
             most: 1 << 20,
-            ..Unlogged::default()
+            ..UnloggedBytes::default()
         };
         let mut zxid = 0;
-        let mut behind = |unlogged: &mut Unlogged, records: i64| {
+        let mut behind = |unlogged: &mut UnloggedBytes, records: i64| {
             (0..records).any(|_| {
                 zxid += 1;
                 unlogged.record_append(Zxid(zxid), 1000)

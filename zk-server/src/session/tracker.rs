@@ -30,7 +30,7 @@ pub enum Owner {
 }
 
 #[derive(Debug, Clone)]
-struct Tracked {
+struct TrackedSession {
     timeout_ms: i32,
     closing: bool,
     /// known to this server alone (Java: `LocalSessionTracker`)
@@ -45,7 +45,7 @@ struct Tracked {
 
 #[derive(Debug)]
 pub struct SessionTracker {
-    sessions: HashMap<i64, Tracked>,
+    sessions: HashMap<i64, TrackedSession>,
     /// so many of them are local
     local: usize,
     buckets: BTreeMap<u64, Vec<i64>>,
@@ -102,7 +102,7 @@ impl SessionTracker {
         }
         self.sessions.insert(
             id,
-            Tracked {
+            TrackedSession {
                 timeout_ms,
                 closing: false,
                 local: false,

@@ -32,7 +32,7 @@ pub struct StartError {
 }
 
 /// State restored from the files.
-pub(super) struct Restored {
+pub(super) struct RestoredState {
     pub(super) worker: Worker,
     pub(super) loaded: Loaded,
     pub(super) folders: FolderLock,
@@ -40,7 +40,7 @@ pub(super) struct Restored {
 }
 
 /// Reads snapshot and log.
-pub(super) fn load_database(config: &Config) -> Result<Restored, StartError> {
+pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError> {
     let begun = Instant::now();
     let store =
         Store::open(Arc::new(RealDisk), store_config(config)).map_err(|e| folder_error(&e))?;
@@ -83,7 +83,7 @@ pub(super) fn load_database(config: &Config) -> Result<Restored, StartError> {
         found.zxid.0,
         found.replayed
     );
-    Ok(Restored {
+    Ok(RestoredState {
         worker,
         loaded,
         folders,

@@ -15,7 +15,7 @@ use crate::config::{Config, DynamicFiles};
 use crate::core::Server;
 use crate::core::io::Input;
 use crate::net::admission::Admission;
-use crate::net::secure::{Secure, Speaks};
+use crate::net::secure::{PortProtocols, Secure};
 use crate::net::{
     ClientPortBound, Net, NetCounters, WrongPort, admin, four_letter, listener, monitor,
     snapshot_rate_limit,
@@ -30,14 +30,14 @@ use super::kerberos;
 use super::log::{LogQueue, LogSettings, LogThread, Purges};
 use super::member;
 use super::overview;
-use super::prepare::{self, Restored, unexpected_error};
+use super::prepare::{self, RestoredState, unexpected_error};
 
 pub use super::kerberos::check_keytabs;
 pub use super::prepare::{StartError, folder_warnings};
 
 /// A server that serves.
 #[derive(Debug)]
-pub struct Running {
+pub struct RunningServer {
     net: Arc<Net>,
     log: LogThread,
     _folders: FolderLock,
@@ -53,7 +53,7 @@ pub struct Origin {
 }
 
 /// Starts everything on the current runtime.
-pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError> {
+pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, StartError> {
     let clock = Clock::start();
     let open_files = service_common::limits::raise_open_files().unwrap_or_else(|error| {
         tracing::warn!("cannot raise the limit of open files: {error}");
@@ -67,7 +67,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
         tracing::warn!(target: STARTUP, "{warning}");
     }
     check_keytabs(&config).map_err(unexpected_error)?;
-    let Restored {
+    let RestoredState {
         mut worker,
         loaded,
         folders,
@@ -145,7 +145,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<Running, StartError
         initial_config: origin.text,
     });
     run(&net, clock, (client, secure_client), admin).await;
-    Ok(Running {
+    Ok(RunningServer {
         net,
         log,
         _folders: folders,
@@ -195,7 +195,7 @@ async fn run(
     });
     tokio::spawn(serve_clients(client, net.clone()));
     if let Some(listener) = secure_client {
-        tokio::spawn(listener::accept(listener, net.clone(), Speaks::Tls));
+        tokio::spawn(listener::accept(listener, net.clone(), PortProtocols::Tls));
     }
     if let Some(secure) = &net.secure {
         secure.watch_certificates();
@@ -230,8 +230,8 @@ fn port_of(listener: Option<&TcpListener>) -> Option<u16> {
 /// are connected stay (Java: `NIOServerCnxnFactory.reconfigure`).
 async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
     let speaks = match net.config.tls.on_client_port {
-        true => Speaks::Both,
-        false => Speaks::PlainText,
+        true => PortProtocols::Both,
+        false => PortProtocols::PlainText,
     };
     let accept =
         |listener| tokio::spawn(listener::accept(listener, net.clone(), speaks)).abort_handle();
@@ -260,7 +260,7 @@ async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
     }
 }
 
-impl Running {
+impl RunningServer {
     pub fn client_port(&self) -> Option<u16> {
         self.net.bound.get()
     }

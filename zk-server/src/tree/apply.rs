@@ -12,7 +12,7 @@ use proto::zk::{ErrorCode, OpCode};
 use crate::mutants::{self, Mutant};
 
 use super::acls::AclList;
-use super::data_tree::{At, DataTree};
+use super::data_tree::{DataTree, TxnStamp};
 use super::txn::{Body, TxnError};
 
 pub use super::txn::TxnError as ApplyError;
@@ -60,7 +60,7 @@ impl DataTree {
         &mut self,
         op: i32,
         body: &Body<'a>,
-        at: At,
+        at: TxnStamp,
         observer: &mut impl Observer,
     ) -> Result<Applied<'a>, TxnError> {
         let mut applied = Applied {
@@ -128,7 +128,7 @@ impl DataTree {
     fn apply_multi<'a>(
         &mut self,
         txns: &[(i32, &'a [u8])],
-        at: At,
+        at: TxnStamp,
         observer: &mut impl Observer,
         applied: &mut Applied<'a>,
     ) -> Result<(), TxnError> {

@@ -106,7 +106,7 @@ impl Record {
 
 /// Data longer than `MAX_INLINE_BYTES`.
 #[derive(Debug, Clone)]
-struct Long {
+struct LongData {
     slot: u8,
     bytes: Arc<[u8]>,
 }
@@ -117,7 +117,7 @@ pub(super) struct Chunk {
     text: Vec<u8>,
     /// bytes of it that no node uses
     waste: usize,
-    long: Vec<Long>,
+    long: Vec<LongData>,
 }
 
 impl Chunk {
@@ -191,7 +191,7 @@ impl Chunk {
             flags |= IS_SEPARATE;
             let slot = slot as u8;
             let bytes = parts.concat().into();
-            self.long.push(Long { slot, bytes });
+            self.long.push(LongData { slot, bytes });
             self.long.len() - 1
         } else {
             self.make_room(len);

@@ -24,7 +24,7 @@ const SNAPSHOT_BYTES_OF_NODE: u64 = 76;
 
 /// When and by whom a change was made.
 #[derive(Debug, Clone, Copy)]
-pub struct At {
+pub struct TxnStamp {
     pub session: i64,
     pub zxid: i64,
     pub time: i64,
@@ -195,7 +195,7 @@ impl DataTree {
     pub fn create(
         &mut self,
         txn: &Create<'_>,
-        at: At,
+        at: TxnStamp,
         observer: &mut impl Observer,
     ) -> Result<Stat, ErrorCode> {
         let (path, data) = (txn.path, txn.data);
@@ -316,7 +316,7 @@ impl DataTree {
         path: &str,
         data: Option<&[u8]>,
         version: i32,
-        at: At,
+        at: TxnStamp,
         observer: &mut impl Observer,
     ) -> Result<Stat, ErrorCode> {
         let id = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
@@ -550,7 +550,7 @@ pub fn owner_of(kind: Kind, session: i64) -> i64 {
     }
 }
 
-pub fn new_stat(at: At, owner: i64) -> StatPersisted {
+pub fn new_stat(at: TxnStamp, owner: i64) -> StatPersisted {
     StatPersisted {
         czxid: at.zxid,
         mzxid: at.zxid,

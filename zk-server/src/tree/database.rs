@@ -17,7 +17,7 @@ use crate::mutants::{self, Mutant};
 use super::acls;
 use super::apply::{Applied, Observer};
 use super::committed_log::CommittedLog;
-use super::data_tree::{At, DataTree};
+use super::data_tree::{DataTree, TxnStamp};
 use super::digest;
 use super::ephemeral::EphemeralTypes;
 use super::image::Frozen;
@@ -127,7 +127,7 @@ impl Database {
     /// Sets the text of the configuration in force in `/zookeeper/config` (Java:
     /// `initConfigInZKDatabase`), where no transaction of this server's log did.
     pub fn set_config(&mut self, text: &[u8], version: i64, wall_ms: i64) {
-        let at = At {
+        let at = TxnStamp {
             session: 0,
             zxid: version,
             time: wall_ms,
@@ -189,7 +189,7 @@ impl Database {
             }
             _ => {}
         }
-        let at = At {
+        let at = TxnStamp {
             session: header.client_id,
             zxid: header.zxid,
             time: header.time,

@@ -56,7 +56,7 @@ pub enum Update {
 
 /// Which Kafka versions know the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Age {
+pub enum VersionSpan {
     Both,
     /// removed after 2.7
     Until27,
@@ -128,7 +128,7 @@ impl Status {
 
 /// Validation rule of a key (ConfigDef.Validator).
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Valid {
+pub enum ValueRule {
     Any,
     AtLeast(i64),
     Between(i64, i64),
@@ -144,12 +144,12 @@ pub enum Valid {
 
 /// The variants above by their short names, for the tables in `keys/`.
 pub mod words {
-    pub use super::Age::*;
     pub use super::Importance::*;
     pub use super::Kind::*;
     pub use super::Status::*;
     pub use super::Update::*;
-    pub use super::Valid::*;
+    pub use super::ValueRule::*;
+    pub use super::VersionSpan::*;
 }
 
 /// One configuration key.
@@ -159,10 +159,10 @@ pub struct Key {
     pub kind: Kind,
     /// as text; `None` is Java's null
     pub default: Option<&'static str>,
-    pub valid: Valid,
+    pub valid: ValueRule,
     pub importance: Importance,
     pub update: Update,
-    pub age: Age,
+    pub age: VersionSpan,
     pub status: Status,
     pub doc: &'static str,
     /// hidden from documentation and DescribeConfigs (ConfigDef.defineInternal)
@@ -177,10 +177,10 @@ pub const fn key(
     name: &'static str,
     kind: Kind,
     default: Option<&'static str>,
-    valid: Valid,
+    valid: ValueRule,
     importance: Importance,
     update: Update,
-    age: Age,
+    age: VersionSpan,
     status: Status,
     doc: &'static str,
 ) -> Key {
@@ -312,33 +312,33 @@ impl Key {
             }
         };
         match (self.valid, value) {
-            (Valid::AtLeast(min), Value::Number(n)) => at_least(*n, min),
-            (Valid::Between(min, max), Value::Number(n)) => at_least(*n, min).and(at_most(*n, max)),
-            (Valid::BetweenOrMinusOne(min, max), Value::Number(n)) if *n != -1 => {
+            (ValueRule::AtLeast(min), Value::Number(n)) => at_least(*n, min),
+            (ValueRule::Between(min, max), Value::Number(n)) => at_least(*n, min).and(at_most(*n, max)),
+            (ValueRule::BetweenOrMinusOne(min, max), Value::Number(n)) if *n != -1 => {
                 at_least(*n, min).and(at_most(*n, max))
             }
-            (Valid::AtLeastOneOrMinusOne, Value::Number(n)) if *n != -1 => at_least(*n, 1),
-            (Valid::Ratio(min, _), Value::Double(value)) if *value < min => {
+            (ValueRule::AtLeastOneOrMinusOne, Value::Number(n)) if *n != -1 => at_least(*n, 1),
+            (ValueRule::Ratio(min, _), Value::Double(value)) if *value < min => {
                 Err(format!("Value must be at least {min}"))
             }
-            (Valid::Ratio(_, max), Value::Double(value)) if *value > max || value.is_nan() => {
+            (ValueRule::Ratio(_, max), Value::Double(value)) if *value > max || value.is_nan() => {
                 Err(format!("Value must be no more than {max}"))
             }
-            (Valid::OneOf(allowed), Value::Text(text)) => check_one_of(allowed, text, false),
-            (Valid::OneOfIgnoreCase(allowed), Value::Text(text)) => check_one_of(allowed, text, true),
-            (Valid::OneOf(allowed), Value::List(list)) => list
+            (ValueRule::OneOf(allowed), Value::Text(text)) => check_one_of(allowed, text, false),
+            (ValueRule::OneOfIgnoreCase(allowed), Value::Text(text)) => check_one_of(allowed, text, true),
+            (ValueRule::OneOf(allowed), Value::List(list)) => list
                 .iter()
                 .try_for_each(|text| check_one_of(allowed, text, false)),
-            (Valid::NonEmpty, Value::Text(text)) if text.is_empty() => {
+            (ValueRule::NonEmpty, Value::Text(text)) if text.is_empty() => {
                 Err("String must be non-empty".into())
             }
-            (Valid::NonEmpty, Value::List(list)) if list.is_empty() => {
+            (ValueRule::NonEmpty, Value::List(list)) if list.is_empty() => {
                 Err("List must be non-empty".into())
             }
-            (Valid::Version, Value::Text(text)) if !is_version(text) => {
+            (ValueRule::Version, Value::Text(text)) if !is_version(text) => {
                 Err(format!("Version {text} is not a valid version"))
             }
-            (Valid::ThrottledReplicas, Value::List(list)) if !is_throttled_replica_list(list) => Err(
+            (ValueRule::ThrottledReplicas, Value::List(list)) if !is_throttled_replica_list(list) => Err(
                 "Each entry must be [partition]:[broker], or the list must be the single word *"
                     .into(),
             ),
@@ -391,7 +391,7 @@ mod tests {
     use super::words::*;
     use super::*;
 
-    fn named(kind: Kind, valid: Valid) -> Key {
+    fn named(kind: Kind, valid: ValueRule) -> Key {
         key("k", kind, None, valid, High, ReadOnly, Both, Effective, "")
     }
 

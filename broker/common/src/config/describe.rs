@@ -32,7 +32,7 @@ pub struct Synonym {
 
 /// One entry of a description.
 #[derive(Debug, Clone)]
-pub struct Described {
+pub struct DescribedKey {
     pub name: String,
     pub value: Option<String>,
     pub source: i8,
@@ -44,7 +44,7 @@ pub struct Described {
 }
 
 /// Everything in force for a topic.
-pub fn describe_topic(settings: &Settings, overrides: &TopicOverrides) -> Vec<Described> {
+pub fn describe_topic(settings: &Settings, overrides: &TopicOverrides) -> Vec<DescribedKey> {
     let known = keys::topic_keys().map(|topic| describe_topic_key(settings, overrides, topic));
     known.collect()
 }
@@ -53,7 +53,7 @@ fn describe_topic_key(
     settings: &Settings,
     overrides: &TopicOverrides,
     topic: &TopicKey,
-) -> Described {
+) -> DescribedKey {
     let mut synonyms = Vec::new();
     if let Some(text) = overrides.get(topic.key.name) {
         let value = Some(normalize_value(&topic.key, text));
@@ -73,7 +73,7 @@ fn describe_topic_key(
             .flatten()
             .map(|value| value.to_string()),
     };
-    Described {
+    DescribedKey {
         name: topic.key.name.into(),
         value,
         source: source_of(&synonyms),
@@ -86,7 +86,7 @@ fn describe_topic_key(
 }
 
 /// Everything in force for a broker: internal keys only where they are set, unknown ones included.
-pub fn describe_broker(settings: &Settings) -> Vec<Described> {
+pub fn describe_broker(settings: &Settings) -> Vec<DescribedKey> {
     let known = keys::broker_keys().filter(|key| !key.internal || settings.is_set(key.name));
     let mut described: Vec<_> = known.map(|key| describe_key(settings, key)).collect();
     for name in settings.names() {
@@ -98,7 +98,7 @@ pub fn describe_broker(settings: &Settings) -> Vec<Described> {
 }
 
 /// Describes the defaults of all brokers in ZooKeeper (the broker resource with an empty name).
-pub fn describe_cluster_default(settings: &Settings) -> Vec<Described> {
+pub fn describe_cluster_default(settings: &Settings) -> Vec<DescribedKey> {
     let names = settings.dynamic_default().keys();
     names
         .map(|name| match keys::broker_key(name) {
@@ -119,7 +119,7 @@ pub fn describe_cluster_default(settings: &Settings) -> Vec<Described> {
         .collect()
 }
 
-fn describe_key(settings: &Settings, key: &Key) -> Described {
+fn describe_key(settings: &Settings, key: &Key) -> DescribedKey {
     let is_sensitive = key.kind == Kind::Password;
     let synonyms = broker_synonyms(settings, key.name);
     let value = settings
@@ -128,7 +128,7 @@ fn describe_key(settings: &Settings, key: &Key) -> Described {
         .flatten()
         .map(|value| value.to_string());
     let value = value.or_else(|| key.default.map(str::to_owned));
-    Described {
+    DescribedKey {
         name: key.name.into(),
         value: if is_sensitive { None } else { value },
         source: source_of(&synonyms),
@@ -142,7 +142,7 @@ fn describe_key(settings: &Settings, key: &Key) -> Described {
 
 /// A key that is in no file, or that no version knows: of that one Java does not know whether it is secret, so it hides the
 /// value.
-fn describe_unknown(settings: &Settings, name: &str) -> Described {
+fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
     let is_rate = REPLICATION_RATES.contains(&name);
     let text = |source| settings.text_in(source, name).filter(|_| is_rate);
     let layers = [
@@ -160,7 +160,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> Described {
             source: source.wire_code(),
         })
         .collect();
-    Described {
+    DescribedKey {
         name: name.into(),
         value: synonyms
             .first()

@@ -13,7 +13,7 @@ const MAX_MERGED_SEGMENTS: usize = 64;
 
 /// A segment that no longer accepts appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sealed {
+pub struct SealedSegment {
     pub base_offset: i64,
     pub size: u64,
     /// the larger one of its indexes
@@ -34,7 +34,7 @@ pub struct LogSummary {
     pub recovery_point: i64,
     /// where the active segment begins
     pub active: i64,
-    pub segments: Vec<Sealed>,
+    pub segments: Vec<SealedSegment>,
     pub(in crate::log) lineage: Lineage,
 }
 
@@ -61,9 +61,9 @@ impl LogSummary {
 /// Timestamps that need a read from the disk.
 pub trait Times {
     /// the time of the first batch; `None` where it has none
-    fn first(&mut self, segment: &Sealed) -> io::Result<Option<i64>>;
+    fn first(&mut self, segment: &SealedSegment) -> io::Result<Option<i64>>;
     /// when the file was last changed
-    fn modified(&mut self, segment: &Sealed) -> io::Result<i64>;
+    fn modified(&mut self, segment: &SealedSegment) -> io::Result<i64>;
 }
 
 /// The part of a log that may be compacted.
@@ -180,7 +180,7 @@ mod tests {
     /// Ten segments of ten offsets and 100 bytes each, the times of which are their first offsets; the active one
     /// begins at 100.
     fn survey(first_dirty: i64, last_stable: i64, config: LogConfig) -> LogSummary {
-        let segment = |n: i64| Sealed {
+        let segment = |n: i64| SealedSegment {
             base_offset: n * 10,
             size: 100,
             index_size: 8,
@@ -201,10 +201,10 @@ mod tests {
     struct ByOffset;
 
     impl Times for ByOffset {
-        fn first(&mut self, segment: &Sealed) -> io::Result<Option<i64>> {
+        fn first(&mut self, segment: &SealedSegment) -> io::Result<Option<i64>> {
             Ok(Some(segment.base_offset))
         }
-        fn modified(&mut self, segment: &Sealed) -> io::Result<i64> {
+        fn modified(&mut self, segment: &SealedSegment) -> io::Result<i64> {
             Ok(segment.base_offset)
         }
     }

@@ -12,7 +12,7 @@ use std::path::Path;
 use bytes::Bytes;
 use proto::records::{Batch, BatchHeader, Counts, Filter, Filtered, Record, RecordsError};
 
-use super::candidate::{DirtyRange, LogSummary, Sealed, Times, group_segments};
+use super::candidate::{DirtyRange, LogSummary, SealedSegment, Times, group_segments};
 use super::offset_map::{OffsetMap, Offsets};
 use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
@@ -97,8 +97,8 @@ pub enum CleanError {
 
 /// A segment that takes the place of others.
 #[derive(Debug)]
-pub struct Cleaned {
-    pub(super) replaces: Vec<Sealed>,
+pub struct CleanedSegment {
+    pub(super) replaces: Vec<SealedSegment>,
     pub(super) segment: Segment,
     /// where what it replaces ended
     pub end: i64,
@@ -110,26 +110,26 @@ pub trait CleanerHost {
     /// compaction.
     fn pace(&mut self, bytes: usize) -> Result<(), CleanError>;
     /// Gives the log's owner a segment.
-    fn hand_over(&mut self, cleaned: Cleaned) -> Result<(), CleanError>;
+    fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError>;
 }
 
 /// The times of segments, from their files.
 pub struct FromFiles<'a>(pub &'a LogSummary);
 
 impl Times for FromFiles<'_> {
-    fn first(&mut self, segment: &Sealed) -> io::Result<Option<i64>> {
+    fn first(&mut self, segment: &SealedSegment) -> io::Result<Option<i64>> {
         let mut segment = Segment::to_read(&self.0.dir, segment.base_offset)?;
         let first = segment.scan(0).next_header();
         // what is damaged is found when it is compacted
         Ok(first.ok().flatten().map(|(_, header)| header.max_timestamp))
     }
 
-    fn modified(&mut self, segment: &Sealed) -> io::Result<i64> {
+    fn modified(&mut self, segment: &SealedSegment) -> io::Result<i64> {
         Ok(Segment::to_read(&self.0.dir, segment.base_offset)?.modified_ms())
     }
 }
 
-fn damage_error(segment: &Sealed, position: u64, why: impl ToString) -> CleanError {
+fn damage_error(segment: &SealedSegment, position: u64, why: impl ToString) -> CleanError {
     CleanError::Damaged {
         segment: segment.base_offset,
         position,
@@ -161,9 +161,9 @@ impl Job {
         // the map may have keys of the next batch, which it had no room for as a whole
         self.sync_up_to(end + 1)?;
         let mut transactions = Transactions::new(aborted);
-        let mut newest = Newest {
+        let mut newest = NewestRecords {
             part: self.dirt.first..end,
-            of: Of::Keys(map),
+            of: NewestIndex::Keys(map),
         };
         let whole = 0..self.survey.segments_between(0, end).end;
         for group in group_segments(&self.survey, whole) {
@@ -198,19 +198,19 @@ impl Job {
 }
 
 /// The newest record of each key that has one in the part of the log that was mapped.
-struct Newest {
+struct NewestRecords {
     part: Range<i64>,
-    of: Of,
+    of: NewestIndex,
 }
 
-enum Of {
+enum NewestIndex {
     /// older records are asked for by their keys
     Keys(OffsetMap),
     /// those of the part itself by their offsets, which is quicker
     Offsets(Offsets),
 }
 
-impl Of {
+impl NewestIndex {
     fn forget_keys(&mut self) {
         if let Self::Keys(map) = self {
             let offsets = map.take_offsets();
@@ -219,7 +219,7 @@ impl Of {
     }
 }
 
-impl Newest {
+impl NewestRecords {
     /// Whether its records were mapped. Then its checksum was right a moment ago.
     fn has_mapped(&self, batch: &BatchHeader) -> bool {
         self.part.contains(&batch.last_offset())
@@ -241,8 +241,8 @@ impl Newest {
             self.of.forget_keys();
         }
         match &mut self.of {
-            Of::Keys(map) => map.get(key).is_none(),
-            Of::Offsets(offsets) => !is_mapped || offsets.contains(offset),
+            NewestIndex::Keys(map) => map.get(key).is_none(),
+            NewestIndex::Offsets(offsets) => !is_mapped || offsets.contains(offset),
         }
     }
 }
@@ -338,9 +338,9 @@ impl<A: CleanerHost> Round<'_, A> {
     fn clean_segments(
         &mut self,
         group: Range<usize>,
-        newest: &mut Newest,
+        newest: &mut NewestRecords,
         transactions: &mut Transactions,
-    ) -> Result<Cleaned, CleanError> {
+    ) -> Result<CleanedSegment, CleanError> {
         let survey = &self.job.survey;
         let end = survey.end_of(group.end - 1);
         let replaces = &survey.segments[group];
@@ -390,7 +390,7 @@ impl<A: CleanerHost> Round<'_, A> {
             }
         }
         self.write(&mut output)?;
-        Ok(Cleaned {
+        Ok(CleanedSegment {
             replaces: replaces.to_vec(),
             segment: output.finish(modified)?,
             end,
@@ -407,7 +407,7 @@ impl<A: CleanerHost> Round<'_, A> {
     fn filter_batch(
         &mut self,
         batch: &Batch<'_>,
-        newest: &mut Newest,
+        newest: &mut NewestRecords,
         transactions: &mut Transactions,
         place: Place,
         aborted: &mut Vec<AbortedTxn>,
@@ -485,7 +485,7 @@ struct Place {
 
 /// The batch that was found at `position`, with a right checksum; none at the segment's end.
 fn verified_batch<'a>(
-    sealed: &Sealed,
+    sealed: &SealedSegment,
     position: u64,
     found: Result<Option<(u64, Batch<'a>)>, ScanError>,
 ) -> Result<Option<Batch<'a>>, CleanError> {
@@ -497,7 +497,7 @@ fn verified_batch<'a>(
 
 /// Reads a whole batch without a check of its checksum.
 fn whole_batch<'a>(
-    sealed: &Sealed,
+    sealed: &SealedSegment,
     position: u64,
     found: Result<Option<(u64, Batch<'a>)>, ScanError>,
 ) -> Result<Option<Batch<'a>>, CleanError> {

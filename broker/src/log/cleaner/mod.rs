@@ -10,8 +10,9 @@ mod offset_map;
 mod owner;
 mod transactions;
 
-pub(super) use candidate::Sealed;
+pub(super) use candidate::SealedSegment;
 pub use candidate::{DirtyRange, LogSummary};
 pub use clean::{
-    CleanError, Cleaned, CleanerBuffers, CleanerHost, FromFiles, Job, Stats, remove_unfinished,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, FromFiles, Job, Stats,
+    remove_unfinished,
 };

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 
-use super::candidate::{LogSummary, Sealed};
-use super::clean::{Cleaned, LastOf};
+use super::candidate::{LogSummary, SealedSegment};
+use super::clean::{CleanedSegment, LastOf};
 use crate::log::error::LogError;
 use crate::log::partition_log::Log;
 use crate::log::segment::{SWAP, Segment};
@@ -86,7 +86,7 @@ impl Log {
     pub fn install_cleaned(
         &mut self,
         survey: &LogSummary,
-        cleaned: Cleaned,
+        cleaned: CleanedSegment,
     ) -> Result<bool, LogError> {
         self.check_usable()?;
         let Some(replaced) = self.replaced_range(survey, &cleaned) else {
@@ -97,7 +97,11 @@ impl Log {
         Ok(true)
     }
 
-    fn replaced_range(&self, survey: &LogSummary, cleaned: &Cleaned) -> Option<Range<usize>> {
+    fn replaced_range(
+        &self,
+        survey: &LogSummary,
+        cleaned: &CleanedSegment,
+    ) -> Option<Range<usize>> {
         if survey.lineage != self.lineage {
             return None;
         }
@@ -117,13 +121,14 @@ impl Log {
 
     /// Whether everything that the survey names from this offset on is still there.
     pub fn matches_summary(&self, survey: &LogSummary, from: i64) -> bool {
-        let is_there = |was: &Sealed| self.segments.iter().any(|is| is_same_segment(is, was));
+        let is_there =
+            |was: &SealedSegment| self.segments.iter().any(|is| is_same_segment(is, was));
         let mut named = survey.segments.iter().filter(|s| s.base_offset >= from);
         survey.lineage == self.lineage && named.all(is_there)
     }
 
     /// A crash between two of these steps leaves the old log or the new one: `load.rs` continues from what it finds.
-    fn swap_segments(&mut self, replaced: Range<usize>, cleaned: Cleaned) -> io::Result<()> {
+    fn swap_segments(&mut self, replaced: Range<usize>, cleaned: CleanedSegment) -> io::Result<()> {
         let mut segment = cleaned.segment;
         let base = segment.base_offset;
         self.dir_changed = true;
@@ -142,6 +147,6 @@ impl Log {
     }
 }
 
-fn is_same_segment(is: &Segment, was: &Sealed) -> bool {
+fn is_same_segment(is: &Segment, was: &SealedSegment) -> bool {
     is.base_offset == was.base_offset && is.size() == was.size
 }

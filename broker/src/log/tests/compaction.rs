@@ -39,7 +39,7 @@ impl CleanerHost for Here<'_> {
         Ok(())
     }
 
-    fn hand_over(&mut self, cleaned: Cleaned) -> Result<(), CleanError> {
+    fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
         match self.log.install_cleaned(&self.survey, cleaned) {
             Ok(true) => Ok(()),
             _ => Err(CleanError::GivenUp),

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of, to_f64};
+use super::{MetricsBuilder, count_of, to_f64};
 use crate::service::Broker;
 
 /// `dirs`: the log directories, by the names that operators gave them.
 pub(super) fn export_cleaner<'a>(
     broker: &Broker,
     dirs: impl Iterator<Item = &'a Path> + Clone,
-    out: &mut Out,
+    out: &mut MetricsBuilder,
 ) {
     let figures = broker.shards().cleaner_metrics();
     let last = figures.last.iter();

@@ -4,7 +4,7 @@
 use proto::telemetry::Metric;
 
 use super::partitions::{LogFigures, partition_gauge};
-use super::{Out, count_of, to_f64};
+use super::{MetricsBuilder, count_of, to_f64};
 use crate::metadata::{ClusterImage, PartitionImage};
 use crate::names::TopicPartition;
 use crate::service::Broker;
@@ -21,7 +21,7 @@ struct PartitionFigures<'a> {
     offsets: Option<(i64, i64)>,
 }
 
-pub(super) fn export_brokers(broker: &Broker, out: &mut Out) {
+pub(super) fn export_brokers(broker: &Broker, out: &mut MetricsBuilder) {
     if !broker.is_controller() {
         return;
     }
@@ -47,7 +47,7 @@ pub(super) fn export_brokers(broker: &Broker, out: &mut Out) {
 pub(super) fn export_partitions(
     broker: &Broker,
     known: &[(&TopicPartition, LogFigures)],
-    out: &mut Out,
+    out: &mut MetricsBuilder,
 ) {
     let image = broker.metadata.load_full();
     let led = known.iter().filter_map(|(at, figures)| {
@@ -94,7 +94,7 @@ fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = Partition
 /// Exported values of a partition, where they are known.
 type ValueOf = fn(&PartitionFigures<'_>) -> Option<f64>;
 
-fn export_partition_gauges(all: &[PartitionFigures<'_>], out: &mut Out) {
+fn export_partition_gauges(all: &[PartitionFigures<'_>], out: &mut MetricsBuilder) {
     let families: [(&str, &str, ValueOf); 7] = [
         (
             "current_offset",

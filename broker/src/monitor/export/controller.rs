@@ -12,14 +12,14 @@ use proto::telemetry::Metric;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::{Out, count_of};
+use super::{MetricsBuilder, count_of};
 use crate::controller::request::{ControllerRequest, Figures};
 use crate::service::Broker;
 
 /// A controller that waits for ZooKeeper must not keep Prometheus waiting.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut Out) {
+pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBuilder) {
     export_cluster(broker, out);
     let meters = &broker.metrics.controller;
     out.add_gauge(
@@ -68,7 +68,7 @@ async fn query_controller(broker: &Arc<Broker>) -> Option<Figures> {
 }
 
 /// Metrics that every broker derives from the metadata.
-fn export_cluster(broker: &Broker, out: &mut Out) {
+fn export_cluster(broker: &Broker, out: &mut MetricsBuilder) {
     let image = broker.metadata.load();
     let active = broker.is_controller();
     let partitions = || image.topics.values().flat_map(|t| t.partitions.values());
@@ -119,7 +119,7 @@ fn export_cluster(broker: &Broker, out: &mut Out) {
     );
 }
 
-fn export_deletions(figures: &Figures, out: &mut Out) {
+fn export_deletions(figures: &Figures, out: &mut MetricsBuilder) {
     for (name, help, value) in [
         (
             "topicstodeletecount",
@@ -147,7 +147,7 @@ fn export_deletions(figures: &Figures, out: &mut Out) {
     }
 }
 
-fn export_queues(figures: &Figures, out: &mut Out) {
+fn export_queues(figures: &Figures, out: &mut MetricsBuilder) {
     out.add_gauge(
         "kafka_controller_controllereventmanager_eventqueuesize",
         "Events that wait for the controller",

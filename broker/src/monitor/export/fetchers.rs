@@ -3,10 +3,10 @@
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of, to_f64};
+use super::{MetricsBuilder, count_of, to_f64};
 use crate::service::Broker;
 
-pub(super) async fn export_fetchers(broker: &Broker, out: &mut Out) {
+pub(super) async fn export_fetchers(broker: &Broker, out: &mut MetricsBuilder) {
     let reports = match broker.replicas.fetchers() {
         Some(fetchers) => fetchers.reports().await,
         None => Vec::new(),

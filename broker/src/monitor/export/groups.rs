@@ -2,7 +2,7 @@
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of};
+use super::{MetricsBuilder, count_of};
 use crate::monitor::lag::GroupLag;
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
@@ -10,7 +10,7 @@ fn offset_as_f64(offset: i64) -> f64 {
     offset as f64
 }
 
-pub(super) fn export_groups(all: &[GroupLag], out: &mut Out) {
+pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
     let (mut members, mut offsets, mut offset_sums) = (Vec::new(), Vec::new(), Vec::new());
     let (mut lags, mut lag_sums) = (Vec::new(), Vec::new());
     for group in all {

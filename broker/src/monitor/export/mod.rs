@@ -24,7 +24,7 @@ use crate::service::Broker;
 
 /// Everything that Prometheus gets.
 pub(super) async fn collect_families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<MetricFamily> {
-    let mut out = Out(Vec::with_capacity(128));
+    let mut out = MetricsBuilder(Vec::with_capacity(128));
     server::export_server(broker, &mut out);
     server::export_topics(broker, &mut out);
     server::export_groups(broker, &mut out);
@@ -40,7 +40,7 @@ pub(super) async fn collect_families(broker: &Arc<Broker>, lags: &LagReader) -> 
     out.0
 }
 
-struct Out(Vec<MetricFamily>);
+struct MetricsBuilder(Vec<MetricFamily>);
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
 fn to_f64(value: u64) -> f64 {
@@ -52,7 +52,7 @@ fn count_of(value: usize) -> f64 {
     value as f64
 }
 
-impl Out {
+impl MetricsBuilder {
     fn add_gauge(&mut self, name: &str, help: &str, value: f64) {
         self.0.push(MetricFamily::gauge(name, help, value));
     }

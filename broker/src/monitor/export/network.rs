@@ -3,10 +3,10 @@
 
 use proto::telemetry::Metric;
 
-use super::{Out, count_of, to_f64};
+use super::{MetricsBuilder, count_of, to_f64};
 use crate::service::Broker;
 
-pub(super) fn export_network(broker: &Broker, out: &mut Out) {
+pub(super) fn export_network(broker: &Broker, out: &mut MetricsBuilder) {
     export_connections(broker, out);
     export_certificates(broker, out);
     export_threads(broker, out);
@@ -24,7 +24,7 @@ pub(super) fn export_network(broker: &Broker, out: &mut Out) {
     }
 }
 
-fn export_connections(broker: &Broker, out: &mut Out) {
+fn export_connections(broker: &Broker, out: &mut MetricsBuilder) {
     let (mut open, mut accepted, mut closed) = (Vec::new(), Vec::new(), Vec::new());
     let mut blocked = Vec::new();
     for (name, meters) in broker.metrics.listeners.all() {
@@ -53,7 +53,7 @@ fn export_connections(broker: &Broker, out: &mut Out) {
 }
 
 /// Apache's broker has no such metric.
-fn export_certificates(broker: &Broker, out: &mut Out) {
+fn export_certificates(broker: &Broker, out: &mut MetricsBuilder) {
     let listeners = broker.metrics.listeners.all();
     let days = listeners.iter().filter_map(|(name, meters)| {
         let days = meters.certificate_days_left()?;
@@ -71,7 +71,7 @@ fn average(shares: &[f64]) -> f64 {
 }
 
 /// Names that end in `_percent` are those of Strimzi's rules for the JMX exporter.
-fn export_threads(broker: &Broker, out: &mut Out) {
+fn export_threads(broker: &Broker, out: &mut MetricsBuilder) {
     let idle = broker.metrics.threads.idle_ratios();
     if !idle.is_empty() {
         let help = "Share of their time that network threads idle, 0 to 1";

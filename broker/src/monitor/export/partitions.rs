@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::telemetry::Metric;
 
 use super::cleaner::export_cleaner;
-use super::{Out, cluster, count_of, to_f64};
+use super::{MetricsBuilder, cluster, count_of, to_f64};
 use crate::clock::now_ms;
 use crate::names::TopicPartition;
 use crate::service::Broker;
@@ -34,7 +34,7 @@ pub(super) struct LogFigures {
     pub(super) in_sync: Option<InSync>,
 }
 
-pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut Out) {
+pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBuilder) {
     out.add_latency(
         "kafka_log_logflushstats_logflushrateandtimems",
         "Milliseconds of fsyncs of logs",
@@ -74,7 +74,7 @@ pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut Out) {
 }
 
 /// kafka.log:type=LogManager
-async fn export_directories(broker: &Broker, out: &mut Out) {
+async fn export_directories(broker: &Broker, out: &mut MetricsBuilder) {
     let dirs = broker.replicas.log_dirs().await;
     let offline = dirs.iter().filter(|(_, failed)| *failed).count();
     out.add_gauge(
@@ -97,7 +97,7 @@ async fn export_directories(broker: &Broker, out: &mut Out) {
 }
 
 /// Room on the volume of each log directory that has not failed.
-async fn export_disk_space(broker: &Broker, out: &mut Out) {
+async fn export_disk_space(broker: &Broker, out: &mut MetricsBuilder) {
     let dirs = broker.replicas.log_dir_space().await;
     let each = |value: fn(&(u64, u64)) -> u64| {
         let metrics = dirs.iter().map(|(dir, space)| {
@@ -124,7 +124,7 @@ pub(super) fn partition_gauge(value: f64, topic: &str, partition: i32) -> Metric
         .with_label("partition", &partition.to_string())
 }
 
-fn export_logs(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
+fn export_logs(known: &[(&TopicPartition, LogFigures)], out: &mut MetricsBuilder) {
     let offset = |offset: i64| to_f64(u64::try_from(offset).unwrap_or(0));
     let mut family = |name: &str, help: &str, value: &dyn Fn(&LogFigures) -> f64| {
         let metrics = known
@@ -163,7 +163,7 @@ fn export_replicas(
     broker: &Broker,
     hosted: &[TopicPartition],
     known: &[(&TopicPartition, LogFigures)],
-    out: &mut Out,
+    out: &mut MetricsBuilder,
 ) {
     export_per_partition(known, out);
     let led = known.iter().filter_map(|(_, figures)| figures.in_sync);
@@ -237,7 +237,7 @@ fn export_replicas(
 }
 
 /// The families with a line for each partition; zeros where another broker leads.
-fn export_per_partition(known: &[(&TopicPartition, LogFigures)], out: &mut Out) {
+fn export_per_partition(known: &[(&TopicPartition, LogFigures)], out: &mut MetricsBuilder) {
     let flag = |is: bool| f64::from(u8::from(is));
     let mut family = |name: &str, help: &str, value: &dyn Fn(&InSync) -> f64| {
         let metrics = known.iter().map(|(at, figures)| {

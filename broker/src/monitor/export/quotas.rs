@@ -3,7 +3,7 @@
 
 use proto::telemetry::Metric;
 
-use super::Out;
+use super::MetricsBuilder;
 use crate::quota::{Figures, Kind};
 use crate::service::Broker;
 
@@ -48,7 +48,7 @@ const FIGURES: [Figure; 5] = [
     ),
 ];
 
-pub(super) fn export_quotas(broker: &Broker, out: &mut Out) {
+pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder) {
     if !broker.quotas.are_set() {
         return;
     }

@@ -2,7 +2,7 @@
 
 use proto::telemetry::Metric;
 
-use super::{Histogram, Out, to_f64};
+use super::{Histogram, MetricsBuilder, to_f64};
 use crate::metrics::requests::{PARTS, has_part};
 use crate::service::Broker;
 
@@ -22,7 +22,7 @@ const HELP: [&str; PARTS.len()] = [
     "Milliseconds that clients were told to wait, because of their quotas",
 ];
 
-pub(super) fn export_requests(broker: &Broker, out: &mut Out) {
+pub(super) fn export_requests(broker: &Broker, out: &mut MetricsBuilder) {
     let figures = broker.metrics.requests.api_metrics();
     let mut counts = Vec::new();
     for figures in &figures {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use proto::telemetry::{Metric, MetricType};
 
-use super::{Out, count_of, to_f64};
+use super::{MetricsBuilder, count_of, to_f64};
 use crate::metrics::TopicMeters;
 use crate::service::Broker;
 
-pub(super) fn export_server(broker: &Broker, out: &mut Out) {
+pub(super) fn export_server(broker: &Broker, out: &mut MetricsBuilder) {
     let metrics = &broker.metrics;
     out.add_gauge(
         "kafka_server_kafkaserver_brokerstate",
@@ -60,7 +60,7 @@ pub(super) fn export_server(broker: &Broker, out: &mut Out) {
     );
 }
 
-fn export_session(broker: &Broker, out: &mut Out) {
+fn export_session(broker: &Broker, out: &mut MetricsBuilder) {
     let zookeeper = &broker.metrics.zookeeper;
     for (name, help, counter) in [
         (
@@ -96,7 +96,7 @@ fn export_session(broker: &Broker, out: &mut Out) {
     }
 }
 
-fn export_purgatory(broker: &Broker, out: &mut Out) {
+fn export_purgatory(broker: &Broker, out: &mut MetricsBuilder) {
     let waiting = &broker.metrics.waiting;
     let (mut operations, mut watched) = (Vec::new(), Vec::new());
     let produce = broker.shards().uncommitted();
@@ -212,7 +212,7 @@ const OF_ALL: &[Meter] = &[
     ),
 ];
 
-pub(super) fn export_topics(broker: &Broker, out: &mut Out) {
+pub(super) fn export_topics(broker: &Broker, out: &mut MetricsBuilder) {
     let stats = &broker.metrics.topics;
     for (name, help, value) in OF_ALL {
         let name = format!("kafka_server_brokertopicmetrics_{name}_total");
@@ -229,7 +229,7 @@ pub(super) fn export_topics(broker: &Broker, out: &mut Out) {
     }
 }
 
-pub(super) fn export_groups(broker: &Broker, out: &mut Out) {
+pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder) {
     let Some(groups) = broker.groups.get() else {
         return;
     };

@@ -10,7 +10,7 @@ use std::time::Instant;
 use proto::kafka::{FrameOut, Segment};
 use tokio::net::TcpStream;
 
-use super::{Answering, Connection, Work};
+use super::{Connection, PendingAnswer, Work};
 use crate::handlers::Answer;
 
 /// A request that is lent to its waker.
@@ -22,7 +22,7 @@ struct Shared {
 }
 
 enum State {
-    Waiting(Answering, Arc<TcpStream>),
+    Waiting(PendingAnswer, Arc<TcpStream>),
     Answered {
         answer: Answer,
         /// bytes that the socket has taken

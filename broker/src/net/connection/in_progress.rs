@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::handlers::Answer;
-use crate::metrics::Timed;
-use crate::net::memory::Reserved;
+use crate::metrics::RequestTimer;
+use crate::net::memory::Reservation;
 use crate::net::signals::Signal;
 
-pub(super) type Answering = Pin<Box<dyn Future<Output = Answer> + Send>>;
+pub(super) type PendingAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
 /// A request whose answer has not left yet.
 pub(super) struct InProgress {
     pub(super) work: Work,
-    pub(super) timed: Option<Timed>,
+    pub(super) timed: Option<RequestTimer>,
     /// its share of memory, until it is answered
-    pub(super) reserved: Reserved,
+    pub(super) reserved: Reservation,
     /// one of the oldest has none
     pub(super) signal: Option<Arc<Signal>>,
     /// the connection has asked it in this round, when it was begun
@@ -26,12 +26,12 @@ pub(super) struct InProgress {
 }
 
 pub(super) enum Work {
-    Answering(Answering),
+    Answering(PendingAnswer),
     Answered(Answer),
 }
 
 impl InProgress {
-    pub(super) fn new(work: Work, timed: Option<Timed>, reserved: Reserved) -> Self {
+    pub(super) fn new(work: Work, timed: Option<RequestTimer>, reserved: Reservation) -> Self {
         Self {
             work,
             timed,

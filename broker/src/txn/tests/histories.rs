@@ -152,11 +152,11 @@ impl History {
                 true => (false, true),
                 false => (self.chance.one_in(4), !self.chance.one_in(4)),
             };
-            let mut marked = Marked::Unanswered;
+            let mut marked = MarkerResult::Unanswered;
             if !is_lost {
                 let code = self.end_in(partition, &markers);
                 if is_answered {
-                    marked = Marked::Answered(code);
+                    marked = MarkerResult::Answered(code);
                 }
             }
             results.push((partition.clone(), marked));

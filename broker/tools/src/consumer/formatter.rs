@@ -8,7 +8,7 @@ use proto::text::{is_word, trim};
 use service_common::kafka_client::fetcher::Delivered;
 
 use crate::Failure;
-use crate::internal::Internal;
+use crate::internal::InternalFormatter;
 
 /// Deserializer of keys and values; prints them as Java's `toString` does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +81,7 @@ enum Shape {
     Columns,
     Nothing,
     /// of Kafka's own topics
-    Internal(Internal),
+    Internal(InternalFormatter),
     /// behind this text
     Checksum {
         before: String,
@@ -133,7 +133,7 @@ impl Formatter {
     ) -> Result<Self, Failure> {
         let class = class.unwrap_or("DefaultMessageFormatter");
         let short = class.rsplit(['.', '$']).next().unwrap_or(class);
-        let internal = Internal::from_class_name(class);
+        let internal = InternalFormatter::from_class_name(class);
         let shape = match short {
             // What the logging one writes besides goes to a log that tools do not keep.
             "DefaultMessageFormatter" | "LoggingMessageFormatter" => Shape::Columns,

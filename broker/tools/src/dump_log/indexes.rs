@@ -199,14 +199,14 @@ impl Indexes {
 
 /// A batch as indexes know it.
 #[derive(Debug, Clone, Copy)]
-struct Indexed {
+struct IndexedBatch {
     position: u64,
     last_offset: i64,
     newest: i64,
 }
 
 /// The batches of the data file.
-struct Batches(Vec<Indexed>);
+struct Batches(Vec<IndexedBatch>);
 
 impl Batches {
     fn open(path: &Path) -> Result<Self, Stop> {
@@ -214,7 +214,7 @@ impl Batches {
         let (mut position, mut all) = (0, Vec::new());
         // what follows damage has no position that counts
         while let Ok(Some(batch)) = file.next_batch() {
-            all.push(Indexed {
+            all.push(IndexedBatch {
                 position,
                 last_offset: batch.header.last_offset(),
                 newest: batch.header.max_timestamp,
@@ -224,7 +224,7 @@ impl Batches {
         Ok(Self(all))
     }
 
-    fn batch_at(&self, position: u64) -> Option<Indexed> {
+    fn batch_at(&self, position: u64) -> Option<IndexedBatch> {
         let found = self
             .0
             .binary_search_by_key(&position, |batch| batch.position);
@@ -232,7 +232,7 @@ impl Batches {
     }
 
     /// The first from there on that reaches the offset.
-    fn find_by_offset(&self, offset: i64, position: u64) -> Option<Indexed> {
+    fn find_by_offset(&self, offset: i64, position: u64) -> Option<IndexedBatch> {
         let from = self.0.partition_point(|batch| batch.position < position);
         let mut rest = self.0[from..].iter();
         rest.find(|batch| batch.last_offset >= offset).copied()

@@ -26,7 +26,7 @@ pub(super) async fn run(hosts: &str, action: OldAction<'_>) -> Result<(), Failur
     eprintln!("{NOTE}");
     let refusal = format!("Unable to connect to zookeeper server {hosts}");
     let (client, _events) = connect(hosts, CONNECT_TIMEOUT, &refusal).await?;
-    let old = Old { client };
+    let old = ZkGroups { client };
     let done = match action {
         OldAction::List => old.list().await,
         OldAction::Describe(group) => old.describe(group).await,
@@ -37,7 +37,7 @@ pub(super) async fn run(hosts: &str, action: OldAction<'_>) -> Result<(), Failur
     done
 }
 
-struct Old {
+struct ZkGroups {
     client: ZkClient,
 }
 
@@ -45,7 +45,7 @@ fn path(group: &str, rest: &str) -> String {
     format!("{}/{group}{rest}", paths::CONSUMERS)
 }
 
-impl Old {
+impl ZkGroups {
     async fn groups(&self) -> Result<BTreeSet<String>, Failure> {
         let names = children(&self.client, paths::CONSUMERS, false).await?;
         Ok(names.into_iter().collect())

@@ -27,7 +27,7 @@ enum Kind {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Internal {
+pub(super) struct InternalFormatter {
     kind: Kind,
     json: bool,
 }
@@ -35,7 +35,7 @@ pub(super) struct Internal {
 /// JSON for a version that is not known.
 const UNKNOWN: &str = "\"unknown\"";
 
-impl Internal {
+impl InternalFormatter {
     /// The formatter of a Java class, whatever package it was in.
     pub(super) fn from_class_name(class: &str) -> Option<Self> {
         let (package, short) = class.rsplit_once(['.', '$'])?;

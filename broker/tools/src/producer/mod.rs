@@ -16,7 +16,7 @@ use service_common::console::Piped;
 use service_common::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
 use tokio::sync::mpsc;
 
-use self::options::{Options, Producing};
+use self::options::{Options, RunOptions};
 use self::reader::LineReader;
 use super::Failure;
 use super::options::{Tool, on_standard_error, parse};
@@ -45,7 +45,7 @@ pub async fn run(args: Vec<String>) -> i32 {
 
 /// Produces the records, and returns the number of lost ones.
 async fn produce(options: &Options) -> Result<usize, Failure> {
-    let Producing {
+    let RunOptions {
         servers,
         client_id,
         topic,

@@ -68,7 +68,7 @@ options! {
 
 /// Options of one run.
 #[derive(Debug)]
-pub(super) struct Producing {
+pub(super) struct RunOptions {
     pub(super) topic: String,
     pub(super) servers: String,
     pub(super) client_id: String,
@@ -92,7 +92,7 @@ fn check_serializer(flag: &str, class: Option<&str>) -> Result<(), Failure> {
 }
 
 impl Options {
-    pub(super) fn check(&self) -> Result<Producing, Failure> {
+    pub(super) fn check(&self) -> Result<RunOptions, Failure> {
         for (flag, class) in [
             ("key-serializer", &self.key_serializer),
             ("value-serializer", &self.value_serializer),
@@ -116,7 +116,7 @@ impl Options {
         // servers come from the flag
         set.get("bootstrap.servers");
         let security = set.finish()?;
-        Ok(Producing {
+        Ok(RunOptions {
             security,
             topic,
             servers,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use broker::clock::Clock;
-use broker::controller::Tried;
+use broker::controller::ConnectOutcome;
 use broker::coordinator::AppendId;
 use broker::fetch::session::FetchSessions;
 use broker::group::coordinator::GroupCoordinator;
@@ -565,7 +565,7 @@ impl World {
         node: usize,
         purpose: Purpose,
         conn: u64,
-        tried: Tried,
+        tried: ConnectOutcome,
     ) {
         match purpose {
             Purpose::Channel(id) => self.channel_dialled(node, id, conn, tried),
@@ -577,7 +577,7 @@ impl World {
             Purpose::Stop => {
                 let Some(process) = self.at(node) else { return };
                 let (id, epoch, life) = (node as i32 + 1, process.epoch, process.life);
-                if tried == Tried::Connected {
+                if tried == ConnectOutcome::Connected {
                     let ask = Ask::ControlledShutdown {
                         broker: id,
                         broker_epoch: epoch,

@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use broker::controller::{ControlRequest, Event as Happened, FailureDetector, LiveBroker, Tried};
+use broker::controller::{
+    ConnectOutcome, ControlRequest, Event as Happened, FailureDetector, LiveBroker,
+};
 use broker::membership::controller_watch::DeadController;
 use broker::names::TopicPartition;
-use broker::replication::fence::{Assigned, AssignmentAction, Stopped, is_for_former_run};
+use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
 use broker::replication::replica_manager::apply_role;
 use proto::kafka::ErrorCode;
 
@@ -87,7 +89,13 @@ impl World {
         }
     }
 
-    pub(super) fn channel_dialled(&mut self, node: usize, id: i32, conn: u64, tried: Tried) {
+    pub(super) fn channel_dialled(
+        &mut self,
+        node: usize,
+        id: i32,
+        conn: u64,
+        tried: ConnectOutcome,
+    ) {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
@@ -100,7 +108,7 @@ impl World {
         };
         let has_died = channel.detector.record_attempt(tried, now / MS) && id != node as i32 + 1;
         let epoch = channel.epoch;
-        if tried == Tried::Connected {
+        if tried == ConnectOutcome::Connected {
             (channel.is_connected, channel.connected_at) = (true, now);
             process
                 .shared
@@ -236,7 +244,7 @@ impl World {
         }
     }
 
-    pub(super) fn watch_dialled(&mut self, node: usize, conn: u64, tried: Tried) {
+    pub(super) fn watch_dialled(&mut self, node: usize, conn: u64, tried: ConnectOutcome) {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
@@ -245,7 +253,7 @@ impl World {
             return;
         };
         let has_died = watched.detector.record_attempt(tried, now / MS);
-        if tried == Tried::Connected {
+        if tried == ConnectOutcome::Connected {
             return;
         }
         watched.conn = None;
@@ -301,7 +309,7 @@ impl World {
             epoch: current,
         });
         match request {
-            ControlRequest::LeaderAndIsr(request) => Assigned::from_request(&request)
+            ControlRequest::LeaderAndIsr(request) => AssignedRole::from_request(&request)
                 .into_iter()
                 .map(|assigned| {
                     let partition = assigned.partition.clone();
@@ -317,7 +325,7 @@ impl World {
                 }
                 Vec::new()
             }
-            ControlRequest::StopReplica(request) => Stopped::from_request(&request)
+            ControlRequest::StopReplica(request) => StopOrder::from_request(&request)
                 .into_iter()
                 .filter_map(|stopped| {
                     let code = self.stop_replica(node, &stopped).err();
@@ -329,7 +337,7 @@ impl World {
         }
     }
 
-    fn assign(&mut self, node: usize, assigned: Assigned) -> Result<(), ErrorCode> {
+    fn assign(&mut self, node: usize, assigned: AssignedRole) -> Result<(), ErrorCode> {
         let id = node as i32 + 1;
         let partition = assigned.partition.clone();
         let gone = ErrorCode::KAFKA_STORAGE_ERROR;
@@ -357,7 +365,7 @@ impl World {
             self.tell_coordinators(node, &partition, epoch, leads);
         }
         self.log(|| {
-            let Assigned { state, .. } = &assigned;
+            let AssignedRole { state, .. } = &assigned;
             format!(
                 "broker {id}: {partition} led by {} in epoch {epoch}, in sync {:?}",
                 state.leader, state.isr
@@ -371,7 +379,7 @@ impl World {
         Ok(())
     }
 
-    fn stop_replica(&mut self, node: usize, stopped: &Stopped) -> Result<(), ErrorCode> {
+    fn stop_replica(&mut self, node: usize, stopped: &StopOrder) -> Result<(), ErrorCode> {
         let partition = &stopped.partition;
         let process = self.at(node).ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         let known = process.fence.check_stop(stopped)?;

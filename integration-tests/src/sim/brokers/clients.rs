@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::controller::Tried;
+use broker::controller::ConnectOutcome;
 use broker::group::effect::{
     CommitRequest, CommittedOffset, Identity, JoinReply, JoinRequest, Reply, SyncReply, SyncRequest,
 };
@@ -295,8 +295,8 @@ impl World {
         }
     }
 
-    pub(super) fn client_dialled(&mut self, at: usize, tried: Tried) {
-        if tried != Tried::Connected {
+    pub(super) fn client_dialled(&mut self, at: usize, tried: ConnectOutcome) {
+        if tried != ConnectOutcome::Connected {
             return self.begin_anew(at);
         }
         self.clients[at].is_connected = true;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use broker::controller::Tried;
+use broker::controller::ConnectOutcome;
 use bytes::Bytes;
 
 use crate::sim::network::Lane;
@@ -155,7 +155,7 @@ impl World {
         let (from, server) = (client.place(), *server);
         let is_dark = self.nodes.get(server).is_some_and(|node| node.is_dark);
         if is_dark || self.is_blocked(from, server) || self.is_blocked(server, from) {
-            let (at, tried) = (self.now + CONNECT_WITHIN, Tried::Failed);
+            let (at, tried) = (self.now + CONNECT_WITHIN, ConnectOutcome::Failed);
             return self.schedule(at, Event::Dialled { conn, tried });
         }
         let life = match self.nodes.get(server) {
@@ -163,8 +163,8 @@ impl World {
             None => Some(1),
         };
         let tried = match life {
-            Some(_) => Tried::Connected,
-            None => Tried::Refused,
+            Some(_) => ConnectOutcome::Connected,
+            None => ConnectOutcome::Refused,
         };
         if let Some(known) = self.conns.get_mut(&conn) {
             known.life = life.unwrap_or(0);
@@ -173,7 +173,7 @@ impl World {
     }
 
     /// Delivers the result of a dial to the dialling side.
-    pub(super) fn dialled(&mut self, conn: u64, tried: Tried) {
+    pub(super) fn dialled(&mut self, conn: u64, tried: ConnectOutcome) {
         let Some(known) = self.conns.get(&conn) else {
             return;
         };
@@ -181,7 +181,7 @@ impl World {
         if known.is_left {
             return;
         }
-        if tried != Tried::Connected {
+        if tried != ConnectOutcome::Connected {
             self.conns.remove(&conn);
         } else if server == ZOOKEEPER {
             let done = self.zookeeper.connected(self.now, conn);

@@ -6,12 +6,12 @@ use std::os::unix::fs::FileExt;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
-use broker::controller::{SubmittedIsrChange, Tried};
+use broker::controller::{ConnectOutcome, SubmittedIsrChange};
 use broker::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
 use broker::log::{Isolation, LogError, ReadPlan};
 use broker::names::TopicPartition;
 use broker::partition::follower::LeaderFeatures;
-use broker::partition::isr::{Confirmed, IsrChangeResult};
+use broker::partition::isr::{ConfirmedIsr, IsrChangeResult};
 use broker::replication::sim::{Request, SimFetcher};
 use broker::shard::{FollowerFetch, IsrEvent, ReadItem, RequestedIsrChange};
 use bytes::Bytes;
@@ -208,8 +208,8 @@ impl World {
         self.schedule(at, Event::Fetch { node, life, leader });
     }
 
-    pub(super) fn fetcher_dialled(&mut self, node: usize, leader: i32, tried: Tried) {
-        if tried != Tried::Connected {
+    pub(super) fn fetcher_dialled(&mut self, node: usize, leader: i32, tried: ConnectOutcome) {
+        if tried != ConnectOutcome::Connected {
             return self.fetch_failed(node, leader);
         }
         if let Some(following) = self.at(node).and_then(|p| p.following.get_mut(&leader)) {
@@ -462,8 +462,8 @@ impl World {
         }
     }
 
-    pub(super) fn isr_dialled(&mut self, node: usize, tried: Tried) {
-        if tried != Tried::Connected {
+    pub(super) fn isr_dialled(&mut self, node: usize, tried: ConnectOutcome) {
+        if tried != ConnectOutcome::Connected {
             return self.isr_broken(node);
         }
         if let Some(process) = self.at(node) {
@@ -502,7 +502,7 @@ impl World {
                 partition,
                 proposal,
             } = one;
-            let answer = answer.map(|(state, version)| Confirmed {
+            let answer = answer.map(|(state, version)| ConfirmedIsr {
                 leader_epoch: state.leader_epoch,
                 partition_epoch: version,
                 isr: state.isr,

@@ -12,13 +12,13 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use broker::config::{EndPoint, SecurityProtocol};
-use broker::controller::driver::{ActiveController, Lost};
+use broker::controller::driver::{ActiveController, ControlLoss};
 use broker::controller::isr_withdrawal::{Reason, leave_all_isrs};
 use broker::controller::{
     self, BrokerTransport, ControlRequest, LiveBroker, Rules, SubmittedIsrChange,
 };
 use broker::membership::controller_watch::{DeadController, look_up_controller};
-use broker::membership::election::{self, Elected};
+use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
 use broker::names::TopicPartition;
@@ -268,8 +268,8 @@ fn rules(id: i32, epoch: i32) -> Rules {
 
 /// Answers the sender, even when this controller has resigned.
 fn or_lost<T>(
-    result: Result<Result<T, ErrorCode>, Lost>,
-) -> (Result<T, ErrorCode>, Result<(), Lost>) {
+    result: Result<Result<T, ErrorCode>, ControlLoss>,
+) -> (Result<T, ErrorCode>, Result<(), ControlLoss>) {
     match result {
         Ok(answer) => (answer, Ok(())),
         Err(lost) => (Err(ErrorCode::NOT_CONTROLLER), Err(lost)),
@@ -402,7 +402,7 @@ impl Member {
         }
     }
 
-    fn resigned(&self, _: &Lost) -> Controllership {
+    fn resigned(&self, _: &ControlLoss) -> Controllership {
         self.shared.out(Output::Resigned);
         Controllership::Resigned
     }
@@ -412,7 +412,7 @@ impl Member {
         client: &ZkClient,
         path: &str,
         controllership: &mut Controllership,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), ControlLoss> {
         if path == paths::CONTROLLER {
             let node = loop {
                 match client.exists(path, true).await {
@@ -438,7 +438,7 @@ impl Member {
         &self,
         command: Input,
         controllership: &mut Controllership,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), ControlLoss> {
         let rule = match controllership {
             Controllership::Here(rule) => Some(rule),
             _ => None,
@@ -479,10 +479,10 @@ impl Member {
         &self,
         client: &ZkClient,
         dead: Option<DeadController>,
-    ) -> Result<Controllership, Lost> {
+    ) -> Result<Controllership, ControlLoss> {
         let elected =
             election::try_become_controller(client, self.id, self.wall_ms(), dead).await?;
-        let Elected::Here {
+        let ElectionResult::Here {
             epoch,
             epoch_version,
         } = elected

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::controller::Tried;
+use broker::controller::ConnectOutcome;
 use broker::coordinator::Producer;
 use broker::log::ProducerTxnStatus;
 use broker::names::TopicPartition;
 use broker::shard::{AppendCondition, AppendItem, Partition};
 use broker::txn::coordinator::TransactionCoordinator;
-use broker::txn::effect::{Config, InitRequest, Marked, Markers, Order, Reply};
+use broker::txn::effect::{Config, InitRequest, MarkerResult, Markers, Order, Reply};
 use broker::txn::group_by_leader;
 use proto::kafka::ErrorCode;
 use proto::records::{BatchHeader, EndTxnMarker, control_batch};
@@ -137,7 +137,9 @@ impl World {
         let (leaders, mut failed) = group_by_leader(&process.image, markers);
         // a broker that has just started knows no partitions, and none of them is deleted
         if process.image.nodes.is_empty() {
-            failed.iter_mut().for_each(|one| one.1 = Marked::Unanswered);
+            failed
+                .iter_mut()
+                .for_each(|one| one.1 = MarkerResult::Unanswered);
         }
         if !failed.is_empty() {
             self.marked(node, markers, failed);
@@ -149,7 +151,12 @@ impl World {
         }
     }
 
-    fn marked(&mut self, node: usize, markers: &Markers, results: Vec<(TopicPartition, Marked)>) {
+    fn marked(
+        &mut self,
+        node: usize,
+        markers: &Markers,
+        results: Vec<(TopicPartition, MarkerResult)>,
+    ) {
         let now = at(self.now);
         if let Some(process) = self.at(node) {
             process
@@ -250,8 +257,14 @@ impl World {
         }
     }
 
-    pub(super) fn errands_dialled(&mut self, node: usize, to: i32, conn: u64, tried: Tried) {
-        if tried != Tried::Connected {
+    pub(super) fn errands_dialled(
+        &mut self,
+        node: usize,
+        to: i32,
+        conn: u64,
+        tried: ConnectOutcome,
+    ) {
+        if tried != ConnectOutcome::Connected {
             return self.errands_broken(node, to, conn);
         }
         if let Some(errands) = self.at(node).and_then(|p| p.errands.get_mut(&to)) {
@@ -283,8 +296,8 @@ impl World {
         match errand {
             Errand::Mark(markers, partition) => {
                 let marked = match answer {
-                    Some(Answer::Marked(code)) => Marked::Answered(code),
-                    _ => Marked::Unanswered,
+                    Some(Answer::Marked(code)) => MarkerResult::Answered(code),
+                    _ => MarkerResult::Unanswered,
                 };
                 self.marked(node, &markers, vec![(partition, marked)]);
             }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use broker::controller::Tried;
+use broker::controller::ConnectOutcome;
 use broker::log::FlushJob;
 use broker::names::TopicPartition;
 use service_common::pause;
@@ -41,7 +41,7 @@ pub(super) enum Event {
     },
     Dialled {
         conn: u64,
-        tried: Tried,
+        tried: ConnectOutcome,
     },
     Arrive {
         conn: u64,

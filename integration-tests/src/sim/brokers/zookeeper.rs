@@ -3,7 +3,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use broker::controller::Tried;
+use broker::controller::ConnectOutcome;
 use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
 use proto::zk::client::{Event, Session, SessionState};
@@ -251,14 +251,14 @@ impl World {
         link.is_some_and(|link| link.conn == Some(conn))
     }
 
-    pub(super) fn session_dialled(&mut self, id: u64, conn: u64, tried: Tried) {
+    pub(super) fn session_dialled(&mut self, id: u64, conn: u64, tried: ConnectOutcome) {
         if !self.is_current(id, conn) {
             return self.hang_up(conn);
         }
         let now = self.now / MS;
         if let Some(link) = self.sessions.get_mut(&id) {
             match tried {
-                Tried::Connected => link.session.on_connected(now),
+                ConnectOutcome::Connected => link.session.on_connected(now),
                 _ => {
                     link.conn = None;
                     link.session.on_disconnected(now);

@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::hold::Hold;
+use super::hold::ThrottleDelay;
 use super::login::{Security, Session};
 use super::reports::WaitReporter;
 use crate::resolver;
@@ -161,7 +161,7 @@ pub struct Connection {
     next_id: Arc<AtomicI32>,
     versions: Arc<Vec<(i16, VersionRange)>>,
     options: Arc<Options>,
-    hold: Arc<Hold>,
+    hold: Arc<ThrottleDelay>,
     was_silent: Arc<AtomicBool>,
     /// why the other side has refused this one after the TLS handshake
     refusal: Arc<OnceLock<String>>,

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 #[derive(Debug, Default)]
-pub(super) struct Hold(Mutex<Option<Instant>>);
+pub(super) struct ThrottleDelay(Mutex<Option<Instant>>);
 
-impl Hold {
+impl ThrottleDelay {
     /// Holds the connection for `wait` from now, unless it is held for longer already. Returns the time added.
     pub(super) fn extend(&self, wait: Duration) -> Duration {
         let now = Instant::now();
@@ -75,11 +75,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_wait_that_a_broker_orders_is_no_missing_answer() {
-        let long = Hold::default();
+        let long = ThrottleDelay::default();
         long.extend(Duration::from_secs(60));
         assert!(long.extend(MAX_HOLD).is_zero());
 
-        let hold = Hold::default();
+        let hold = ThrottleDelay::default();
         assert_eq!(
             hold.run_with_timeout(MAX_HOLD, std::future::pending::<()>())
                 .await,

@@ -18,7 +18,7 @@ use crate::metrics::Latency;
 use crate::tls::Connector;
 
 use super::kerberos_login::KerberosLogin;
-use super::reach::Reach;
+use super::reach::ConnectHistory;
 use super::task::{Command, MAX_UNREAD_EVENTS, Status, Task, ZkEvents};
 
 /// Requests without answer beyond which callers wait.
@@ -81,7 +81,7 @@ pub struct ZkClient {
     commands: mpsc::Sender<Command>,
     status: watch::Receiver<Status>,
     latency: Arc<Latency>,
-    reach: Arc<Reach>,
+    reach: Arc<ConnectHistory>,
 }
 
 impl ZkClient {
@@ -111,7 +111,7 @@ impl ZkClient {
         let (commands, receiver) = mpsc::channel(MAX_OUTSTANDING);
         let (event_sender, events) = mpsc::channel(MAX_UNREAD_EVENTS);
         let (status_sender, status) = watch::channel(Status::from_session(&session));
-        let reach = Arc::<Reach>::default();
+        let reach = Arc::<ConnectHistory>::default();
         let task = Task::new(
             session,
             config.tls,
@@ -161,7 +161,7 @@ impl ZkClient {
     }
 
     /// Which server it has, and why others did not answer; keeping it keeps no session.
-    pub fn reach(&self) -> Arc<Reach> {
+    pub fn reach(&self) -> Arc<ConnectHistory> {
         self.reach.clone()
     }
 

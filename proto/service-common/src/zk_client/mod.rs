@@ -32,7 +32,7 @@ pub use proto::zk::client::{
     WatcherType,
 };
 pub use proto::zk::request::CreateMode;
-pub use reach::Reach;
+pub use reach::ConnectHistory;
 pub use task::{ZkEvent, ZkEvents};
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use proto::zk::client::Server;
 
 /// Shared by a client's task and its handles.
 #[derive(Debug, Default)]
-pub struct Reach(Mutex<Known>);
+pub struct ConnectHistory(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
@@ -18,7 +18,7 @@ struct Known {
     failures: BTreeMap<String, String>,
 }
 
-impl Reach {
+impl ConnectHistory {
     fn lock(&self) -> MutexGuard<'_, Known> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -64,7 +64,7 @@ mod tests {
             host: host.into(),
             port: 2181,
         };
-        let reach = Reach::default();
+        let reach = ConnectHistory::default();
         for (host, why) in [("a", "refused"), ("b", "no name"), ("a", "no answer")] {
             reach.record_attempt(&server(host));
             reach.record_failure(why);

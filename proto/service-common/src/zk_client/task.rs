@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::dial::{Found, dial, is_read_write, look_up};
 use super::kerberos_login::KerberosLogin;
-use super::reach::Reach;
+use super::reach::ConnectHistory;
 use crate::kerberos::{ClientExchange, KerberosError};
 use crate::tls::{Connector, Stream};
 
@@ -228,13 +228,13 @@ pub(super) struct Task {
     callers: Callers,
     connection: Connection,
     probe: Option<Boxed<bool>>,
-    reach: Arc<Reach>,
+    reach: Arc<ConnectHistory>,
     /// the server has answered on this connection
     answered: bool,
 }
 
 /// Reason why the task woke up.
-enum Woken {
+enum Wakeup {
     Command(Option<Command>),
     Step(Step),
     Probed(bool),
@@ -250,7 +250,7 @@ impl Task {
         commands: mpsc::Receiver<Command>,
         events: mpsc::Sender<ZkEvent>,
         status: watch::Sender<Status>,
-        reach: Arc<Reach>,
+        reach: Arc<ConnectHistory>,
     ) -> Self {
         Self {
             session,
@@ -297,28 +297,28 @@ impl Task {
         self.apply_session_output();
     }
 
-    async fn wait(&mut self) -> Woken {
+    async fn wait(&mut self) -> Wakeup {
         let due = self.session.poll_timeout();
         let at = self.start + Duration::from_millis(due.unwrap_or(0));
         let blocked = self.blocked.is_some();
         let takes_commands = !blocked && !self.is_left && self.session.has_room();
         tokio::select! {
-            command = self.commands.recv(), if takes_commands => Woken::Command(command),
-            step = self.connection.next_step(!blocked) => Woken::Step(step),
-            probed = wait_for(&mut self.probe), if self.probe.is_some() => Woken::Probed(probed),
-            _ = self.events.reserve(), if blocked => Woken::EventRoom,
-            () = tokio::time::sleep_until(at.into()), if due.is_some() => Woken::Timeout,
+            command = self.commands.recv(), if takes_commands => Wakeup::Command(command),
+            step = self.connection.next_step(!blocked) => Wakeup::Step(step),
+            probed = wait_for(&mut self.probe), if self.probe.is_some() => Wakeup::Probed(probed),
+            _ = self.events.reserve(), if blocked => Wakeup::EventRoom,
+            () = tokio::time::sleep_until(at.into()), if due.is_some() => Wakeup::Timeout,
         }
     }
 
-    fn handle_wakeup(&mut self, woken: Woken) {
+    fn handle_wakeup(&mut self, woken: Wakeup) {
         let now = self.now();
         match woken {
-            Woken::Command(None) => {
+            Wakeup::Command(None) => {
                 self.is_left = true;
                 self.session.close(now);
             }
-            Woken::Command(Some(command)) => {
+            Wakeup::Command(Some(command)) => {
                 self.handle_command(command);
                 for _ in 0..MAX_BATCH {
                     if !self.session.has_room() {
@@ -330,12 +330,12 @@ impl Task {
                     self.handle_command(command);
                 }
             }
-            Woken::Step(step) => self.handle_step(now, step),
-            Woken::Probed(read_write) => {
+            Wakeup::Step(step) => self.handle_step(now, step),
+            Wakeup::Probed(read_write) => {
                 self.probe = None;
                 self.session.on_probe_result(now, read_write);
             }
-            Woken::EventRoom | Woken::Timeout => {}
+            Wakeup::EventRoom | Wakeup::Timeout => {}
         }
         if self.session.poll_timeout().is_some_and(|due| now >= due) {
             self.session.handle_timeout(now);

@@ -53,7 +53,7 @@ fn is_proof(op: i32) -> bool {
 }
 
 /// A request that has a place in the order of all writes.
-struct Ordered<'a> {
+struct OrderedRequest<'a> {
     slot: u32,
     xid: i32,
     op: OpCode,
@@ -63,7 +63,7 @@ struct Ordered<'a> {
     at_us: u64,
 }
 
-impl Ordered<'_> {
+impl OrderedRequest<'_> {
     fn body(&self) -> Bytes {
         self.frames.slice(self.frame.start + HEADER..self.frame.end)
     }
@@ -145,7 +145,7 @@ impl Server {
             }
             Some(op) => {
                 let xid = header.xid;
-                let ordered = Ordered {
+                let ordered = OrderedRequest {
                     slot,
                     xid,
                     op,
@@ -186,7 +186,11 @@ impl Server {
 
     /// Sends a request on its way, to the log or to the leader. Returns the token by which its place
     /// in the connection's queue is known, or why it goes nowhere.
-    fn submit(&mut self, ordered: &Ordered<'_>, out: &mut Vec<Output>) -> Result<i64, ErrorCode> {
+    fn submit(
+        &mut self,
+        ordered: &OrderedRequest<'_>,
+        out: &mut Vec<Output>,
+    ) -> Result<i64, ErrorCode> {
         let body = &ordered.frames[ordered.frame.start + HEADER..ordered.frame.end];
         let learner = self.is_learner();
         if learner && ordered.op == OpCode::Sync {
@@ -213,7 +217,7 @@ impl Server {
         Ok(self.propose(&write, requester, out))
     }
 
-    fn new_requester(&mut self, ordered: &Ordered<'_>) -> Requester {
+    fn new_requester(&mut self, ordered: &OrderedRequest<'_>) -> Requester {
         let large = self.large_request_bytes(ordered.frame.len());
         self.large_bytes += large;
         Requester {
@@ -398,7 +402,7 @@ impl Server {
                 return;
             }
             let frame = frame.clone();
-            let ordered = Ordered {
+            let ordered = OrderedRequest {
                 slot,
                 xid: header.xid,
                 op,
@@ -474,7 +478,7 @@ impl Server {
         if self.is_session_closing(session) {
             return self.reply_error(slot, header.xid, ErrorCode::SessionExpired);
         }
-        let ordered = Ordered {
+        let ordered = OrderedRequest {
             slot,
             xid: header.xid,
             op,

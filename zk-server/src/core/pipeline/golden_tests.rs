@@ -22,7 +22,7 @@ use crate::core::Settings;
 use crate::core::growth::Growth;
 use crate::core::overlay::Overlay;
 use crate::image::ZxidDigest;
-use crate::tree::data_tree::At;
+use crate::tree::data_tree::TxnStamp;
 use crate::tree::txn::{Body, Create, Kind, Record};
 use crate::tree::{Database, EphemeralTypes};
 
@@ -158,7 +158,7 @@ fn prepare(db: &Database, java: &[u8]) -> Option<Vec<u8>> {
         settings: &settings,
         growth: &mut Growth::default(),
         ids: &[],
-        at: At {
+        at: TxnStamp {
             session: header.client_id,
             zxid: header.zxid,
             time: header.time,

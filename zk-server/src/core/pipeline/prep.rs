@@ -25,7 +25,7 @@ use crate::core::views::Views;
 use crate::quorum::View;
 use crate::tree::DataTree;
 use crate::tree::acls::AclList;
-use crate::tree::data_tree::{At, new_stat, owner_of};
+use crate::tree::data_tree::{TxnStamp, new_stat, owner_of};
 use crate::tree::digest::{self, Crc};
 use crate::tree::ephemeral::{EphemeralType, ttl_owner};
 use crate::tree::quota::{self, StatsTrack};
@@ -50,7 +50,7 @@ pub(crate) struct Prep<'a> {
     pub(crate) growth: &'a mut Growth,
     pub(crate) ids: &'a [Identity],
     pub(crate) allowed: Allowed,
-    pub(crate) at: At,
+    pub(crate) at: TxnStamp,
     pub(crate) quota_events: &'a mut Vec<QuotaExceeded>,
     /// a leader's
     pub(crate) views: Option<&'a Views>,

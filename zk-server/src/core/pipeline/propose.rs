@@ -10,7 +10,7 @@ use crate::core::proposals::{Proposal, Requester};
 use crate::core::server::Server;
 use crate::ids::Zxid;
 use crate::quorum::View;
-use crate::tree::data_tree::At;
+use crate::tree::data_tree::TxnStamp;
 
 use super::prep::{Allowed, Prep};
 use super::request::Write;
@@ -97,7 +97,7 @@ impl Server {
             growth: &mut self.growth,
             ids,
             allowed,
-            at: At {
+            at: TxnStamp {
                 session,
                 zxid,
                 time: self.now.wall_ms,

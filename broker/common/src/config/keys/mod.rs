@@ -69,7 +69,7 @@ pub fn topic_key(name: &str) -> Option<&'static TopicKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::def::{Age, Kind};
+    use crate::config::def::{Kind, VersionSpan};
 
     #[test]
     fn names_are_unique_and_defaults_pass_their_own_validator() {
@@ -126,10 +126,10 @@ mod tests {
         let internal = part.get(4).is_some();
         let same = kind == part[2] && (!newest || default == part[3] && key.internal == internal);
         let age = match key.age {
-            Age::Both => true,
-            Age::Until27 => !newest,
-            Age::Since28 => newest,
-            Age::Ours => false,
+            VersionSpan::Both => true,
+            VersionSpan::Until27 => !newest,
+            VersionSpan::Since28 => newest,
+            VersionSpan::Ours => false,
         };
         if !same || !age {
             let what = format!("{kind} {default} {:?} internal: {}", key.age, key.internal);
@@ -151,7 +151,7 @@ mod tests {
         }
         let ours = broker_keys().map(|key| ("broker", key));
         let ours = ours.chain(topic_keys().map(|topic| ("topic", &topic.key)));
-        for (what, key) in ours.filter(|(_, key)| key.age != Age::Ours) {
+        for (what, key) in ours.filter(|(_, key)| key.age != VersionSpan::Ours) {
             if !seen.contains(&(what, key.name)) {
                 wrong.push(format!("no release has {what} {}", key.name));
             }

@@ -81,13 +81,6 @@ impl Default for Providers {
 }
 
 impl Providers {
-    pub fn has_scheme(&self, scheme: &str) -> bool {
-        scheme == "ip"
-            || (scheme == "digest" && self.digest_enabled)
-            || (scheme == "x509" && self.x509)
-            || (scheme == "sasl" && self.sasl)
-    }
-
     /// The identities of a client whose certificate has this subject.
     pub fn certificate_identities(&self, subject: &str) -> Vec<Identity> {
         let mut ids = Vec::new();

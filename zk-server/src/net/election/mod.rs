@@ -219,11 +219,6 @@ impl ElectionNet {
         state.links.configure(all);
     }
 
-    /// Servers with which there is a connection.
-    pub fn connected_servers(&self) -> Vec<i64> {
-        self.lock().links.connected_servers()
-    }
-
     /// State of the connections to the other servers.
     pub fn contacts(&self) -> Vec<Contact> {
         self.lock().links.contacts()

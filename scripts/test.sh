@@ -36,21 +36,21 @@ simulation 7 2,000 ensembles of 60 simulated seconds with faults, the known bugs
 integration 24 real processes against Apache'"'"'s'
 # No program is run again later than that: what has failed then has failed.
 last_again=$((60 * 60))
-# So many seconds may one program of tests take.
+# Time limit of one test program, in seconds.
 program_limit=900
 
 # The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.96.
 lints_from=0.1.85 lints_to=0.1.96
 clippy_version() { cargo clippy --version 2> /dev/null | cut -d' ' -f2; }
 
-# Each stage has a shell of its own. Those that compute leave the cores to the suites that wait beside them.
+# Each stage has a shell of its own. Stages that compute leave the cores to the waiting suites that run at the same time.
 yield_cores() { renice -n 10 -p "$BASHPID" &> /dev/null || true; }
 
 stage_fmt() { cargo fmt --all --check; }
 stage_clippy() {
   local deny='-D warnings'
   yield_cores
-  # A compiler of tomorrow has lints that nobody could heed yet.
+  # A future compiler has lints that the code cannot follow yet.
   if ! at_least "$lints_to" "$(clippy_version)"; then
     echo "clippy $(clippy_version) is newer than $lints_to: what it warns about is no failure"
     deny=
@@ -83,7 +83,7 @@ stage_unit() {
 of_crates='$2 !~ /\/integration-tests$/ || $1 == "integration_tests"'
 
 # Each file of integration-tests/tests is a program, and cargo runs one after the other: at the end of each a core would
-# wait for its last test. So programs run beside each other, those that take longest first.
+# wait for its last test. So programs run in parallel, those that take longest first.
 stage_integration() {
   local programs name
   # The known bugs are put in where the simulators are quick: those of ensembles in another stage, those of brokers in soak.sh.
@@ -162,7 +162,7 @@ stage_packages() {
 machines=${TEST_MACHINES:-amd64 armhf arm64}
 line() { printf '%s\t%s\t%s\n' "$@"; } # name folder path
 
-# run_all JOBS ARGUMENT...: runs the programs that its input names, so many at a time. What fails is no failure of the
+# run_all JOBS ARGUMENT...: runs the programs that its input names, up to JOBS at a time. What fails is no failure of the
 # stage yet: the function again decides.
 run_all() { xargs -r -d '\n' -P "$1" -I{} bash -c 'run_program "$@"' - {} "${@:2}" || true; }
 
@@ -197,7 +197,7 @@ figures() {
 export -f run_program figures failed_tests
 export logs program_limit tab=$'\t'
 
-# Runs what has failed once more, with nothing beside it.
+# Runs the failed tests once more, with nothing else running.
 again() {
   local line tests
   export stage=again
@@ -209,7 +209,7 @@ again() {
   done 4< "$logs/failed"
 }
 
-# What the stages need beside Rust. Where it cannot be had, the tests that need it report that themselves.
+# Provides what the stages need in addition to Rust. If something is unavailable, the tests that need it report that.
 prerequisites() {
   local packages=()
   need_rust

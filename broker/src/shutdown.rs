@@ -57,7 +57,7 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
         if tried > 0 {
             tokio::time::sleep(backoff).await;
         }
-        // whoever the controller is, it could write nothing
+        // no controller could write anything without ZooKeeper
         let zookeeper = broker.zk.client();
         if !zookeeper.is_ok_and(|client| client.state().is_connected()) {
             warn!("ZooKeeper does not answer: leaderships stay where they are");

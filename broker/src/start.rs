@@ -281,7 +281,7 @@ async fn watch_dir_failures(
     }
 }
 
-/// A broker that has its data and a session, and serves nobody yet.
+/// A broker that has its data and a session, and serves no client yet.
 struct PreparedBroker {
     broker: Arc<Broker>,
     net: Net,
@@ -294,8 +294,8 @@ struct PreparedBroker {
     doubtful: Vec<EndPoint>,
 }
 
-/// Takes the log directories. Who starts a broker right after its stop, as operators are used to, finds the
-/// former run there, and at its ports, until it has ended: a Java machine takes longer to start than to stop.
+/// Locks the log directories. The previous process holds them and its ports until it has exited. Operators are used to
+/// starting a broker right after its stop, because a JVM takes longer to start than to stop.
 async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
     let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
@@ -633,7 +633,7 @@ async fn open_logs(
         .map_err(to_start_error)
 }
 
-/// Groups wait as long as their topic cannot be made; the one who starts brokers should know.
+/// Warns the operator if an internal topic cannot be created. Groups wait until their topic exists.
 async fn warn_of_internal_topics(broker: &Arc<Broker>) {
     let Ok(client) = broker.zk.client() else {
         return;

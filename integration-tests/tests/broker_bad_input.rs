@@ -459,7 +459,7 @@ fn old_clients_that_do_not_read_hold_little_memory() {
         }
         silent.push(old);
     }
-    // one of them reads after all: everything is there for who asks again
+    // one of them reads after all: a client that fetches again gets everything
     let mut reader = RawKafka::connect(broker.addr()).unwrap();
     let (mut next, mut most) = (0, before);
     while next < BATCHES {

@@ -1,5 +1,5 @@
 //! `kafka-doctor` on real servers: a sound cluster has no findings, and a broken one is described. What each check finds is
-//! tested beside it.
+//! tested next to that check.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::collections::BTreeSet;

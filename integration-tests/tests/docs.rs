@@ -213,7 +213,7 @@ fn links_lead_somewhere() {
     none(complaints);
 }
 
-/// A path from the root, from the page's folder or from the sources beside it.
+/// A path is relative to the root, to the page's folder or to the sources next to the page.
 #[test]
 fn files_that_pages_name_exist() {
     let is_path = |span: &str| {

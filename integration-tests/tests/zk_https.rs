@@ -61,7 +61,7 @@ impl Lab {
         lines.fold(ZkConfig::new(&self.dir.path().join(name)), ZkConfig::line)
     }
 
-    /// The head and the body of the answer; empty if there is none. `zk.test` is 127.0.0.1.
+    /// Returns the head and the body of the answer, or an empty string without an answer. `zk.test` is 127.0.0.1.
     fn curl(&self, scheme: &str, path: &str, options: &[&str]) -> String {
         let port = self.port.number();
         let mut curl = Command::new("curl");
@@ -81,7 +81,7 @@ impl Lab {
         run(curl, b"").stdout
     }
 
-    /// The status of the answer; 0 if there is none.
+    /// Returns the status of the answer, or 0 without an answer.
     fn status(&self, scheme: &str, path: &str, options: &[&str]) -> u16 {
         let answer = self.curl(scheme, path, options);
         answer

@@ -256,7 +256,7 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
         false => printed(theirs) == printed(ours),
     };
     // Java's server writes a snapshot at each start, and where the logs lie apart it looks there for the mark that
-    // zkServer-initialize.sh has left beside the data.
+    // zkServer-initialize.sh has left next to the data.
     let kept = |left: &Left| -> Vec<String> {
         let of_java = |name: &String| {
             let later = name.contains("/snapshot.") && !name.ends_with("/snapshot.0");
@@ -295,7 +295,7 @@ fn the_scripts_do_what_apaches_do() {
 }
 
 /// The port for clients stands in the member's own line of the list of servers, which is in `zoo.cfg`, or in the
-/// file beside it that a server with `reconfigEnabled=true` moves it to.
+/// file next to it that a server with `reconfigEnabled=true` moves it to.
 #[test]
 fn the_mode_is_shown_of_members_whose_line_has_the_port() {
     let java = java_or_skip!();

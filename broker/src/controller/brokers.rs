@@ -17,7 +17,7 @@ impl Controller {
     pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
         let mut now: BTreeMap<i32, LiveBroker> =
             now.into_iter().map(|broker| (broker.id, broker)).collect();
-        // one whose process has died is away, until it registers anew
+        // a broker whose process has died counts as absent until it registers again
         self.context.dead.retain(|id, broker| {
             let is_the_same = now.get(id).is_some_and(|now| now.epoch == broker.epoch);
             if is_the_same {
@@ -123,7 +123,7 @@ impl Controller {
         }
         for id in gone {
             // one that is back at once keeps what it leads: its new registration shows that it
-            // can, and nobody else has led in between
+            // can, and no other broker has led in between
             let back = come.iter().any(|broker| broker.id == *id);
             for tp in self.context.partitions_on_broker(*id) {
                 let alone = self
@@ -213,7 +213,7 @@ impl Controller {
         }
     }
 
-    /// Replicas on a disk that has failed may not lead; others take over, or nobody.
+    /// Replicas on a failed disk may not lead. Another replica takes over, or the partition has no leader.
     pub(super) fn on_leader_and_isr_response(
         &mut self,
         broker: i32,

@@ -74,7 +74,7 @@ impl Controller {
                         .insert(key.clone(), Deletion::default());
                     self.changes
                         .record_deletion_step(&name, DeletionStep::Began);
-                    // everybody forgets the topic before its data goes
+                    // all brokers forget the topic before its data is deleted
                     let all = self.partitions_of(&key);
                     self.batch
                         .add_update_metadata(self.context.brokers.keys().copied(), all);

@@ -1,6 +1,6 @@
-//! Elections that somebody asks for: operators by ElectLeaders or /admin/preferred_replica_election, the clock to
-//! balance leaders, a topic that allows unclean ones from now on. Mirrors KafkaController.processReplicaLeaderElection
-//! and checkAndTriggerAutoLeaderRebalance.
+//! Elections on request. Operators request them by ElectLeaders or /admin/preferred_replica_election. A timer requests them
+//! to balance leaders. A topic requests them when it begins to allow unclean ones. Mirrors
+//! KafkaController.processReplicaLeaderElection and checkAndTriggerAutoLeaderRebalance.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::names::TopicPartition;
 pub enum Election {
     /// the first of the assigned replicas
     Preferred,
-    /// any, where there is none
+    /// any replica, if the partition has no leader
     Unclean,
 }
 

@@ -76,7 +76,7 @@ impl Controller {
             };
             brokers.insert(broker.id, broker);
         }
-        // brokers first learn who is there, so that they can answer metadata requests
+        // brokers first learn which brokers are live, so that they can answer metadata requests
         this.batch
             .add_update_metadata(this.context.brokers.keys().copied(), []);
         this.flush(out);
@@ -88,7 +88,7 @@ impl Controller {
                 partition.leadership = Some(Leadership { state, version });
             }
         }
-        // nobody is to begin anew with what is being deleted
+        // no broker may start a replica of a topic that is being deleted
         this.delete_requested(loaded.deletions, out);
         let all = this.context.all_partitions().map(|(tp, _)| tp);
         let all: Vec<_> = all
@@ -222,7 +222,7 @@ impl Controller {
         }
     }
 
-    /// Somebody removed the znode by hand, or it is what our own deletion has done.
+    /// Handles a removed topic znode. An operator removed it by hand, or this controller's own deletion did.
     fn on_topic_removed(&mut self, name: &str) {
         self.context.topics.remove(name);
         self.deletions.forget(name);
@@ -395,7 +395,7 @@ impl Controller {
         if !self.context.is_led(partition) {
             let unclean = (self.rules.unclean)(&tp.topic);
             return election::elect_for_offline(replicas, state, live, unclean).or_else(|| {
-                // all of the ISR had what was committed: whoever of them comes back first may lead (Java keeps one)
+                // every ISR member had all committed records: the first one that returns may lead (Java keeps one)
                 (state.leader != NO_LEADER).then(|| (NO_LEADER, state.isr.clone()))
             });
         }
@@ -459,7 +459,7 @@ impl Controller {
                 WriteResult::State(state, version),
             ) => {
                 self.apply_leadership(&tp, state, version, false, out);
-                // who has come meanwhile was not sent it, and an ISR that the leader has changed itself has no new epoch
+                // brokers that joined meanwhile were not sent the state, and an ISR that the leader changed has no new epoch
                 if !self.is_writing(&tp) {
                     self.announce_leader(&tp, false);
                 }
@@ -468,7 +468,7 @@ impl Controller {
                 if let Some(partition) = self.context.partition_mut(&tp) {
                     partition.writing = false;
                 }
-                // those who have come meanwhile were not sent it
+                // brokers that joined meanwhile were not sent the state
                 self.announce_leader(&tp, false);
             }
             (Write::SetTopic(name, znode, _), WriteResult::Done(version)) => {
@@ -483,7 +483,7 @@ impl Controller {
                 self.changes.record_deletion_step(&name, DeletionStep::Done);
                 self.on_topic_removed(&name);
             }
-            // the request to delete it has gone: it begins anew
+            // the request to delete the topic is gone: the topic is loaded again
             (Write::DeleteTopic(name), WriteResult::Topic(Some((assignment, version)))) => {
                 self.on_topic_removed(&name);
                 self.on_topic_changed(&name, assignment, version, out);

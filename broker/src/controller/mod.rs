@@ -9,8 +9,8 @@
 //! | `brokers` | the same for brokers that come, go and shut down |
 //! | `isr` | the same for in-sync replicas that leaders want changed |
 //! | `deletion` | the same for topics that are being deleted |
-//! | `election` | who leads |
-//! | `elections` | elections that somebody asks for |
+//! | `election` | the choice of a leader |
+//! | `elections` | elections on request |
 //! | `reassignment` | partitions that move to other brokers |
 //! | `batch` | requests to brokers, collected while one event is handled |
 //! | `changes` | its changes with their causes, for the history |
@@ -21,7 +21,7 @@
 //! | `request` | requests to the controller, and its answers |
 //! | `transport` | requests to all brokers; `channel` to one, `remote` to another one |
 //! | `failure_detector` | whether a broker's process has died |
-//! | `reachability` | whether this machine reaches anybody |
+//! | `reachability` | whether this machine reaches any other |
 //! | `second_opinion` | whether another broker reaches a third |
 
 mod batch;

@@ -39,7 +39,7 @@ pub(super) enum Appended {
         producer_id: i64,
         commit: bool,
     },
-    /// Tombstones of offsets that expired or whose partitions are gone: nobody waits.
+    /// Tombstones of offsets that expired or whose partitions are gone. No client waits for this write.
     Tombstones,
 }
 

@@ -36,7 +36,7 @@ pub struct GroupCoordinator {
     /// partitions and the ids of producers whose transactions are open there
     open: HashSet<(i32, i64)>,
     ends: Ends,
-    /// bytes that members hold at most: nobody has subtracted those who left
+    /// upper bound of the bytes that members hold: members that left are not subtracted
     held: usize,
 }
 
@@ -181,7 +181,8 @@ impl GroupCoordinator {
         Ok((is_open, self.ends.count()))
     }
 
-    /// Whether the producer's transaction is still open: a commit behind its end would belong to one that nobody ends.
+    /// Whether the producer's transaction is still open. A commit after its end would belong to a transaction that never
+    /// ends.
     fn is_txn_open(&mut self, partition: i32, committer: Option<Committer>) -> bool {
         let Some((id, moment)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
         else {

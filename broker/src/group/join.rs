@@ -341,8 +341,8 @@ impl Group {
             .replace(&mut self.wait_entry, wait.deadline_ms, timer);
     }
 
-    /// Ends the wait as soon as everybody is there; the first rebalance of an empty group always
-    /// waits its time.
+    /// Ends the wait as soon as all members have joined. The first rebalance of an empty group always waits for its full
+    /// delay.
     pub(super) fn try_complete_join(&mut self, ctx: &mut GroupContext) {
         let waits = self.state == GroupState::PreparingRebalance
             && self.join_wait.is_some_and(|wait| wait.initial.is_none());

@@ -120,8 +120,8 @@ impl From<Answer> for Handled {
     }
 }
 
-/// Each of `all` once, in order. A name of a few bytes is answered with thousands: whoever repeats it gets
-/// no more for that.
+/// Returns each of `all` once, in order. A name of a few bytes is answered with thousands of bytes, so a client that repeats
+/// a name must not get a larger response.
 fn unique_by<'a, T, K: Hash + Eq>(
     all: &'a [T],
     key: impl Fn(&'a T) -> K,
@@ -130,7 +130,7 @@ fn unique_by<'a, T, K: Hash + Eq>(
     all.iter().filter(move |&one| seen.insert(key(one)))
 }
 
-/// One request's circumstances: what a handler needs beside the request itself.
+/// The context of one request: everything that a handler needs in addition to the request itself.
 pub struct Call {
     pub broker: Arc<Broker>,
     pub peer: Arc<Peer>,

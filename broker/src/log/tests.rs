@@ -645,7 +645,7 @@ fn next_roll_flushes_segments_of_a_killed_process() {
     assert_eq!(format!("{jobs:?}").matches(".log").count(), 1);
 }
 
-/// A partition made anew has the name that the flusher knows.
+/// A recreated partition has the same name as the one that the flusher knows.
 #[test]
 fn a_flush_of_another_log_changes_nothing() {
     let (_dir, mut old) = fresh(config());

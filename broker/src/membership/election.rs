@@ -1,5 +1,5 @@
-//! The election of the controller in ZooKeeper: whoever creates /controller and counts up /controller_epoch in one
-//! step. Mirrors KafkaController.elect and KafkaZkClient.registerControllerAndIncrementControllerEpoch.
+//! The election of the controller in ZooKeeper. The broker that creates /controller and increments /controller_epoch in one
+//! step wins. Mirrors KafkaController.elect and KafkaZkClient.registerControllerAndIncrementControllerEpoch.
 
 use proto::zk::ErrorCode;
 use service_common::history::{self, Event, Kind};

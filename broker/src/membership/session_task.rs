@@ -39,14 +39,14 @@ use crate::shard::{BootNotes, IdNotes};
 use crate::zk::json::BrokerInfo;
 use crate::zk::{access, paths};
 
-/// After so long a controller that had to resign begins again.
+/// Delay before a controller that had to resign starts again.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
-/// After so long a new controller looks for the first time whether leaders are where they should be
+/// Delay before a new controller first checks whether the preferred replicas lead
 /// (KafkaController.onControllerFailover).
 const FIRST_BALANCE: Duration = Duration::from_secs(5);
 
-/// After so long without an answer a warning names what a start is waiting for.
+/// Time without an answer after which a warning names what the start is waiting for.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
 /// One attempt at a first session.
@@ -110,7 +110,7 @@ pub(crate) async fn close_old(
 enum Controllership {
     /// with the times at which leaders are balanced, if they are
     Here(Box<ActiveController<Channels>>, Option<Interval>),
-    /// or nobody; the watch on /controller or the end of this future brings the next election
+    /// another broker, or no broker; the watch on /controller or the end of this future triggers the next election
     Elsewhere(Pin<Box<dyn Future<Output = DeadController> + Send>>),
     /// this broker, which had to resign and begins again after a while
     Resigned,
@@ -175,10 +175,10 @@ impl ClusterMembership {
         self.leave().await;
     }
 
-    /// Session after session; ends when the broker's id is somebody else's.
+    /// Runs one session after another. Returns when another broker holds this broker's id.
     async fn run_sessions(&mut self, events: ZkEvents) {
         let start = Instant::now();
-        // A server that has just started gives a session its whole time anew, and rounds it up.
+        // A server that has just started grants a session its whole timeout again, and rounds it up.
         let timeouts = self.client_config.session_timeout * 3 / 2;
         let timeouts = timeouts.as_millis().try_into().unwrap_or(u64::MAX);
         let (mut life, _) = Lifecycle::new(false, timeouts);
@@ -648,8 +648,8 @@ impl ClusterMembership {
         Ok(Controllership::Here(active, balances))
     }
 
-    /// The end in good order: the session closes, so that everybody knows at once. Its credentials stay: where
-    /// ZooKeeper has stopped first, the close cannot reach it, and it has the session still when both start again.
+    /// Closes the session on a clean shutdown, so that all brokers notice at once. The session's credentials are kept: if
+    /// ZooKeeper has stopped first, the close cannot reach it, and it still has the session when both start again.
     async fn leave(&self) {
         self.broker.zk.set(None);
         self.client.close().await;

@@ -35,7 +35,7 @@ impl ListenerMeters {
         Open(self.clone())
     }
 
-    /// A limit kept the listener from accepting for so long.
+    /// Records that a limit kept the listener from accepting for `time`.
     pub fn record_blocked_time(&self, time: Duration) {
         let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.blocked_ns.fetch_add(ns, Ordering::Relaxed);

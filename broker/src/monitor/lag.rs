@@ -31,7 +31,7 @@ const MAX_GROUP_PARTITIONS: usize = 10_000;
 /// Prometheus waits 10 s for everything.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Several who ask at once share one look.
+/// Callers within this interval share one measurement.
 const SHARED_MS: u64 = 1000;
 
 /// `ListOffsetsRequest.LATEST_TIMESTAMP`, and the replica id of a consumer.

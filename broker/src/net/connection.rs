@@ -41,7 +41,7 @@ const MAX_UNSENT_BYTES: usize = 1 << 20;
 
 /// Requests that are asked each time that the connection can continue, so they are few. Later ones have a signal
 /// each and are asked when it rings: never left alone with what they were given meanwhile (a turn, a place in
-/// a queue), which nobody else would have until this peer reads.
+/// a queue), which no other request could use until this peer reads.
 const MAX_POLLED_REQUESTS: usize = 8;
 
 /// The least and the most that is read at once. What comes together is also written together.
@@ -93,13 +93,13 @@ pub(super) struct Connection {
     /// the rest of that request is awaited
     expects: bool,
     reserving: Option<PendingMemory>,
-    /// bytes to read at once, beyond what the request at the start of `buf` lacks
+    /// bytes to read at once, in addition to the missing part of the request at the start of `buf`
     reach: usize,
     /// when the bytes in `buf` came
     read_at: std::time::Instant,
     /// answers in the outbox, and what it has to have written for each
     sending: VecDeque<(u64, RequestTimer)>,
-    /// the peer sends no more, but may still read
+    /// the peer no longer sends, but may still read
     read_closed: bool,
     /// rings when a quota no longer holds it back
     held: Option<Pin<Box<Sleep>>>,

@@ -65,14 +65,14 @@ pub enum BindError {
     Threads(io::Error),
 }
 
-/// The threads that connections run on. Those beside them read what is not in memory.
+/// The threads that connections run on. Their blocking threads read data that is not in memory.
 const THREADS: Purpose = Purpose {
     name: "network",
     sockets: true,
     blocking: 16,
 };
 
-/// `num.network.threads`, but no more than the machine can run at a time.
+/// Returns `num.network.threads`, limited to the number of threads that the machine can run at a time.
 fn network_thread_count(config: &KafkaConfig) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     usize::try_from(config.num_network_threads).map_or(1, |count| count.clamp(1, cores))
@@ -129,11 +129,11 @@ struct Shared {
     refused: AtomicUsize,
 }
 
-/// So many wait for their end at a time.
+/// Maximum number of refused connections that wait to be closed.
 const MOST_REFUSED: usize = 256;
 
-/// Clients leave so many file descriptors to logs, ZooKeeper and other brokers, or a quarter of a lower
-/// limit.
+/// Number of file descriptors that are reserved for logs, ZooKeeper and other brokers. If the limit is low, a quarter of it
+/// is reserved instead.
 const KEPT_DESCRIPTORS: u64 = 4096;
 
 fn descriptor_limits() -> Descriptors {
@@ -525,7 +525,7 @@ impl Shared {
         }
     }
 
-    /// Closes a connection later: who is refused at once comes again at once.
+    /// Closes a connection after `delay`. A client that is refused at once reconnects at once.
     fn refuse_after(self: &Arc<Self>, stream: std::net::TcpStream, delay: Duration) {
         let shared = self.clone();
         if shared.refused.fetch_add(1, Ordering::Relaxed) < MOST_REFUSED {
@@ -567,7 +567,7 @@ mod tests {
                 socket.recv_buffer_size().unwrap(),
             )
         };
-        // Linux takes twice as much, for what it keeps beside the bytes
+        // Linux doubles the size to allow for its own bookkeeping
         let given = "socket.send.buffer.bytes=20000\nsocket.receive.buffer.bytes=30000";
         assert_eq!(buffers(given), (40_000, 60_000));
         let (send, receive) =

@@ -1,6 +1,6 @@
 //! Sockets of clients and other brokers: frames in, answers out in the order of the requests.
 //!
-//! `listener` binds and accepts, `limits` decides who may come in, `open` who has to go, `frames` finds requests in
+//! `listener` binds and accepts, `limits` admits connections, `open` picks those to close, `frames` finds requests in
 //! bytes, `memory` bounds what is being read, `buffers` has where to, `connection` is one client's task, `outbox`
 //! writes, `page_cache` has files read before they are sent. `entrance` has what comes before the first request: `secure`
 //! the certificates and handshakes of listeners with TLS, `login` those with SASL. `tls` is that side of a connection,

@@ -113,7 +113,7 @@ pub(super) mod tests {
         file.write_all_at(bytes, 0).ok()?;
         file.sync_all().ok()?;
         posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).ok()?;
-        // asking for a byte makes the kernel read it, but no more than its page
+        // a request for one byte makes the kernel read only the page of that byte
         posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM).ok()?;
         is_cold(&file, 0).then(|| Arc::new(file))
     }

@@ -17,7 +17,7 @@ use crate::config::{EndPoint, KafkaConfig, SecurityProtocol};
 use crate::metrics::ListenerMeters;
 use crate::security::{Principal, PrincipalRules};
 
-/// A client that sends nothing for so long during its handshake is closed.
+/// Time after which a client that sends nothing during its handshake is disconnected.
 const HANDSHAKE_SILENCE: Duration = Duration::from_secs(10);
 /// Days before the end of a certificate from which on a check names it.
 const ENDING_DAYS: i64 = 30;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 
-/// The bell board of one connection.
+/// The signals of one connection, which record the requests that are ready to be polled.
 #[derive(Debug, Default)]
 pub(super) struct Signals(Arc<Mutex<ReadyRequests>>);
 

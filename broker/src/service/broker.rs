@@ -67,7 +67,7 @@ pub struct Broker {
     scram_users: Mutex<ScramUsers>,
     /// `None`: delegation tokens are off
     pub(crate) tokens: Option<TokenStore>,
-    /// turns of those who check records that take long, one for each core: what is decompressed takes memory
+    /// permits for slow record validations, one for each core: decompressed records take memory
     pub(crate) checkers: Arc<Semaphore>,
     /// set once ZooKeeper is there
     pub producer_ids: OnceLock<ProducerIds>,
@@ -337,7 +337,7 @@ impl Broker {
     pub(crate) async fn read_topic_overrides(&self, topic: &str) {
         let before = self.topic_overrides(topic);
         match self.zk.read_config(&format!("topics/{topic}")).await {
-            // somebody may have set newer ones meanwhile
+            // another task may have set newer overrides meanwhile
             Ok(_) if self.topic_overrides(topic) != before => {}
             Ok(overrides) => self.set_topic_overrides(topic, overrides),
             Err(e) => warn!("configuration of topic {topic}: {e}"),
@@ -383,7 +383,7 @@ impl Broker {
     }
 }
 
-/// Nobody's but those of the file, at first.
+/// Returns the quotas at startup, which are only those of the configuration file.
 fn initial_quotas(config: &KafkaConfig) -> Quotas {
     let windows = Windows {
         clients: Window::new(config.quota_window_num, config.quota_window_size_seconds),
@@ -442,7 +442,7 @@ fn warn_of_unreadable(topic: &str, overrides: &TopicOverrides) {
     }
 }
 
-/// A number that nobody guesses; 0 where the system has none to give, which is no id of anything.
+/// Returns an unpredictable number, or 0 if the system cannot supply one. 0 is never a valid id.
 fn random() -> i32 {
     getrandom::u32().map_or(0, |n| (n >> 1) as i32)
 }

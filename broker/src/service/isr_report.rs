@@ -86,7 +86,7 @@ impl IsrReport {
         removed.chain(added).map(event).collect()
     }
 
-    /// Of those who left, and of those who are back.
+    /// Takes the log lines about replicas that left the ISR, and those about replicas that rejoined it.
     pub(crate) fn take_lines(&mut self) -> (Vec<String>, Vec<String>) {
         let left = std::mem::take(&mut self.left).into_iter();
         let left = left

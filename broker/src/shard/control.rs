@@ -110,7 +110,7 @@ pub(super) fn write_checkpoints(
 }
 
 /// Each checkpoint has all partitions, however few have changed: with many of them it is written less often, so that a
-/// memory card gets no more than this. What is older than a checkpoint is found again in the logs.
+/// memory card is written at this rate at most. Anything that a checkpoint misses is found again in the logs.
 const BYTES_A_SECOND: usize = 16 << 10;
 
 /// Time after a deletion by which metadata and fetch sessions have let go of its partitions too.

@@ -1,11 +1,11 @@
 //! Log shards: threads that own the partitions' logs, and the log directories around them.
 //!
 //! **A partition lives in one shard, and only that shard's thread touches its log.** Which one is a
-//! function of its name, so nobody looks it up.
+//! function of its name, so no lookup is needed.
 //!
 //! Hops. A produce is one message to the shard and one answer back. A fetch is one message to each shard that has a
 //! partition to read, and none for idle partitions. The append that completes a waiting fetch delivers its records.
-//! Queues are bounded: a slow disk makes callers of its shard wait, and nobody else. Reads of what is not in
+//! Queues are bounded: a slow disk makes only the callers of its shard wait. Reads of what is not in
 //! memory make only their own caller wait.
 //!
 //! `shards` is what handlers call, `command` what travels, `worker` the thread, `append` what it writes
@@ -14,8 +14,8 @@
 //! the fsyncs, `throttle` limits on replication, `dirs` locks and `meta.properties`, `each_partition` the same for many
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
 //! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
-//! taken some of it, `control` timers and checkpoints, `removal` what nobody sees any more, `space` disks that are full, `cleaner` compaction,
-//! `sim` a shard for simulators.
+//! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
+//! full, `cleaner` compaction, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"

@@ -10,7 +10,7 @@ use crate::config::KafkaConfig;
 /// From the broker's configuration.
 #[derive(Debug, Clone)]
 pub struct LogManagerSettings {
-    /// `num.io.threads`; no more than there are shards, one a core
+    /// `num.io.threads`; at most the number of shards, which is one for each core
     pub io_threads: usize,
     /// `num.recovery.threads.per.data.dir`
     pub recovery_threads: usize,

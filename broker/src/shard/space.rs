@@ -12,17 +12,17 @@ use arc_swap::ArcSwap;
 use super::manager::Dirs;
 use crate::log::{LogError, file};
 
-/// `log.dir.min.free.bytes` where it is not set: so much, or this part of a smaller volume.
+/// Default of `log.dir.min.free.bytes`. A smaller volume keeps one part in `LEAST_FREE_PART` free instead.
 const LEAST_FREE_BYTES: u64 = 512 << 20;
 const LEAST_FREE_PART: u64 = 50;
 
-/// A directory is full until it has had twice the least free space for so long.
+/// Time for which a full directory must have twice the minimum free space before it no longer counts as full.
 const SETTLED: Duration = Duration::from_secs(10);
 
 /// Between two looks at the free space.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Retention runs so often where a directory is full.
+/// Interval of retention while a directory is full.
 pub(super) const RETAIN_EVERY: Duration = Duration::from_secs(10);
 
 /// Free bytes below which a volume of `total` bytes is full. `configured` is `log.dir.min.free.bytes`.

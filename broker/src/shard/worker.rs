@@ -376,15 +376,15 @@ impl Worker {
         }
     }
 
-    /// Has somebody else wait for the disk; then the command comes back. Appends and reads of what is in memory
-    /// continue meanwhile.
+    /// Loads `cold` on another thread, and then queues the command again. Appends and reads of data in memory continue
+    /// meanwhile.
     pub(super) fn load_first(&self, cold: Vec<NotCached>, again: Command) {
         let (own, seat) = (self.own.clone(), self.seat.clone());
         tokio::task::spawn_blocking(move || {
             // its thread is there until this is done
             let _seat = seat;
             for piece in cold {
-                // an error comes again to the one who reads it in the end
+                // the read that follows gets the same error again
                 let _ = piece.load();
             }
             if let Some(shard) = own.upgrade() {

@@ -17,7 +17,7 @@ fn says_what_a_power_cut_takes() {
             "nothing that was acknowledged",
         ),
         ("log.flush.interval.messages=500", "up to 500 records"),
-        // nobody looks for those that are due
+        // no scheduler checks for logs that are due
         ("log.flush.interval.ms=1000", "the last half minute"),
         (
             "log.flush.interval.ms=1000\nlog.flush.scheduler.interval.ms=3000",

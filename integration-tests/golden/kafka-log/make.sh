@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the log folders of one Kafka release anew: make.sh VERSION KAFKA_CLASS_PATH ZOOKEEPER_CLASS_PATH CLIENTS_CLASS_PATH
+# Regenerates the log folders of one Kafka release: make.sh VERSION KAFKA_CLASS_PATH ZOOKEEPER_CLASS_PATH CLIENTS_CLASS_PATH
 # (the broker's, a ZooKeeper server's, and kafka-clients 3.9's with an slf4j binding).
 set -euo pipefail
 export TZ=UTC LC_ALL=C.UTF-8

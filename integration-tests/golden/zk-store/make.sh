@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the data folder of one ZooKeeper release anew: make.sh VERSION CLASS_PATH TOOLS_CLASS_PATH
+# Regenerates the data folder of one ZooKeeper release: make.sh VERSION CLASS_PATH TOOLS_CLASS_PATH
 # (class paths of this release and of 3.9.5, each with commons-cli, snappy-java and Jackson on it;
 # the texts are those of 3.9.5's tools).
 set -euo pipefail

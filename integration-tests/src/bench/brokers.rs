@@ -94,7 +94,7 @@ impl Cluster<'_> {
         seconds
     }
 
-    /// From kill -9 of the controller until a survivor knows a living leader for each partition of so many topics.
+    /// Measures from kill -9 of the controller until a survivor knows a live leader for each partition of `topics` topics.
     fn lose_controller(&mut self, topics: i32) -> Result<f64> {
         let controller = self.controller(TOPIC)?.await_controller()?;
         self.lose(controller, &|addr| {

@@ -1,4 +1,4 @@
-//! Bytes that the servers write to disk: while nobody asks for anything, and for each byte of data that they are given.
+//! Bytes that the servers write to disk: while they are idle, and for each byte of data that they are given.
 //! SD cards wear out by it.
 
 #![allow(
@@ -23,7 +23,7 @@ use super::{Plan, kafka, process, zookeeper};
 /// Idle time of the servers.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// Writes of 100 bytes to a ZooKeeper, and how many are in flight. So many that there are snapshots, too.
+/// Writes of 100 bytes to a ZooKeeper: the number in flight, and the total. The total is large enough to cause snapshots.
 const SETS: [(usize, u64); 2] = [(1, 2_000), (64, 250_000)];
 /// Bytes of the batches that a broker gets, in flight, and in all.
 const BATCHES: [(usize, usize, u64); 2] = [(1_000, 1, 20_000), (64_000, 4, 4_000)];

@@ -39,7 +39,7 @@ pub struct KafkaLoad {
     topic: String,
     /// the one that gets the produced records
     pub(super) partition: i32,
-    /// who has to have a record before it is acknowledged: 1, or -1 for all replicas in sync
+    /// replicas that must have a record before it is acknowledged: 1, or -1 for all replicas in sync
     acks: i16,
 }
 
@@ -104,7 +104,7 @@ impl KafkaLoad {
         bail!("the topic could not be created in 30 s: {last:?}")
     }
 
-    /// Waits until the partition has a leader and so many replicas in sync.
+    /// Waits until the partition has a leader and `replicas` replicas in sync.
     pub fn await_in_sync(&mut self, replicas: usize) -> Result<PartitionState> {
         let mut last = None;
         for _ in 0..2400 {

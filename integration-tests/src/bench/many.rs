@@ -9,7 +9,7 @@ use anyhow::Result;
 use super::kafka_load::{self, KafkaLoad};
 use super::measure::wait_for;
 
-/// A topic has so many of them, so that no answer is too long.
+/// Number of partitions in a topic, chosen so that no response is too long.
 pub(super) const EACH: i32 = 1_000;
 
 /// Makes `topics` topics, one after the other, through the broker that `controller` connects to. Gives how many there
@@ -45,7 +45,7 @@ pub(super) fn append(load: &mut KafkaLoad, topics: i32) -> Result<()> {
     Ok(())
 }
 
-/// Whether each partition has a leader, another one than `dead`, and so many replicas in sync.
+/// Whether each partition has a leader other than `dead`, and the given number of replicas in sync.
 pub(super) fn are_led(
     load: &mut KafkaLoad,
     topics: i32,

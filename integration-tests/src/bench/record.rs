@@ -176,7 +176,7 @@ fn replaced(text: &str, name: &str, content: &str) -> Option<String> {
     Some(format!("{}{content}{}", &text[..from], &text[to..]))
 }
 
-/// When, where and by which command the figures came to be.
+/// Describes when, where and by which command the numbers were measured.
 fn provenance() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cpu = read("/proc/cpuinfo");

@@ -178,8 +178,7 @@ struct Relay {
     records: usize,
     file: File,
     at: u64,
-    /// of the leader: who asked for what is not committed, how much each has synced, how much is
-    /// committed
+    /// state of the leader: the senders of uncommitted requests, how much each server has synced, and how much is committed
     waiting: VecDeque<usize>,
     synced: [u64; 3],
     committed: u64,

@@ -52,11 +52,11 @@ impl Round {
     }
 }
 
-/// When a round sends no more.
+/// The condition on which a round stops sending.
 #[derive(Debug, Clone, Copy)]
 pub enum Until {
     Time(Duration),
-    /// so many requests were sent
+    /// the given number of requests was sent
     Count(u64),
 }
 

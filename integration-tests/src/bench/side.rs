@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 
 use super::process;
 
-/// So long may a start take, and a stop.
+/// Maximum duration of a start or a stop.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running server under measurement.
@@ -94,7 +94,7 @@ impl Side {
     }
 }
 
-/// A port of the loopback interface that nobody listens on now.
+/// Returns a port of the loopback interface that no process listens on now.
 pub fn free_addr() -> Result<SocketAddr> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?)
 }

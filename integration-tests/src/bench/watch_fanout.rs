@@ -134,7 +134,7 @@ impl<'a> Storm<'a> {
         let each = |more: f64| more.max(0.0) / WATCHERS as f64;
         Ok(Self {
             ensemble,
-            // Nobody pinged for the first one meanwhile: on a slow disk its session has expired.
+            // The first writer sent no pings meanwhile: on a slow disk its session has expired.
             writer: connect()?,
             watchers,
             armed: true,

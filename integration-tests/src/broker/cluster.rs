@@ -1,4 +1,4 @@
-//! Three brokers, each ours or one of Apache's, beside three zk-servers of ours, on loopback ports or on hosts of a
+//! Three brokers, each ours or one of Apache's, with three zk-servers of ours, on loopback ports or on hosts of a
 //! network. Any of them can be killed, stopped, paused, cut off, or replaced by another kind on the same folder and the
 //! same `server.properties`.
 #![allow(
@@ -318,7 +318,7 @@ impl Cluster {
         }
     }
 
-    /// Asks the controller of this moment; `None`: there is none, or it does not answer.
+    /// Sends a request to the current controller. Returns `None` if no broker is the controller, or if it does not answer.
     pub fn ask_controller<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
         let mut client = Client::new(&self.running());
         let controller = client.ask(7, &metadata("none", false)).ok()?.controller_id;
@@ -374,7 +374,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until nobody knows a topic and no broker has files of it.
+    /// Waits until no broker knows a topic or has files of it.
     #[track_caller]
     pub fn wait_gone(&mut self, topic: &str) {
         self.wait(&format!("{topic} to be gone"), |known| {

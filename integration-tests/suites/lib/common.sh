@@ -49,7 +49,7 @@ for case in tree.parse(sys.argv[1]).getroot().iter("testcase"):
 PYTHON
 }
 
-# judge RESULTS [OPTION...]: compares with the lists beside the run script, prints the closing line, sets the exit status.
+# judge RESULTS [OPTION...]: compares with the lists next to the run script, prints the closing line, sets the exit status.
 judge() { python3 "$suites/lib/judge.py" "$suites/$suite" "$@"; }
 
 # free_ports FROM: the first of 18 ports in a row that are free now, out of the thousand from FROM on.

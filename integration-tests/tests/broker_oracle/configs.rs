@@ -64,7 +64,7 @@ pub(crate) fn story(side: &mut Side) {
             Some(&["log.retention.ms", "num.io.threads"]),
         );
     }
-    // made when somebody looks at it, as it will be needed
+    // the topic is created on the first request for it, with the settings that it will need
     let transactions = "__transaction_state";
     side.broker.await_leaders(transactions);
     let known = side.broker.call(5, &metadata(transactions, false)).unwrap();

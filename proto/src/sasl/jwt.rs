@@ -80,7 +80,7 @@ impl<'a> Jwt<'a> {
 /// Requirements for the claims of signed tokens: the keys `sasl.oauthbearer.*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimRules {
-    /// A token needs one of them. If there is none, it must not have an audience.
+    /// A token needs one of these audiences. If the list is empty, a token must not have an audience.
     pub audiences: Vec<String>,
     pub issuer: Option<String>,
     pub clock_skew_ms: i64,

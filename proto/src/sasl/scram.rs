@@ -257,7 +257,7 @@ impl ClientFirst {
         self.is_token
     }
 
-    /// Goes on with what is stored for the user. The bytes are the server's answer.
+    /// Continues with the stored credentials of the user. The bytes are the server's answer.
     pub fn answer(
         self,
         mechanism: Mechanism,

@@ -21,7 +21,7 @@
     reason = "a program of its own: it reads files that its user names"
 )]
 
-/// Prints to standard output; whoever reads it may be gone.
+/// Prints to standard output. The reader may be gone.
 macro_rules! out {
     ($($arg:tt)*) => {{
         use std::io::Write as _;

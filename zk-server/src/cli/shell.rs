@@ -233,7 +233,7 @@ impl Shell {
         line
     }
 
-    /// Waits for `work`; events that came before its end are printed before it goes on.
+    /// Waits for `work`. Events that arrived before its end are printed before the shell continues.
     fn block_on_with_events<T>(&self, work: impl Future<Output = T>) -> T {
         self.runtime.block_on(async {
             let mut events = self.events.lock().await;
@@ -454,7 +454,7 @@ async fn run_server_command(
     }
 }
 
-/// Names the character for which a pasted command fails, where nobody sees it. A path gets a warning of its own.
+/// Names the hard-to-see character that makes a pasted command fail. A path gets a warning of its own.
 fn stray_character_hint(words: &[String]) -> String {
     let mut found = words.iter().filter(|word| !word.starts_with('/'));
     let found = found.find_map(|word| Some((word, Stray::find(word)?)));

@@ -115,7 +115,7 @@ pub(super) fn read_access(
     Ok(access)
 }
 
-/// A scheme that nobody can prove would keep everybody out.
+/// Rejects a required scheme that no client can authenticate with, because it would lock all clients out.
 fn check_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
     if access.schemes.is_empty() {
         return Err(ConfigError::invalid(format!(

@@ -53,7 +53,7 @@ pub(super) fn login_module(
             DIGEST_MODULES[0]
         )));
     }
-    // Java's servers of 3.9.6 refuse these logins unless it is false. Nobody sets it to true by chance.
+    // Java's servers of 3.9.6 refuse these logins unless it is false. No operator sets it to true by accident.
     if set
         .value("fips-mode")
         .is_some_and(|value| is_word(&value.text, "true"))

@@ -24,7 +24,7 @@ pub enum Event {
     ReconfigRefused {
         why: String,
     },
-    /// The server did nothing for so long; deadlines of sessions moved by as much.
+    /// The server was stalled for the given time. Session deadlines moved by the same amount.
     Stalled {
         ms: u64,
     },

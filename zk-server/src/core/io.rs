@@ -111,7 +111,7 @@ pub enum ToQuorum {
     /// Leader: the `Append` that comes next proposes this configuration.
     Reconfig { zxid: Zxid, view: View },
     /// The server cannot continue in this role: the counter of zxids is used up, or the leader sent
-    /// what nobody can read. Nothing more comes out of the server.
+    /// unreadable data. The server produces no further output.
     Abandon { reason: String },
 }
 
@@ -172,7 +172,7 @@ pub enum Output {
         conn: ConnId,
     },
     /// Answer with `Input::Drained` once this connection has few bytes left to write: until then it
-    /// gets no more replies, and nothing need be read from it.
+    /// gets no further replies, and nothing need be read from it.
     Choke {
         conn: ConnId,
     },

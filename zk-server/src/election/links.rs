@@ -23,7 +23,7 @@ use crate::ids::Now;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Wire(pub u64);
 
-/// Connected servers that are in no configuration (they may join): no more than these.
+/// Maximum number of connected servers that are in no configuration (they may join).
 const MAX_NON_MEMBERS: usize = 64;
 const FIRST_PAUSE_US: u64 = 50_000;
 const LONGEST_PAUSE_US: u64 = 2_000_000;

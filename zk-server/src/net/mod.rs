@@ -6,7 +6,7 @@
 //! | [`listener`] | binds, accepts | `NIOServerCnxnFactory` |
 //! | [`admission`] | how many may come in | `maxClientCnxns`, `maxCnxns` |
 //! | [`connection`], [`outbox`], `frames` | one connection | `NIOServerCnxn` |
-//! | `sniff` | who is there, by the first bytes | `checkFourLetterWord` |
+//! | `sniff` | the protocol of a client, by the first bytes | `checkFourLetterWord` |
 //! | [`secure`] | clients with TLS | `NettyServerCnxnFactory` |
 //! | [`quorum`] | links between leader and learners | `LearnerHandler`, `Learner` |
 //! | [`four_letter`] | four-letter words | `server.command` |
@@ -14,7 +14,7 @@
 //! | [`snapshot_rate_limit`] | what its two large commands may do and did | `RateLimiter` |
 //! | `bind`, `dial` | listens on the ports between servers, connects to them | |
 //! | [`election`] | the election port | `QuorumCnxManager` |
-//! | `pending_handshakes` | who comes to those ports and is no server | |
+//! | `pending_handshakes` | connections to those ports that are not identified as servers | |
 //! | [`monitor`] | the values of mntr and Prometheus | `ServerMetrics` |
 #![allow(
     clippy::disallowed_methods,

@@ -174,7 +174,7 @@ pub(super) async fn accept_login(
     match admitted {
         Ok(()) => Ok(()),
         Err(why) => {
-            // For whoever is still there.
+            // The peer may still be connected, so the error is sent to it.
             let _ = send(stream, AuthStatus::Error, b"").await;
             Err(why)
         }

@@ -35,7 +35,7 @@ struct TrackedSession {
     closing: bool,
     /// known to this server alone (Java: `LocalSessionTracker`)
     local: bool,
-    /// `None` until somebody writes for it
+    /// `None` until the first write of the session
     owner: Option<Owner>,
     /// end of the bucket in which it expires
     deadline: u64,
@@ -46,7 +46,7 @@ struct TrackedSession {
 #[derive(Debug)]
 pub struct SessionTracker {
     sessions: HashMap<i64, TrackedSession>,
-    /// so many of them are local
+    /// number of local sessions
     local: usize,
     buckets: BTreeMap<u64, Vec<i64>>,
     tick_ms: u64,
@@ -133,7 +133,7 @@ impl SessionTracker {
         true
     }
 
-    /// A session has so much left, not its whole timeout.
+    /// Sets the remaining time of a session to `left_ms` instead of its whole timeout.
     pub fn set_time_left(&mut self, id: i64, left_ms: u64) {
         let bucket = self.expiry_bucket(i32::try_from(left_ms).unwrap_or(i32::MAX));
         if let Some(session) = self.sessions.get_mut(&id).filter(|s| bucket < s.deadline) {
@@ -197,8 +197,7 @@ impl SessionTracker {
         }
     }
 
-    /// Whether `owner` may write for this session; the first one who does owns it (Java:
-    /// `checkSession`).
+    /// Checks whether `owner` may write for this session. The first writer becomes the owner (Java: `checkSession`).
     pub fn check(&mut self, id: i64, owner: Owner) -> Result<(), ErrorCode> {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Err(ErrorCode::UnknownSession);

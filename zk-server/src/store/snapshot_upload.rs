@@ -17,7 +17,7 @@ use crate::tree::Database;
 
 /// Space to leave free for the log: a full disk stops the server.
 const RESERVE: u64 = 128 << 20;
-/// The space is looked at anew after so many bytes.
+/// Number of bytes after which the free space is checked again.
 const LOOK_EVERY: u64 = 16 << 20;
 
 /// Epochs that leave later ones.

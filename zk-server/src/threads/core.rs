@@ -1,5 +1,5 @@
 //! The server core behind its lock, and what its outputs cause. Inputs come from connection tasks,
-//! the log thread and the timer; whoever brings one carries out what follows from it.
+//! the log thread and the timer. The thread that delivers an input also carries out its effects.
 //!
 //! The core is a server that is alone, or a member of an ensemble, whose server comes and goes.
 
@@ -66,7 +66,7 @@ struct State {
     is_disk_full: bool,
     /// what waits for clients that do not read
     backlog: Backlog,
-    /// who waits for an operator's snapshot
+    /// notifies the request that waits for the restore of an operator's snapshot
     restoring: Option<oneshot::Sender<Result<(), String>>>,
     /// kept for its capacity
     outputs: Vec<Output>,
@@ -182,7 +182,7 @@ impl Core {
         self.ensemble.as_ref()
     }
 
-    /// Warns of a connection to the quorum port that is none of a server and was closed.
+    /// Warns that a connection to the quorum port was closed because it did not come from a server.
     pub fn warn_of_non_server(&self, peer: SocketAddr, why: &str) {
         if let Some(ensemble) = &self.ensemble {
             let line = format!("Closing the connection of {peer} on the quorum port");
@@ -259,7 +259,7 @@ impl Core {
         {
             let mut state = self.lock();
             if state.restoring.is_some() {
-                // Nobody waits any more when the operator has gone.
+                // The receiver is dropped if the operator has disconnected.
                 let _ = sender.send(Err("another snapshot is being restored".to_owned()));
                 return receiver;
             }
@@ -609,7 +609,8 @@ impl Core {
         }
     }
 
-    /// Closes so many of a hundred connections, any of them, and gives their number. Their sessions live on.
+    /// Closes `percentage` percent of the connections, chosen arbitrarily, and returns their number. Their sessions stay
+    /// open.
     pub fn shed_connections(&self, percentage: usize) -> usize {
         let state = self.lock();
         let count = (state.conns.len() * percentage).div_ceil(100);
@@ -632,7 +633,7 @@ impl Core {
 impl State {
     fn finish_restore(&mut self, result: Result<(), String>) {
         if let Some(sender) = self.restoring.take() {
-            // Nobody waits any more when the operator has gone.
+            // The receiver is dropped if the operator has disconnected.
             let _ = sender.send(result);
         }
     }

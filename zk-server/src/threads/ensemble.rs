@@ -156,7 +156,7 @@ pub struct Ensemble {
     figures: Mutex<ElectionFigures>,
     /// how the configurations of others differ, as it was logged last
     differences: Mutex<BTreeMap<i64, String>>,
-    /// who came to the quorum port and is no server
+    /// warnings about hosts that connected to the quorum port and are not servers
     pub(super) host_warnings: HostWarnings,
     pub(super) leader_report: Mutex<super::leader_report::LeaderReport>,
 }

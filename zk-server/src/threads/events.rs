@@ -60,7 +60,7 @@ fn record_role(event: &PeerEvent, ensemble: &Ensemble, now: Now) {
     }
 }
 
-/// A learner that stands in no configuration: so many can come that each host has a line a minute.
+/// Reports a learner that is in no configuration. Many of them can connect, so each host gets one line a minute.
 fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool {
     let (peer, server, line, why) = match event {
         zab::Event::LearnerConnected { server, peer, role } => {

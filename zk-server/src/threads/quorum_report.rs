@@ -15,12 +15,12 @@ use crate::quorum::View;
 use super::clock::Clock;
 use super::core::Core;
 
-/// Others are given so long to be there.
+/// Time that the other servers get to appear before a warning is logged.
 const WARN_AFTER_US: u64 = 2_000_000;
 /// A quorum that can be reached elects a leader within this.
 const ELECTION_US: u64 = 15_000_000;
 const WARN_AGAIN_US: u64 = 60_000_000;
-/// Others may have begun to look for a leader so much earlier, and have sent their notification then.
+/// Time by which other servers may have begun their election, and sent their notification, before this one.
 const BEFORE_US: u64 = 10_000_000;
 /// Time after which a server counts as silent; one that looks for a leader sends a notification at
 /// least once a minute.
@@ -47,7 +47,7 @@ enum Line {
 struct QuorumReport {
     /// since when there is no quorum, and when the last warning about that was logged
     lost: Option<(u64, u64)>,
-    /// since when a quorum elects nobody, and when the last warning about that was logged
+    /// since when a quorum has failed to elect a leader, and when the last warning about that was logged
     stuck: Option<(u64, u64)>,
 }
 
@@ -108,7 +108,7 @@ impl Reachability<'_> {
     fn reachable_voters(&self, since: u64, now_us: u64) -> BTreeSet<i64> {
         let from = since.saturating_sub(BEFORE_US);
         let from = from.max(now_us.saturating_sub(SILENT_US));
-        // With a leader nobody sends notifications: an old one will do.
+        // No server sends notifications while there is a leader, so an old one suffices.
         let from = self.looking_since.map_or(0, |_| from);
         let there = |contact: &&Contact| {
             contact.connected && contact.last_message_at.is_some_and(|at| at >= from)
@@ -208,7 +208,7 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
         }
         match line {
             Some(Line::Warn(text)) => tracing::warn!("{text}"),
-            // Whoever reads the warning on the console must find its end there.
+            // The console shows the warning, so it must also show that the problem has ended.
             Some(Line::Info(text)) => tracing::info!(target: STARTUP, "{text}"),
             None => {}
         }

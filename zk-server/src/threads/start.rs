@@ -172,7 +172,7 @@ fn dynamic_files(config: &Config, file: Option<PathBuf>) -> Option<DynamicFiles>
     Some(files)
 }
 
-/// So many file descriptors clients leave to the rest of the server.
+/// Number of file descriptors that clients cannot use. The rest of the server needs them.
 const KEPT_DESCRIPTORS: u64 = 192;
 
 /// Java's `ZooTrace` begins with these categories.
@@ -286,7 +286,7 @@ impl RunningServer {
     }
 }
 
-/// A side port: whatever happens to it, the server goes on.
+/// Binds the admin port. The server continues even if that fails.
 async fn bind_admin(config: &Config) -> Option<admin::Port> {
     let admin = &config.admin;
     if !admin.enabled {

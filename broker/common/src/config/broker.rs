@@ -1,5 +1,5 @@
-//! The values of one broker in use: typed, defaulted and checked against each other. Built anew
-//! when a dynamic configuration changes. Mirrors kafka.server.KafkaConfig.
+//! The values of one broker in use: typed, defaulted and checked against each other. The values are built again when a
+//! dynamic configuration changes. Mirrors kafka.server.KafkaConfig.
 
 use std::time::Duration;
 
@@ -312,7 +312,7 @@ impl KafkaConfig {
         let of = |of_all: bool| move |(name, text)| (of_all, name, text);
         let default = default.into_iter().map(of(true));
         let mut left: Vec<_> = default.chain(broker.into_iter().map(of(false))).collect();
-        // a value may be right only beside another one
+        // a value may be valid only together with another one
         loop {
             let before = left.len();
             left.retain(|(of_all, name, text)| {
@@ -426,7 +426,7 @@ impl KafkaConfig {
             .collect()
     }
 
-    /// Values that are wrong only beside others (KafkaConfig.validateValues).
+    /// Rejects values that are invalid only in combination with others (KafkaConfig.validateValues).
     fn check_against_each_other(&self) -> Result<(), ConfigError> {
         let long = |name: &str| read::<i64>(&self.settings, name);
         let int = |name: &str| read::<i32>(&self.settings, name).map(i64::from);
@@ -631,7 +631,7 @@ mod tests {
                 ),
             ]
         );
-        // the dynamic values of before are gone
+        // the previous dynamic values are gone
         let (next, lines) = next.with_dynamic([layer(&[("num.io.threads", "x")]), layer(&[])]);
         assert_eq!(next.topic_defaults, file.topic_defaults);
         assert_eq!(lines.len(), 1);

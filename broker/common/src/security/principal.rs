@@ -51,7 +51,7 @@ impl fmt::Display for Principal {
 }
 
 /// The value of `super.users`: principals with `;` between them, since names of certificates have commas. The error is the
-/// part that is none.
+/// first part that is not a principal.
 pub fn super_users(value: &str) -> Result<HashSet<Principal>, String> {
     // Java's `split` leaves out what is empty at the end, and nothing else
     let value = value.trim_end_matches(';');

@@ -78,7 +78,7 @@ fn run(file: &Path, overrides: &[String], dump: &ThreadDump) -> anyhow::Result<(
     Ok(start::serve(config, dump)?)
 }
 
-/// `server.log` in LOG_DIR where that is set, levels from `logging.yaml` beside server.properties.
+/// Logs to `server.log` in LOG_DIR if that is set. The levels come from `logging.yaml` next to server.properties.
 fn set_up_logging(file: &Path) -> anyhow::Result<Console> {
     let yaml = file.with_file_name("logging.yaml");
     let levels = LogConfig::read(&yaml).map_err(anyhow::Error::msg)?;

@@ -21,8 +21,8 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// `memory` in bytes, of which the share `load_factor` is used. A map for so few offsets takes no more than they
-    /// need.
+    /// `memory` is in bytes, and the share `load_factor` of it is used. A map for few `offsets` allocates only the memory
+    /// that they need.
     pub(super) fn new(memory: usize, load_factor: f64, offsets: u64) -> Self {
         let share = load_factor.clamp(0.01, 0.99);
         let slots = memory / size_of::<Slot>();

@@ -70,7 +70,7 @@ pub(crate) async fn describe(
     Ok(configs)
 }
 
-/// Sets values, and deletes where there is none.
+/// Sets values, and deletes each key that has no value.
 pub(crate) async fn alter<K: Into<Str>>(
     cluster: &mut Cluster,
     resource: Resource,

@@ -1,4 +1,4 @@
-//! An archive for somebody who helps: findings, facts and the ends of this machine's logs, without passwords.
+//! An archive for support: findings, facts and the ends of this machine's logs, without passwords.
 #![allow(
     clippy::disallowed_methods,
     reason = "reads logs and writes the archive"
@@ -51,7 +51,7 @@ fn without_secrets(text: &str) -> String {
 pub(super) fn write(archive: &str, facts: &Facts, findings: &[Finding]) -> Result<(), Failure> {
     let name = format!("kafka-doctor-{}", std::process::id());
     let folder = std::env::temp_dir().join(&name);
-    // fails where somebody has put something of that name there
+    // fails if an entry of that name already exists
     DirBuilder::new().mode(0o700).create(&folder)?;
     let written = write_files(&folder, facts, findings).and_then(|()| {
         let mut tar = Command::new("tar");

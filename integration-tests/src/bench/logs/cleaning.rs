@@ -28,7 +28,7 @@ use crate::rng::Rng;
 
 pub(super) const LOAD: &str = "compaction";
 
-/// A log has so many batches of 64 records of 1,000 bytes: 266 MB.
+/// Number of batches in a log. Each has 64 records of 1,000 bytes, 266 MB in total.
 const BATCHES: usize = 4_096;
 const RECORDS: usize = 64;
 /// Each is written four times on average.
@@ -123,7 +123,7 @@ struct Compacting {
     _zookeeper: Side,
 }
 
-/// A log that nobody has compacted yet.
+/// A log that has not been compacted yet.
 #[derive(Debug)]
 struct Dirty {
     topic: String,

@@ -23,7 +23,7 @@ const FIGURE: &str = "s until all have a leader";
 /// Time limit for Apache's broker to create its partitions. Ours is alone in the table otherwise.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// So long a killed broker's session lasts at most.
+/// Maximum time for which the session of a killed broker lasts.
 const SESSION: Duration = Duration::from_secs(60);
 
 /// A broker with its partitions.
@@ -35,7 +35,7 @@ struct Full<'a> {
 }
 
 impl<'a> Full<'a> {
-    /// With so many topics, or fewer where the time does not suffice.
+    /// Starts with `topics` topics, or with fewer if the time does not suffice.
     fn start(plan: &'a Plan, java: Option<String>, dir: &Path, topics: i32) -> Result<Self> {
         let (files, zookeeper) = Installation::alone(plan, java, dir, "")?;
         let running = files.start()?;
@@ -81,7 +81,7 @@ fn are_led(addr: SocketAddr, topics: i32) -> bool {
     let are_led = load.and_then(|mut load| many::are_led(&mut load, topics, None, 1));
     let are_led = are_led.unwrap_or(false);
     if !are_led {
-        // Whoever starts needs the processor itself.
+        // The starting broker needs the processor.
         std::thread::sleep(Duration::from_millis(5));
     }
     are_led

@@ -50,14 +50,14 @@ pub struct Server {
     pub disk: SimDisk,
     /// the process may end, the files stay
     pub keeps_files: bool,
-    /// so much longer does an order take
+    /// additional time that each disk order takes
     pub disk_us: u64,
     pub paused_until: u64,
     /// from when until when its disk does nothing
     pub hangs: (u64, u64),
-    /// its machine has no power, and answers nobody
+    /// its machine has no power, and answers no packet
     pub is_dark: bool,
-    /// who has its quorum port
+    /// the foreign process that holds its quorum port
     pub stranger: Option<Stranger>,
     pub deferred: Vec<Event>,
     pub wall_offset_ms: i64,

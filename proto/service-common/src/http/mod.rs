@@ -111,7 +111,7 @@ impl Response {
 /// Bounds of a server.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// a connection without a request for so long is closed
+    /// time without a request after which a connection is closed
     pub idle: Duration,
     /// connections at a time; one more takes the place of the one that has asked nothing for longest
     pub connections: usize,

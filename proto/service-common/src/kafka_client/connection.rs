@@ -33,7 +33,8 @@ use crate::silence;
 use crate::tls::Stream;
 use crate::wrong_port::is_zookeeper;
 
-/// A machine that a user waits for, and that confirms nothing for so long, is gone. (A slow broker's machine confirms.)
+/// Time without an acknowledgement after which a machine that a user waits for counts as gone. The machine of a slow broker
+/// still acknowledges.
 const GONE_AFTER: Duration = Duration::from_secs(5);
 
 /// Options of a connection.
@@ -47,7 +48,7 @@ pub struct Options {
     pub request_timeout: Duration,
     /// of a machine; the system ends the connection after it. Where a user waits, it has a limit always
     pub silence: Option<Duration>,
-    /// who waits
+    /// reports waits to the caller
     pub reporter: WaitReporter,
     /// the largest answer that is read, in bytes
     pub max_frame: usize,
@@ -137,7 +138,7 @@ impl CallError {
         }
     }
 
-    /// Whether the machine answers, and nobody listens there.
+    /// Whether the machine answers, but no process listens on the port.
     pub fn is_refused(&self) -> bool {
         let refused = io::ErrorKind::ConnectionRefused;
         matches!(self, Self::Connect { error, .. } if error.kind() == refused)
@@ -149,7 +150,7 @@ struct Call {
     frame: Vec<Segment>,
     /// `None` for a request that has no answer (produce with acks=0)
     answer: Option<oneshot::Sender<Bytes>>,
-    /// who waits until it is written
+    /// notifies the caller when the request is written
     written: Option<oneshot::Sender<()>>,
 }
 
@@ -169,7 +170,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host`:`port`, resolving the name anew, and asks for the broker's versions.
+    /// Connects to `host`:`port`, resolving the name again, and asks for the broker's versions.
     pub async fn connect(host: &str, port: u16, options: Options) -> Result<Self, CallError> {
         let reporter = options.reporter.clone();
         let waiting = || format!("{host}:{port} does not answer yet");
@@ -303,7 +304,7 @@ impl Connection {
         Ok(answer)
     }
 
-    /// Sends nothing for so long.
+    /// Sends nothing for `ms` milliseconds.
     fn apply_throttle(&self, ThrottleTime(ms): ThrottleTime) {
         /// Brokers before 2.0 answer when the wait is over; this version of Produce came with those that do not (KIP-219).
         const SINCE: i16 = 6;
@@ -451,7 +452,7 @@ impl Connection {
             match self.hold.run_with_timeout(after, work).await {
                 Some(done) => done,
                 None => {
-                    // whoever asks next gets another connection, and not a place behind this request
+                    // the next caller gets a new connection, and does not queue behind this request
                     self.task.abort();
                     self.calls.closed().await;
                     Err(CallError::Timeout {

@@ -14,7 +14,7 @@
 //! | `consumer` | a member of a group, or a reader of one partition |
 //! | `membership` | join, heartbeat, leave |
 //! | `partitioner` | which partition a key belongs to |
-//! | `reports` | what whoever waits reads |
+//! | `reports` | messages for a user who waits |
 //! | `producer` | batches of one topic, sent and repeated |
 //! | `transactions` | what belongs to a producer's transaction, and its end |
 

@@ -78,8 +78,8 @@ struct Done {
 }
 
 impl Acceptor {
-    /// Reads the stores. `name` begins log lines. A client may be silent for so long during its handshake, and so
-    /// many handshakes may be under way where there is a limit.
+    /// Reads the stores. `name` begins log lines. A client may be silent for up to `silence` during its handshake. Up to
+    /// `limit` handshakes may be in progress, if a limit is given.
     pub fn new(
         name: impl Into<String>,
         settings: Settings,

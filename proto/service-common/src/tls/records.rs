@@ -186,7 +186,7 @@ impl Records {
         if self.has_failed {
             return;
         }
-        // Whoever is gone needs none.
+        // A peer that is gone needs no closing record.
         let _ = self.side.write(&mut self.pending, Content::Close, out);
     }
 }

@@ -135,7 +135,7 @@ impl ZkClient {
         Ok((client, ZkEvents(events)))
     }
 
-    /// A handle of a session that somebody drives by hand.
+    /// Creates a handle of a session that the caller drives by hand.
     pub(super) fn from_channels(
         commands: mpsc::Sender<Command>,
         status: watch::Receiver<Status>,

@@ -5,7 +5,7 @@
 //! | `handle` | [`ZkClient`]: what users call, one method an operation |
 //! | `task` | the task that owns the session machine and its socket |
 //! | `dial` | name resolution, connecting, asking `isro` |
-//! | `by_hand` | a session whose machine somebody else drives: a simulator |
+//! | `by_hand` | a session whose machine a simulator drives |
 //! | `reach` | which server it had, and why others did not answer |
 //!
 //! It decides nothing about sessions: that is the machine's.

@@ -26,7 +26,7 @@ use super::reach::ConnectHistory;
 use crate::kerberos::{ClientExchange, KerberosError};
 use crate::tls::{Connector, Stream};
 
-/// Events that nobody has taken yet, beyond which nothing more is read from the server.
+/// Maximum number of unread events. Beyond it nothing more is read from the server.
 pub(super) const MAX_UNREAD_EVENTS: usize = 1 << 16;
 /// Bytes asked of the socket at a time.
 const READ_SIZE: usize = 16 * 1024;
@@ -41,8 +41,8 @@ pub enum ZkEvent {
 }
 
 /// The events of a client, in the order in which the server sent them; each comes before the
-/// reply that shows the change. Whoever keeps this takes its events: a long queue of them holds
-/// replies back. Whoever drops it wants none.
+/// reply that shows the change. An owner that keeps this receiver must read its events, because a long queue of them holds
+/// replies back. Dropping the receiver discards all events.
 #[derive(Debug)]
 pub struct ZkEvents(pub(super) mpsc::Receiver<ZkEvent>);
 
@@ -57,7 +57,7 @@ impl ZkEvents {
         self.0.try_recv().ok()
     }
 
-    /// [`Self::recv`] for those who share the receiver.
+    /// Polls like [`Self::recv`], for callers that share the receiver.
     pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<ZkEvent>> {
         self.0.poll_recv(context)
     }
@@ -99,8 +99,7 @@ impl Status {
     }
 }
 
-/// Callers in the order of their calls: who waits for which answer, and what all of them may look
-/// at.
+/// Callers in the order of their calls: the answer that each one waits for, and the state that all of them may read.
 pub(super) struct Callers {
     status: watch::Sender<Status>,
     answers: HashMap<u64, oneshot::Sender<Answer>>,
@@ -131,7 +130,7 @@ impl Callers {
 
     pub(super) fn answer(&mut self, id: u64, result: Answer) {
         if let Some(answer) = self.answers.remove(&id) {
-            // Whoever asked may have gone.
+            // The caller may be gone.
             let _ = answer.send(result);
         }
     }

@@ -27,7 +27,7 @@ use super::watches::{Registration, Watches};
 const MAX_BACKOFF_MS: u64 = 1000;
 /// The first wait before the next server.
 const MIN_BACKOFF_MS: u64 = 50;
-/// A machine that takes no connection holds the next server up for so long: twice as long in each round, for those that are slow.
+/// Time for which an unanswered dial delays the next server. The time doubles in each round, to allow for slow machines.
 const MIN_DIAL_MS: u64 = 1000;
 /// A connection that sends nothing gets a ping at least this often.
 const MAX_PING_INTERVAL_MS: u64 = 10_000;
@@ -74,7 +74,7 @@ pub struct Session {
     seen_read_write: bool,
     closing: bool,
     next_server: usize,
-    /// servers tried in vain since the last session
+    /// number of servers tried without success since the last session
     failures: u32,
     /// a read-write server that a probe found
     found: Option<usize>,

@@ -390,7 +390,7 @@ fn log_file(flags: &JvmFlags) -> Option<PathBuf> {
     Some(Path::new(dir).join(file))
 }
 
-/// `logging.yaml` beside zoo.cfg, if there is one.
+/// Reads `logging.yaml` next to zoo.cfg, if there is one.
 fn log_config(config: Option<&Path>) -> Result<LogConfig, String> {
     let folder = config.and_then(Path::parent);
     let Some(path) = folder.map(|folder| folder.join("logging.yaml")) else {

@@ -111,7 +111,7 @@ impl Server {
         let local = self.tracker.is_local(session);
         if self.mode == Mode::ReadOnly && !local {
             if self.db.sessions().contains_key(&session) {
-                // Nobody could close or keep it here.
+                // A read-only server can neither close this session nor keep it alive.
                 return self.close(slot, out);
             }
             // It may be one of the ensemble that has not come here: it can't be taken for over. Java too lets
@@ -131,7 +131,7 @@ impl Server {
         self.finish_session_init(slot, valid, out);
     }
 
-    /// The session belongs to this connection. Unlike Java only for one who knows the password.
+    /// Attaches the session to this connection. Unlike in Java, the client must know the password.
     pub(crate) fn attach_session(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
         self.last_connections.remove(&session);
         if let Some(old) = self.by_session.insert(session, slot) {

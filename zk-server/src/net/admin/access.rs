@@ -1,6 +1,5 @@
-//! Authorization of the admin commands that return or replace all data: one who may do everything with
-//! the root znode, by the `Authorization` header (Java: `Commands.handleAuthentication`,
-//! `handleAuthorization`).
+//! Authorization of the admin commands that return or replace all data. The `Authorization` header must identify a user with
+//! all permissions on the root znode (Java: `Commands.handleAuthentication`, `handleAuthorization`).
 
 use proto::zk::acl::perms;
 use service_common::http::Request;
@@ -40,7 +39,7 @@ pub(super) fn check(request: &Request, net: &Net) -> Result<(), Refused> {
     let address = client_address(request, net);
     let checked = net.core.with_server(|server| {
         let providers = &server.settings().providers;
-        // The scheme of ensembles proves nobody.
+        // The `ensemble` scheme proves no identity.
         let proof = match &request.subject {
             Some(subject) if scheme == "x509" && providers.x509 => {
                 Proof::Proved(providers.certificate_identities(subject))

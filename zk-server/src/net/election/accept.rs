@@ -1,4 +1,4 @@
-//! Binding the election port, and reading who connects before a connection counts as one of a server (Java:
+//! Binds the election port, and reads the peer's identity before a connection counts as that of a server (Java:
 //! `QuorumCnxManager.Listener`, `handleConnection`).
 
 use std::net::{IpAddr, SocketAddr};
@@ -20,7 +20,7 @@ use crate::net::{bind, dial as server, peer_auth, peer_tls};
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// With more tries than that a failure is logged before the last one,
 const MANY_TRIES: u32 = 5;
-/// and again after so many.
+/// and again each time this number of tries has passed.
 const TRIES_BETWEEN_LINES: u32 = 60;
 
 /// Binds all own addresses, with `electionPortBindRetry`.
@@ -50,8 +50,8 @@ pub(super) async fn bind(net: &Arc<ElectionNet>) -> Result<Vec<TcpListener>, Str
     }
 }
 
-/// Connects to this server's own address: whoever listens there may be the server whose id this one was given
-/// by mistake. Then both log it.
+/// Connects to this server's own address. The process that listens there may be the server whose id this one was given by
+/// mistake. Then both log it.
 pub(super) async fn probe_own_address(net: Arc<ElectionNet>) {
     /// A server closes a connection that names its own id.
     const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,7 +66,7 @@ pub(super) async fn probe_own_address(net: Arc<ElectionNet>) {
     }
 }
 
-/// Whether it is certain now who listens there.
+/// Returns whether the process that listens there is now identified.
 async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
     let own = net.own_addresses(&net.lock().active);
     let mut certain = true;

@@ -17,7 +17,7 @@ use crate::net::dial::{self, Failed};
 use crate::net::peer_auth;
 use crate::net::peer_tls::PeerTls;
 
-/// A further address is tried when those before it have not answered for so long.
+/// Time without an answer from the earlier addresses after which the next address is tried.
 const HEAD_START: Duration = Duration::from_millis(250);
 
 /// Dials, sends the initial message, and serves the connection if it is kept.

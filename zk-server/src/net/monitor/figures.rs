@@ -1,4 +1,4 @@
-//! All figures at one moment, by Java's names.
+//! All metrics at one moment, by Java's names.
 
 use proto::telemetry::{Metric, MetricFamily, MetricType};
 use service_common::metrics::Summary;
@@ -427,7 +427,7 @@ impl Figures {
             "write_final_proc_time_ms" | "write_batch_time_in_commit_processor" => {
                 Sum::from_micros(&stats.work.writes)
             }
-            // Nobody else works while a transaction is applied.
+            // No other work runs while a transaction is applied.
             "time_waiting_empty_pool_in_commit_processor_read_ms" => {
                 Sum::zeros(stats.work.writes.count())
             }
@@ -495,7 +495,7 @@ impl Sum {
         }
     }
 
-    /// So many zeros.
+    /// Returns the sum of `count` zeros.
     fn zeros(count: u64) -> Self {
         Self {
             count,

@@ -1,4 +1,4 @@
-//! The figures of the server under Java's names: for `mntr`, the AdminServer's `monitor` and
+//! The metrics of the server under Java's names: for `mntr`, the AdminServer's `monitor` and
 //! Prometheus (Java: `ServerMetrics`, `ServerStats`, the metrics providers). All three read the same
 //! [`Figures`].
 
@@ -284,7 +284,7 @@ fn version_dir(dir: &Path) -> String {
         .to_string()
 }
 
-/// Bytes in the folders of snapshots and of the log. A disk that hangs must not stop who serves clients.
+/// Returns the bytes in the folders of snapshots and of the log. A hanging disk must not block threads that serve clients.
 pub fn dir_sizes(net: &Net) -> (u64, u64) {
     let size = |dir: &Path| size_of(&dir.join(crate::store::facade::VERSION_DIR), 0);
     deferred_flush::flush_and_block(|| (size(&net.config.data_dir), size(&net.config.data_log_dir)))

@@ -77,8 +77,8 @@ pub(super) async fn run_outgoing(net: Arc<QuorumNet>, link: Arc<Link>, server: i
     finish(&net, &core, &link, end);
 }
 
-/// A link that a learner has opened. The peer gets it with its first packet: until then it is anybody's
-/// connection, with a place among the pending handshakes.
+/// Runs a link that a learner has opened. The peer gets the link with its first packet. Until then the connection is
+/// unidentified, and has a place among the pending handshakes.
 pub(super) async fn run_incoming(
     net: Arc<QuorumNet>,
     core: Arc<Core>,

@@ -65,7 +65,7 @@ impl Compression {
     }
 }
 
-/// The snapshots of one folder. Cheap to clone: snapshots are written beside the log thread.
+/// The snapshots of one folder. Cheap to clone: snapshots are written outside the log thread.
 #[derive(Debug, Clone)]
 pub struct Snapshots {
     disk: Arc<dyn Disk>,
@@ -131,7 +131,7 @@ impl Snapshots {
         StoreError::io("write a snapshot into", &self.dir)(io::ErrorKind::StorageFull.into())
     }
 
-    /// The file as it lies there, for one who reads it while the server goes on.
+    /// Opens the file as it is on disk, so that the caller can read it while the server continues.
     pub fn open(&self, written: &Written) -> Result<Box<dyn DiskFile>, StoreError> {
         let file = self.disk.open(&written.path, Access::Read);
         file.map_err(StoreError::io("open", &written.path))

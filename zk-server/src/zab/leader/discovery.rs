@@ -16,7 +16,7 @@ use crate::zab::io::Effect;
 
 use super::{Leader, Phase};
 
-/// Learners that are in no configuration (Java takes any observer): no more than these are served.
+/// Maximum number of served learners that are in no configuration (Java takes any observer).
 const MAX_NON_MEMBERS: usize = 128;
 
 impl Leader {

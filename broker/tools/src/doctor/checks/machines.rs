@@ -6,7 +6,7 @@ use crate::doctor::finding::Finding;
 
 /// Clocks differ from here on.
 const CLOCK_LIMIT_MS: i64 = 1000;
-/// One part in so many has to be free.
+/// One part in `FREE_PART` has to be free.
 const FREE_PART: u64 = 10;
 /// Less in swap is what the system has put aside unused.
 const SWAP_LIMIT_KB: u64 = 16 << 10;

@@ -8,7 +8,7 @@ use super::first_few;
 use crate::doctor::facts::{Facts, Partition, Topic, Unanswered};
 use crate::doctor::finding::Finding;
 
-/// From so many brokers on a topic can have a copy that bears a loss and still has a majority.
+/// Minimum number of brokers with which a topic's replicas can survive a loss and still have a majority.
 const REPLICATED_FROM: usize = 3;
 
 /// Time after which the deletion of a topic is stuck.

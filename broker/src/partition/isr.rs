@@ -24,7 +24,7 @@ pub enum ChangeKind {
     Leave(Vec<ReplicaLag>),
 }
 
-/// ChangeKind of the ISR, as the leader requests it from the controller.
+/// A change of the ISR, as the leader requests it from the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrChange {
     pub leader: i32,

@@ -17,8 +17,8 @@ impl Lane {
     }
 }
 
-/// BrokerTransport from one place to another that let nothing through for a while, and what waits for them, each thing with the lane
-/// that it is on.
+/// Routes from one place to another that let nothing through for a while, and the items that wait for them, each with
+/// its lane.
 #[derive(Debug)]
 pub struct Cuts<L, T> {
     until: BTreeMap<(usize, usize), u64>,

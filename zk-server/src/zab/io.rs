@@ -97,7 +97,7 @@ pub enum Effect {
     },
     /// Leader: a voter's disk has become nearly full, or has room again.
     RoomChanged,
-    /// Leader: a learner asks whether this session lives; the answer goes back by `revalidated`.
+    /// Leader: a learner asks whether this session lives; the answer goes back by `on_revalidated`.
     Revalidate {
         link: LinkId,
         session: i64,

@@ -1,6 +1,6 @@
 //! A leader and its learners with a tiny broadcast between them: every append goes to every follower, a
-//! majority of logs commits, and then the observer gets it. The stories themselves are in `travels` and its
-//! neighbours.
+//! majority of logs commits, and then the observer gets it. The tests themselves are in `forwarded_writes` and the
+//! modules next to it.
 
 use super::*;
 use crate::core::Event;

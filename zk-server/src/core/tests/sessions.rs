@@ -242,7 +242,7 @@ fn a_wall_clock_that_jumps_changes_times_and_nothing_else() {
         assert_eq!(w.server.stats().stalls, 0);
     }
     w.check_log();
-    // IdleConnections still counts, on the clock that does not jump.
+    // Idle time still counts, on the clock that does not jump.
     w.now.wall_ms -= YEAR_MS;
     w.pass(15_000);
     assert_eq!(w.server.stats().sessions_expired, 1);

@@ -78,7 +78,7 @@ fn a_follower_that_is_about_to_cut_its_log_and_counts() {
 
 #[test]
 #[ignore = "no random run gets into this situation yet"]
-fn a_follower_in_sync_that_lacks_what_the_last_leader_had() {
+fn a_follower_in_sync_that_is_missing_records_of_the_last_leader() {
     is_found(
         Mutant::JoinBeforeEpochStart,
         "KIP-101",

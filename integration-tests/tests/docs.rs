@@ -369,7 +369,7 @@ fn requests_that_are_refused_are_listed() {
 }
 
 #[test]
-fn figures_at_the_top_are_those_of_the_tables() {
+fn numbers_at_the_top_are_those_of_the_tables() {
     let record = read("integration-tests/benchmarks.md");
     let top = record::headlines(&record);
     assert!(

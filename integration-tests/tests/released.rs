@@ -183,7 +183,7 @@ fn name(line: &str) -> &str {
 }
 
 #[test]
-fn no_name_of_a_figure_is_gone() {
+fn no_released_metric_name_is_removed() {
     for release in releases() {
         let mut here = Installation::unpack(&release);
         // Some come with the first request that they are about.

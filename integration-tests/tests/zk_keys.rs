@@ -414,7 +414,7 @@ fn the_log_has_the_most_used_paths() {
 }
 
 #[test]
-fn figures_of_the_process_are_left_out_when_asked() {
+fn metrics_of_the_process_are_left_out_when_asked() {
     for (value, there) in [("true", true), ("false", false)] {
         let port = Port::reserve();
         let case = Case::new(&[

@@ -183,7 +183,7 @@ fn correct_port(ensemble: &mut Ensemble, kind: Kind) {
 
 /// `initLimit`: a follower whose leader sends nothing, and a leader whose follower does not come, give up.
 #[test]
-fn nobody_waits_longer_than_init_limit() {
+fn no_server_waits_beyond_init_limit() {
     let java = java_or_skip!();
     for kinds in PAIRS {
         let dir = tempfile::tempdir().unwrap();

@@ -49,7 +49,7 @@ fn wait_quorum_lost(ensemble: &Ensemble) {
 /// Two groups, and the member with the highest id has weight 0. It never leads and makes no difference to a quorum, while
 /// each of the others is needed.
 #[test]
-fn groups_and_weights_decide_who_counts() {
+fn groups_and_weights_decide_the_quorum() {
     let java = java_or_skip!();
     for kinds in [[OURS, JAVA39, OURS], [JAVA36, OURS, JAVA39]] {
         let dir = tempfile::tempdir().unwrap();

@@ -79,7 +79,7 @@ fn decides(dir: &Path, java: Option<Java>, kinds: [Kind; 2]) {
 }
 
 #[test]
-fn an_oracle_decides_which_of_two_goes_on() {
+fn an_oracle_decides_which_of_two_continues() {
     let dir = tempfile::tempdir().unwrap();
     decides(dir.path(), None, [OURS, OURS]);
 }

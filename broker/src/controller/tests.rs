@@ -282,7 +282,7 @@ fn a_topic_that_a_tool_wrote_gets_an_id_and_leaders() {
 }
 
 #[test]
-fn leadership_moves_when_a_broker_goes_and_waits_when_nobody_is_left() {
+fn leadership_moves_when_a_broker_goes_and_waits_when_no_replica_is_left() {
     let mut world = World::new(&[0, 1]);
     world.on(Event::Topic("t".into(), Some((topic(&[&[1, 0], &[1]]), 0))));
     world.caught_up("t", 0);
@@ -348,7 +348,7 @@ fn a_broker_that_returns_at_once_keeps_what_only_it_has() {
 }
 
 #[test]
-fn a_broker_that_fell_behind_is_sent_everything_anew() {
+fn a_broker_that_fell_behind_is_sent_everything_again() {
     let mut world = World::new(&[0, 1]);
     for name in ["t", "doomed"] {
         let replicas: &[&[i32]] = &[&[1], &[0]];
@@ -477,7 +477,7 @@ fn a_topic_goes_when_all_its_replicas_are_gone() {
 
 /// One broker is away and still has its replica; the others have forgotten the topic.
 #[test]
-fn a_new_controller_shows_nobody_what_is_being_deleted() {
+fn a_new_controller_does_not_announce_topics_in_deletion() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[0, 1]]);
     world.create("u", &[&[0, 1]]);

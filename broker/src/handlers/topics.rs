@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_has_so_many_partitions_at_most() {
+    fn the_partition_count_of_a_topic_is_limited() {
         let brokers = ClusterImage::default();
         for (partitions, first) in [(MOST_PARTITIONS + 1, 0), (1, MOST_PARTITIONS)] {
             let (code, _) = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_has_just_stopped_lacks_nothing() {
+    fn a_replica_that_has_just_stopped_is_reported_as_stopped() {
         let mut report = IsrReport::default();
         let stopped = ReplicaLag {
             behind_ms: 20,

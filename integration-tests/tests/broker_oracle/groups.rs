@@ -50,7 +50,7 @@ pub(crate) fn story(side: &mut Side) {
     one_does_not_come_back(side);
     static_members(side);
     offsets(side);
-    offsets_of_a_topic_made_anew(side);
+    offsets_of_a_recreated_topic(side);
     administration(side);
 }
 
@@ -587,7 +587,7 @@ fn offsets(side: &mut Side) {
 }
 
 /// Readers of a recreated topic begin at its start.
-fn offsets_of_a_topic_made_anew(side: &mut Side) {
+fn offsets_of_a_recreated_topic(side: &mut Side) {
     const TOPIC: &str = "passing";
     side.create(TOPIC, 1, &[]);
     let mut request = commit("passing", -1, "", 7, "");

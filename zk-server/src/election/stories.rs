@@ -90,7 +90,7 @@ fn one_of_one_leads_at_once() {
 }
 
 #[test]
-fn a_late_server_joins_who_leads_even_with_a_longer_log() {
+fn a_late_server_joins_the_leader_even_with_a_longer_log() {
     let mut table = Table::new(voters(1..=3));
     table.start(1, 1, 1);
     table.start(2, 1, 1);

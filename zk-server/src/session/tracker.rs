@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_expires_because_the_server_stalled() {
+    fn no_session_expires_because_the_server_stalled() {
         let mut t = SessionTracker::new(2000, 0);
         t.track(1, 4000);
         assert_eq!(run_to(&mut t, 1000), []);

@@ -14,8 +14,8 @@ pub(super) const KEYS: &[Key] = &[
         "host:port:port[:role][;[address:]port] of a server of the ensemble",
     )
     .tested_by("servers_have_addresses_of_ipv6"),
-    Key::cfg("group*", Text, "", "3.2", "servers of a group").tested_by("groups_and_weights_decide_who_counts"),
-    Key::cfg("weight*", Text, "", "3.2", "weight of a server").tested_by("groups_and_weights_decide_who_counts"),
+    Key::cfg("group*", Text, "", "3.2", "servers of a group").tested_by("groups_and_weights_decide_the_quorum"),
+    Key::cfg("weight*", Text, "", "3.2", "weight of a server").tested_by("groups_and_weights_decide_the_quorum"),
     Key::cfg(
         "dynamicConfigFile",
         Text,
@@ -48,7 +48,7 @@ pub(super) const KEYS: &[Key] = &[
         "version of the list of servers, hexadecimal; a dynamic file has it in its name",
     )
     .tested_by("the_list_in_zoo_cfg_has_its_version"),
-    Key::cfg("initLimit", Int, "", "3.0", "ticks for a first sync").tested_by("nobody_waits_longer_than_init_limit"),
+    Key::cfg("initLimit", Int, "", "3.0", "ticks for a first sync").tested_by("no_server_waits_beyond_init_limit"),
     Key::cfg("syncLimit", Int, "", "3.0", "ticks between syncs").tested_by("stalled_learner_is_dropped_and_returns"),
     Key::cfg(
         "connectToLearnerMasterLimit",
@@ -226,7 +226,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.7",
         "file of the oracle of two servers",
     )
-    .tested_by("an_oracle_decides_which_of_two_goes_on"),
+    .tested_by("an_oracle_decides_which_of_two_continues"),
     Key::prop(
         "leaderServes",
         Text,

@@ -241,7 +241,7 @@ pub(super) const KEYS: &[Key] = &[
         "3.6",
         "export metrics of the process as well",
     )
-    .tested_by("figures_of_the_process_are_left_out_when_asked"),
+    .tested_by("metrics_of_the_process_are_left_out_when_asked"),
     Key::cfg(
         "metricsProvider.numWorkerThreads",
         Int,

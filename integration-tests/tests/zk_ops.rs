@@ -644,7 +644,7 @@ fn a_start_that_cannot_serve_prints_why() {
         (
             format!("dataDir={data}\nclientport=2181"),
             2,
-            "clientPort is not set, so nobody could connect: ZOO_CFG, line 2: clientport is not a key",
+            "clientPort is not set, so no client could connect: ZOO_CFG, line 2: clientport is not a key",
         ),
         (
             format!("dataDir={data}\nclientPort=x"),

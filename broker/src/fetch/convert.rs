@@ -120,7 +120,7 @@ impl Stored {
         let turn = conversions.turns.clone().acquire_owned().await;
         let work = tokio::task::spawn_blocking(move || {
             let _turn = turn;
-            let bytes = self.convert_here(magic)?;
+            let bytes = self.read_and_convert(magic)?;
             Ok(Bytes::from_owner(ReservedRecords {
                 bytes,
                 _share: share,
@@ -130,7 +130,7 @@ impl Stored {
             .unwrap_or_else(|e| Err(io::Error::other(e).into()))
     }
 
-    fn convert_here(&self, magic: u8) -> Result<Vec<u8>, ConvertError> {
+    fn read_and_convert(&self, magic: u8) -> Result<Vec<u8>, ConvertError> {
         let mut stored = vec![0; self.len];
         self.file.read_exact_at(&mut stored, self.position)?;
         // what cannot be rewritten is refused when it is the first that the client asks for
@@ -200,7 +200,7 @@ mod tests {
             first_batch: batch.len(),
             first_offset: 0,
         };
-        let sent = stored.convert_here(1).unwrap();
+        let sent = stored.read_and_convert(1).unwrap();
         assert_eq!(sent.len(), 1024);
         let size = i32::from_be_bytes(sent[8..12].try_into().unwrap());
         // format and attributes

@@ -356,16 +356,16 @@ pub struct FetchSessions {
 
 /// Metrics of the session cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SessionFigures {
+pub struct SessionMetrics {
     pub sessions: usize,
     pub partitions: usize,
     pub evictions: u64,
 }
 
 impl FetchSessions {
-    pub fn metrics(&self) -> SessionFigures {
+    pub fn metrics(&self) -> SessionMetrics {
         let cache = lock(&self.cache);
-        SessionFigures {
+        SessionMetrics {
             sessions: cache.entries.len(),
             partitions: cache.partitions,
             evictions: cache.evictions,

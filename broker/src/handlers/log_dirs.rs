@@ -144,7 +144,7 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
     let (code, why) = match refused {
         MoveRefused::NoDir => (
             ErrorCode::LOG_DIR_NOT_FOUND,
-            "it is none of this broker's log.dirs",
+            "it is not one of this broker's log.dirs",
         ),
         MoveRefused::Failed => (ErrorCode::KAFKA_STORAGE_ERROR, "a log directory has failed"),
         MoveRefused::NoLog if exists => (

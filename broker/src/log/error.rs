@@ -76,7 +76,7 @@ pub enum LogError {
     TooManyProducers { partition: String },
     /// A follower's fetch of a broker that has no replica, as far as this one knows: UNKNOWN_LEADER_EPOCH where
     /// the follower may know more, else NOT_LEADER_OR_FOLLOWER
-    #[error("Broker {broker} fetches {partition} and is none of its replicas")]
+    #[error("Broker {broker} fetches {partition} and is not one of its replicas")]
     NotAReplica {
         partition: String,
         broker: i32,

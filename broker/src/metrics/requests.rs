@@ -188,16 +188,16 @@ impl Default for RequestMetrics {
 }
 
 /// Metrics of the requests with one name.
-pub(crate) struct ApiFigures {
+pub(crate) struct ApiMetrics {
     pub(crate) request: &'static str,
     /// version and number of requests, those that came
     pub(crate) versions: Vec<(usize, u64)>,
     pub(crate) count: u64,
     /// of each of [`PARTS`]
-    pub(crate) parts: Vec<PartFigures>,
+    pub(crate) parts: Vec<PartMetrics>,
 }
 
-pub(crate) struct PartFigures {
+pub(crate) struct PartMetrics {
     pub(crate) sum: f64,
     /// in the order of [`RANKS`]
     pub(crate) quantiles: [f64; RANKS.len()],
@@ -249,7 +249,7 @@ impl RequestMetrics {
     }
 
     /// The requests that came, by the names that Kafka gives them.
-    pub(crate) fn api_metrics(&self) -> Vec<ApiFigures> {
+    pub(crate) fn api_metrics(&self) -> Vec<ApiMetrics> {
         let now = self.at_ms(Instant::now());
         let mut all = Vec::new();
         for api in ApiKey::ALL {
@@ -265,7 +265,7 @@ impl RequestMetrics {
         all
     }
 
-    fn sum_of(&self, request: &'static str, places: &[usize], now: u64) -> Option<ApiFigures> {
+    fn sum_of(&self, request: &'static str, places: &[usize], now: u64) -> Option<ApiMetrics> {
         let meters: Vec<&ApiMeters> = places.iter().filter_map(|at| self.apis.get(*at)).collect();
         let count: u64 = meters.iter().map(|m| m.parts[0].count()).sum();
         if count == 0 {
@@ -284,13 +284,13 @@ impl RequestMetrics {
                 _ => values.record_many(0, recent.saturating_sub(values.count())),
             }
             let sum: u64 = meters.iter().map(|m| m.parts[part].sum()).sum();
-            PartFigures {
+            PartMetrics {
                 sum: to_display_unit(part, sum),
                 quantiles: RANKS.map(|(_, rank)| to_display_unit(part, values.percentile(rank))),
             }
         });
         let parts = parts.collect();
-        Some(ApiFigures {
+        Some(ApiMetrics {
             request,
             versions: versions.filter(|(_, count)| *count > 0).collect(),
             count,

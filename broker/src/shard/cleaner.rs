@@ -85,7 +85,7 @@ impl CleanerSettings {
 
 /// Metrics of compaction.
 #[derive(Debug, Clone, Default)]
-pub struct CleanerFigures {
+pub struct CleanerMetrics {
     /// threads that should run and do not
     pub dead_threads: usize,
     /// the last compaction of each thread, and how long it took
@@ -222,7 +222,7 @@ impl Shards {
         Ok(())
     }
 
-    pub fn cleaner_metrics(&self) -> CleanerFigures {
+    pub fn cleaner_metrics(&self) -> CleanerMetrics {
         let state = self.cleaner().lock();
         let wanted = match state.settings.enabled {
             true => state.settings.threads,
@@ -234,7 +234,7 @@ impl Shards {
             *count += 1;
             *bytes += aside.bytes;
         }
-        CleanerFigures {
+        CleanerMetrics {
             dead_threads: wanted.saturating_sub(state.running.len()),
             last: state.last.values().copied().collect(),
             max_dirty_ratio: state.max_dirty_ratio,

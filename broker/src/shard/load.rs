@@ -172,7 +172,7 @@ fn refuse_duplicates<'a>(jobs: &'a [Job]) -> Result<(), StartError> {
         Ok::<_, std::io::Error>(format!("{dir} ({bytes} bytes of records)"))
     });
     Err(StartError::Load(format!(
-        "Duplicate log directories for {} are found in both {} and {}{more}. A partition begins anew when its disk is away at a start: move the folder whose records you can do without out of log.dirs.",
+        "Duplicate log directories for {} are found in both {} and {}{more}. A partition is created again when its disk is away at a start: move the folder whose records you can do without out of log.dirs.",
         twice[0].0.partition, one?, two?
     )))
 }

@@ -50,7 +50,7 @@ mod throttle;
 mod worker;
 
 pub use boot::BootNotes;
-pub use cleaner::{CleanerFigures, CleanerSettings};
+pub use cleaner::{CleanerMetrics, CleanerSettings};
 pub use command::{
     AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,
     ReadItem, ReadResults, ReadWait, WhenAppended,

@@ -215,12 +215,12 @@ fn answers(addr: SocketAddr) -> Side {
         answer.topics[0].partitions[0].error_code == ErrorCode::NONE
     });
     let mut id = |topic| admin.call(12, &metadata(topic, false)).unwrap().topics[0].topic_id;
-    let (topic_id, doomed_id) = (id(TOPIC), id(doomed));
+    let (topic_id, id_in_deletion) = (id(TOPIC), id(doomed));
     let mut side = Side {
         addr,
         answers: Vec::new(),
         topic_id,
-        doomed_id,
+        id_in_deletion,
     };
     for (what, acls) in phases() {
         grant(&mut admin, &acls);

@@ -108,7 +108,7 @@ pub(crate) struct Side {
     /// of [`TOPIC`]
     pub(crate) topic_id: Uuid,
     /// of a topic that the client deletes as soon as it may
-    pub(crate) doomed_id: Uuid,
+    pub(crate) id_in_deletion: Uuid,
 }
 
 impl Side {
@@ -479,7 +479,7 @@ fn of_topics(side: &mut Side) {
         ..Default::default()
     };
     for (what, topic) in [
-        ("by id", topic(None, side.doomed_id)),
+        ("by id", topic(None, side.id_in_deletion)),
         ("by name", topic(Some("none"), Uuid::ZERO)),
     ] {
         let request = DeleteTopicsRequest {

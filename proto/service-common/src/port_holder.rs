@@ -18,7 +18,7 @@ pub fn describe(port: u16) -> String {
     let who = connected.and_then(|inode| process_of(&inode));
     who.map_or_else(String::new, |who| {
         format!(
-            " (nobody listens there, but a connection of {who} comes from it: keep the port out of \
+            " (no program listens there, but a connection of {who} comes from it: keep the port out of \
              net.ipv4.ip_local_port_range)"
         )
     })

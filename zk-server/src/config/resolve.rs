@@ -12,7 +12,7 @@ use super::flags::JvmFlags;
 use super::key::{Key, Kind, ReadFrom, Status};
 use super::keys;
 
-const NO_JMX: &str = "JMX needs a JVM, and there is none: the figures are in mntr, in the AdminServer's monitor, and \
+const NO_JMX: &str = "JMX needs a JVM, and there is none: the metrics are in mntr, in the AdminServer's monitor, and \
     for Prometheus with metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 /// Keys whose value is several words.

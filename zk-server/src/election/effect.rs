@@ -12,7 +12,7 @@ pub enum Effect {
     /// The election is over: this server leads (`vote.leader` is its own id), follows or observes.
     Decided { vote: Vote, state: PeerState },
     /// A voter has a newer configuration with other members. To take it: `set_views`, then `look`.
-    Newer(View),
+    NewerView(View),
     /// A server that had a leader looks for one while this one has one (Java:
     /// `Leader.reportLookingSid`). `later`: in a round after the one that this decision is of.
     LooksAgain { server: i64, later: bool },

@@ -332,7 +332,7 @@ impl Election {
         self.out_of_reach.remove(&from);
         if let Some(newer) = self.newer_view(from, notification) {
             let restart = !newer.has_members_of(&self.view);
-            out.push(Effect::Newer(newer));
+            out.push(Effect::NewerView(newer));
             if restart {
                 return;
             }

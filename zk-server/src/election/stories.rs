@@ -393,7 +393,7 @@ fn a_newer_configuration_in_a_notification_is_reported() {
     election.on_notification(3, &notification, now, &mut out);
     assert_eq!(
         out,
-        [Effect::Newer(newer.clone())],
+        [Effect::NewerView(newer.clone())],
         "and no vote is counted"
     );
     election.set_views(newer, None);
@@ -413,7 +413,10 @@ fn a_newer_configuration_in_a_notification_is_reported() {
     out.clear();
     notification.config = voters([1]).with_version(9).text().clone();
     election.on_notification(3, &notification, now, &mut out);
-    assert!(!out.iter().any(|effect| matches!(effect, Effect::Newer(_))));
+    assert!(
+        !out.iter()
+            .any(|effect| matches!(effect, Effect::NewerView(_)))
+    );
 }
 
 #[test]

@@ -95,7 +95,7 @@ impl Table {
                     assert_eq!((election.vote(), election.state()), (vote, state));
                     assert_eq!(state == PeerState::Leading, vote.leader == id);
                 }
-                Effect::Newer(view) => self.newer.push((id, view)),
+                Effect::NewerView(view) => self.newer.push((id, view)),
                 Effect::LooksAgain { server, later } => {
                     self.looks_again.push((id, server, later));
                 }

@@ -11,12 +11,12 @@ use service_common::metrics::Summary;
 pub struct SnapshotRateLimit {
     pub(super) snapshots: RateLimiter,
     pub(super) restores: RateLimiter,
-    figures: Mutex<SnapshotCommandFigures>,
+    figures: Mutex<SnapshotCommandMetrics>,
 }
 
 /// For metrics.
 #[derive(Debug, Clone, Default)]
-pub struct SnapshotCommandFigures {
+pub struct SnapshotCommandMetrics {
     pub snapshots_limited: u64,
     pub snapshot_errors: u64,
     pub restores_limited: u64,
@@ -34,16 +34,16 @@ impl SnapshotRateLimit {
         }
     }
 
-    pub fn metrics(&self) -> SnapshotCommandFigures {
+    pub fn metrics(&self) -> SnapshotCommandMetrics {
         self.lock().clone()
     }
 
     /// `srst`
     pub fn reset(&self) {
-        *self.lock() = SnapshotCommandFigures::default();
+        *self.lock() = SnapshotCommandMetrics::default();
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, SnapshotCommandFigures> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, SnapshotCommandMetrics> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

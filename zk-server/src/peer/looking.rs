@@ -48,8 +48,8 @@ impl Peer {
     pub(super) fn begin_election(&mut self, out: &mut Vec<PeerOutput>) {
         // An observer without a log has got a vote: what it would log from now on has a hole before it, which a restart does
         // not see. So it begins with what is on its disk.
-        if self.lacks_log && self.keeps_log() {
-            (self.lacks_log, self.observed) = (false, false);
+        if self.is_log_missing && self.keeps_log() {
+            (self.is_log_missing, self.observed) = (false, false);
             self.election.stop_looking();
             let _ = self.stop_server(out);
             return self.reload_database(out);
@@ -170,7 +170,7 @@ impl Peer {
                         self.begin_role(vote.leader, out);
                     }
                 }
-                election::Effect::Newer(view) => {
+                election::Effect::NewerView(view) => {
                     self.activate_config(view, out);
                     if matches!(self.role, Role::Looking(_)) {
                         return self.begin_election(out);

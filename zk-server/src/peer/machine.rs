@@ -69,7 +69,7 @@ pub struct Peer {
     /// clients that connected while no server ran, and have sent nothing yet
     pub(super) early: BTreeMap<ConnId, SocketAddr>,
     /// the log has not all that the database in memory has: an observer did without
-    pub(super) lacks_log: bool,
+    pub(super) is_log_missing: bool,
     pub(super) is_disk_full: bool,
     /// logged by a learner before it serves, and not committed yet
     pub(super) pending: Vec<(Zxid, bytes::Bytes)>,
@@ -143,7 +143,7 @@ impl Peer {
             links: BTreeSet::new(),
             next_link: LinkId::FIRST_DIALLED,
             early: BTreeMap::new(),
-            lacks_log: false,
+            is_log_missing: false,
             is_disk_full: false,
             pending: Vec::new(),
             designated: None,
@@ -458,7 +458,7 @@ impl Peer {
         }
         let of_log = matches!(order, DiskOrder::Append { .. } | DiskOrder::Roll);
         if of_log && !self.keeps_log() {
-            self.lacks_log |= matches!(order, DiskOrder::Append { .. });
+            self.is_log_missing |= matches!(order, DiskOrder::Append { .. });
             return;
         }
         if let DiskOrder::Append { zxid, record } = &order {

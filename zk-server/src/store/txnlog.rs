@@ -91,7 +91,7 @@ pub struct TxnLog {
     batch: Vec<u8>,
     batch_first: Option<Zxid>,
     /// the disk was full when the batch was to be written
-    lacks_room: bool,
+    is_out_of_space: bool,
     last: Option<Zxid>,
     failed: Option<String>,
 }
@@ -107,7 +107,7 @@ impl TxnLog {
             carried: (Duration::ZERO, 0),
             batch: Vec::new(),
             batch_first: None,
-            lacks_room: false,
+            is_out_of_space: false,
             last,
             failed: None,
         }
@@ -131,7 +131,7 @@ impl TxnLog {
         self.batch_first.get_or_insert(zxid);
         push_record(&mut self.batch, record);
         self.last = Some(zxid);
-        if self.batch.len() >= WRITE_OUT && !self.lacks_room {
+        if self.batch.len() >= WRITE_OUT && !self.is_out_of_space {
             match self.write_batch() {
                 // The sync reports it.
                 Err(error) if error.is_disk_full() => {}
@@ -243,7 +243,7 @@ impl TxnLog {
         log.size = log.size.max(end);
         self.current = Some(log);
         self.batch_first = None;
-        self.lacks_room = false;
+        self.is_out_of_space = false;
         self.batch.clear();
         self.batch.shrink_to(MAX_SPARE_BUFFER_BYTES);
         Ok(())
@@ -264,7 +264,7 @@ impl TxnLog {
             }
             log.size = log.position;
             self.current = Some(log);
-            self.lacks_room = true;
+            self.is_out_of_space = true;
             return error;
         }
         log.drop_unsynced();

@@ -20,7 +20,7 @@ use crate::zab::{self, event::Sync};
 
 /// Durations of elections and syncs (Java: `ServerMetrics`).
 #[derive(Debug, Clone, Default)]
-pub struct ElectionFigures {
+pub struct ElectionMetrics {
     pub looking: u64,
     pub election_ms: Summary,
     pub unavailable_ms: Summary,
@@ -46,7 +46,7 @@ pub struct ElectionFigures {
     leads: bool,
 }
 
-impl ElectionFigures {
+impl ElectionMetrics {
     pub(super) fn looking_since_us(&self) -> Option<u64> {
         self.looking_since_us
     }
@@ -153,7 +153,7 @@ pub struct Ensemble {
     me: i64,
     /// where this server's clients connect, when a reconfiguration has changed it
     client: watch::Sender<Option<ClientPort>>,
-    figures: Mutex<ElectionFigures>,
+    figures: Mutex<ElectionMetrics>,
     /// how the configurations of others differ, as it was logged last
     differences: Mutex<BTreeMap<i64, String>>,
     /// warnings about hosts that connected to the quorum port and are not servers
@@ -220,7 +220,7 @@ impl Ensemble {
         self.client.subscribe()
     }
 
-    pub fn metrics(&self) -> MutexGuard<'_, ElectionFigures> {
+    pub fn metrics(&self) -> MutexGuard<'_, ElectionMetrics> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

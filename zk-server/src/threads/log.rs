@@ -69,7 +69,7 @@ pub struct LogQueue {
     orders: Mutex<Orders>,
     came: Condvar,
     stop: AtomicBool,
-    figures: Mutex<LogFigures>,
+    figures: Mutex<LogMetrics>,
     /// for the disk, to finish what was appended
     pub(super) waiting: Waiting,
     /// from the start of the log thread to its end
@@ -107,7 +107,7 @@ impl Orders {
 
 /// Metrics of the files.
 #[derive(Debug, Clone, Default)]
-pub struct LogFigures {
+pub struct LogMetrics {
     pub fsync_ms: Summary,
     pub batch_size: Summary,
     /// of each record, until it is taken, and until it is durable
@@ -120,7 +120,7 @@ pub struct LogFigures {
     pub snapshot_errors: u64,
 }
 
-impl LogFigures {
+impl LogMetrics {
     /// Counters back to zero; the last snapshot stays known.
     pub fn reset(&mut self) {
         *self = Self {
@@ -190,7 +190,7 @@ impl LogQueue {
         }
     }
 
-    pub fn metrics(&self) -> MutexGuard<'_, LogFigures> {
+    pub fn metrics(&self) -> MutexGuard<'_, LogMetrics> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -342,7 +342,7 @@ fn no_port_error(config: &Config) -> StartError {
         ),
     };
     StartError {
-        message: format!("clientPort is not set, so nobody could connect: {advice}."),
+        message: format!("clientPort is not set, so no client could connect: {advice}."),
         exit_code: 2,
     }
 }

@@ -497,7 +497,7 @@ impl KafkaConfig {
             return invalid("group.max.size", "it must be 1 or more");
         }
         if self.max_connections_per_ip == 0 && self.max_connections_per_ip_overrides.is_empty() {
-            let problem = "0 lets nobody in: set it to 1 or more, or name those who may come in \
+            let problem = "0 admits no client: set it to 1 or more, or name those who may come in \
                            max.connections.per.ip.overrides";
             return invalid("max.connections.per.ip", problem);
         }

@@ -152,7 +152,7 @@ fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
             SecurityProtocol::from_name(&trim(protocol).to_uppercase()).ok_or_else(|| {
                 settings.invalid_value_error(
                     KEY,
-                    format!("{protocol} is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"),
+                    format!("{protocol} is not one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"),
                 )
             })?;
         map.insert(trim(name).to_uppercase(), protocol);

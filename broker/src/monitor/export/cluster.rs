@@ -3,14 +3,14 @@
 
 use proto::telemetry::Metric;
 
-use super::partitions::{LogFigures, partition_gauge};
+use super::partitions::{LogMetrics, partition_gauge};
 use super::{MetricsBuilder, count_of, to_f64};
 use crate::metadata::{ClusterImage, PartitionImage};
 use crate::names::TopicPartition;
 use crate::service::Broker;
 
 /// One partition, as its leader knows it or, without one, the controller.
-struct PartitionFigures<'a> {
+struct PartitionMetrics<'a> {
     topic: &'a str,
     partition: i32,
     leader: i32,
@@ -46,14 +46,14 @@ pub(super) fn export_brokers(broker: &Broker, out: &mut MetricsBuilder) {
 
 pub(super) fn export_partitions(
     broker: &Broker,
-    known: &[(&TopicPartition, LogFigures)],
+    known: &[(&TopicPartition, LogMetrics)],
     out: &mut MetricsBuilder,
 ) {
     let image = broker.metadata.load_full();
     let led = known.iter().filter_map(|(at, figures)| {
         let in_sync = figures.in_sync?;
         let known = image.partition(&at.topic, at.partition);
-        Some(PartitionFigures {
+        Some(PartitionMetrics {
             topic: &at.topic,
             partition: at.partition,
             leader: broker.id,
@@ -63,19 +63,19 @@ pub(super) fn export_partitions(
             offsets: Some((figures.start, figures.high_watermark)),
         })
     });
-    let mut all: Vec<PartitionFigures<'_>> = led.collect();
+    let mut all: Vec<PartitionMetrics<'_>> = led.collect();
     if broker.is_controller() {
         all.extend(leaderless_partitions(&image));
     }
     export_partition_gauges(&all, out);
 }
 
-fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = PartitionFigures<'_>> {
+fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = PartitionMetrics<'_>> {
     let each = image.topics.values().flat_map(|topic| {
         let partitions = topic.partitions.values();
         partitions.map(move |partition| (&*topic.name, &**partition))
     });
-    let figures = |(topic, known): (_, &PartitionImage)| PartitionFigures {
+    let figures = |(topic, known): (_, &PartitionImage)| PartitionMetrics {
         topic,
         partition: known.index,
         leader: -1,
@@ -92,9 +92,9 @@ fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = Partition
 }
 
 /// Exported values of a partition, where they are known.
-type ValueOf = fn(&PartitionFigures<'_>) -> Option<f64>;
+type ValueOf = fn(&PartitionMetrics<'_>) -> Option<f64>;
 
-fn export_partition_gauges(all: &[PartitionFigures<'_>], out: &mut MetricsBuilder) {
+fn export_partition_gauges(all: &[PartitionMetrics<'_>], out: &mut MetricsBuilder) {
     let families: [(&str, &str, ValueOf); 7] = [
         (
             "current_offset",

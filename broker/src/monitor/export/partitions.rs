@@ -17,7 +17,7 @@ const LATE_MS: i64 = 5 * 60_000;
 
 /// The metrics of one log.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LogFigures {
+pub(super) struct LogMetrics {
     size: u64,
     pub(super) start: i64,
     pub(super) high_watermark: i64,
@@ -48,7 +48,7 @@ pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBui
     for partition in &hosted {
         let asked = broker.shards().run_on(partition.clone(), move |hosted| {
             let log = &hosted.log;
-            Ok(LogFigures {
+            Ok(LogMetrics {
                 size: log.size(),
                 start: log.log_start(),
                 high_watermark: log.high_watermark(),
@@ -124,9 +124,9 @@ pub(super) fn partition_gauge(value: f64, topic: &str, partition: i32) -> Metric
         .with_label("partition", &partition.to_string())
 }
 
-fn export_logs(known: &[(&TopicPartition, LogFigures)], out: &mut MetricsBuilder) {
+fn export_logs(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder) {
     let offset = |offset: i64| to_f64(u64::try_from(offset).unwrap_or(0));
-    let mut family = |name: &str, help: &str, value: &dyn Fn(&LogFigures) -> f64| {
+    let mut family = |name: &str, help: &str, value: &dyn Fn(&LogMetrics) -> f64| {
         let metrics = known
             .iter()
             .map(|(at, figures)| partition_gauge(value(figures), &at.topic, at.partition));
@@ -162,7 +162,7 @@ fn is_at_min(of: &InSync) -> bool {
 fn export_replicas(
     broker: &Broker,
     hosted: &[TopicPartition],
-    known: &[(&TopicPartition, LogFigures)],
+    known: &[(&TopicPartition, LogMetrics)],
     out: &mut MetricsBuilder,
 ) {
     export_per_partition(known, out);
@@ -205,7 +205,7 @@ fn export_replicas(
         ),
         (
             "partitionswithlatetransactionscount",
-            "Replicas here with a transaction that nobody has ended",
+            "Replicas here with a transaction that has not ended",
             held_up.count(),
         ),
         (
@@ -237,7 +237,7 @@ fn export_replicas(
 }
 
 /// The families with a line for each partition; zeros where another broker leads.
-fn export_per_partition(known: &[(&TopicPartition, LogFigures)], out: &mut MetricsBuilder) {
+fn export_per_partition(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder) {
     let flag = |is: bool| f64::from(u8::from(is));
     let mut family = |name: &str, help: &str, value: &dyn Fn(&InSync) -> f64| {
         let metrics = known.iter().map(|(at, figures)| {

@@ -17,8 +17,8 @@ const HELP: [&str; PARTS.len()] = [
     "Milliseconds that answers waited for earlier ones of their connection",
     "Milliseconds until the socket had taken an answer",
     "Bytes of requests",
-    "Milliseconds of writing records anew, in another format or codec",
-    "Bytes that were held only to write records anew",
+    "Milliseconds of rewriting records in another format or codec",
+    "Bytes that were held only to rewrite records",
     "Milliseconds that clients were told to wait, because of their quotas",
 ];
 

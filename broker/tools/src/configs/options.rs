@@ -43,7 +43,7 @@ options! {
         command_config: Option<String> = COMMAND_CONFIG,
         alter: bool = flag("Change a configuration").only_with(&["alter"]),
         describe: bool = flag("Show configurations").only_with(&["describe"]),
-        all: bool = flag("With --describe: those that nobody has changed, too"),
+        all: bool = flag("With --describe: the unchanged ones too"),
         entity_type: Vec<String> = takes_value(
             "type",
             "topics, brokers, broker-loggers, users, clients or ips; users and clients may stand together",

@@ -30,7 +30,7 @@ options! {
             "The first record's time in milliseconds; those of others follow as they are sent",
         ),
         value_prefix: Option<i32> = takes_value("VALUE-PREFIX", "A number to stand before each value, with a dot between them"),
-        repeating_keys: Option<u64> = takes_value("REPEATING-KEYS", "Keys are numbers from 0 on that begin anew there"),
+        repeating_keys: Option<u64> = takes_value("REPEATING-KEYS", "Keys are numbers from 0 on that start again there"),
     }
 }
 

@@ -297,7 +297,7 @@ impl World {
 
     pub(super) fn client_dialled(&mut self, at: usize, tried: ConnectOutcome) {
         if tried != ConnectOutcome::Connected {
-            return self.begin_anew(at);
+            return self.restart_session(at);
         }
         self.clients[at].is_connected = true;
         self.request(at);
@@ -305,12 +305,12 @@ impl World {
 
     pub(super) fn client_disconnected(&mut self, at: usize, conn: u64) {
         if self.clients[at].conn == Some(conn) {
-            self.begin_anew(at);
+            self.restart_session(at);
         }
     }
 
     /// Restarts a request, as the leader may have changed.
-    pub(super) fn begin_anew(&mut self, at: usize) {
+    pub(super) fn restart_session(&mut self, at: usize) {
         let client = &mut self.clients[at];
         (client.leader, client.is_connected, client.is_waiting) = (None, false, false);
         if let Role::Producer {
@@ -375,7 +375,7 @@ impl World {
                 self.goes_on(at, ErrorCode::NONE, Step::Live);
             }
             Answer::Offset(Err(error)) => self.goes_on(at, error, Step::Ask),
-            _ => self.begin_anew(at),
+            _ => self.restart_session(at),
         }
     }
 
@@ -404,7 +404,7 @@ impl World {
             Err(ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) => {
                 return self.plan_turn(at, BACKOFF);
             }
-            Err(_) => return self.begin_anew(at),
+            Err(_) => return self.restart_session(at),
         };
         client.progress_at = now;
         let needs_all = *needs_all;
@@ -445,7 +445,7 @@ impl World {
             return self.plan_turn(at, BACKOFF);
         }
         let Ok(records) = result else {
-            return self.begin_anew(at);
+            return self.restart_session(at);
         };
         client.progress_at = now;
         if *isolation == Isolation::TxnCommitted {
@@ -537,7 +537,7 @@ impl World {
                 self.plan_turn(at, MS);
             }
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => self.plan_turn(at, BACKOFF),
-            _ => self.begin_anew(at),
+            _ => self.restart_session(at),
         }
     }
 }

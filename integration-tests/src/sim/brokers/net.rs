@@ -312,7 +312,7 @@ impl World {
     }
 
     /// Ends a request whose sender has waited long enough: it gives the connection up.
-    pub(super) fn asked_in_vain(&mut self, conn: u64, number: u64) {
+    pub(super) fn asked_without_success(&mut self, conn: u64, number: u64) {
         let known = self.conns.get(&conn);
         let Some(client) = known
             .filter(|c| c.asked.contains(&number))

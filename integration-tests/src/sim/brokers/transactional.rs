@@ -195,7 +195,7 @@ impl World {
                 self.see(&Seen::OutOfOrder { partition });
                 return self.dies(at);
             }
-            _ => return self.begin_anew(at),
+            _ => return self.restart_session(at),
         }
         self.clients[at].progress_at = self.now;
         let Some(producer) = self.transactional(at) else {

@@ -336,7 +336,7 @@ impl World {
                 to_server,
                 message,
             } => self.arrive(conn, to_server, message),
-            Event::AskedInVain { conn, number } => self.asked_in_vain(conn, number),
+            Event::AskedInVain { conn, number } => self.asked_without_success(conn, number),
             Event::ZooKeeperTick => {
                 self.zookeeper_due = u64::MAX;
                 let done = self.zookeeper.tick(self.now);

@@ -160,7 +160,7 @@ impl Consumer {
             if self.fetcher.has_records() {
                 return Ok(true);
             }
-            let lacks_leaders = self.fetcher.start().await.unwrap_or_else(|error| {
+            let is_missing_leaders = self.fetcher.start().await.unwrap_or_else(|error| {
                 warn_once!(&mut self.reported, error.to_string());
                 true
             });
@@ -179,7 +179,7 @@ impl Consumer {
             if !self.unplaced.is_empty() {
                 until = until.min(self.next_placing);
             }
-            if lacks_leaders {
+            if is_missing_leaders {
                 until = until.min(now + LEADER_LOOKUP_BACKOFF);
             }
             until = end.map_or(until, |end| until.min(end));

@@ -5,7 +5,8 @@ use crate::config::key::Kind::{Bool, Float, Int, Long, Text};
 
 const NO_CACHE: &str = "answers are encoded straight from the tree; there is no cache to size";
 const COMPACT: &str = "there is one, compact, way to keep watches";
-const ONE_CORE: &str = "whoever brings a request carries it out; there are no commit workers";
+const ONE_CORE: &str =
+    "the thread that receives a request carries it out; there are no commit workers";
 const TOP_PATHS: &str = "the_most_used_paths_are_reported";
 const STALE: &str = "throttled_too_long_closes_the_connection";
 

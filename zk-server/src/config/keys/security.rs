@@ -252,7 +252,7 @@ pub(super) const KEYS: &[Key] = &[
         Bool,
         "false",
         "3.3",
-        "clients do not set watches anew",
+        "clients do not set watches again",
     )
     .with_note(CLIENT),
     Key::prop(

@@ -6,16 +6,16 @@ use service_common::metrics::Summary;
 use crate::core::io::Mode;
 use crate::core::stats::{Latency, Sums};
 use crate::net::secure::Secure;
-use crate::net::snapshot_rate_limit::SnapshotCommandFigures;
+use crate::net::snapshot_rate_limit::SnapshotCommandMetrics;
 use crate::net::{Net, environment};
 use crate::peer::Peer;
-use crate::threads::ensemble::ElectionFigures;
-use crate::threads::log::LogFigures;
+use crate::threads::ensemble::ElectionMetrics;
+use crate::threads::log::LogMetrics;
 use crate::zab::Leader;
 
 use super::member::Member;
 use super::names::{ADVANCED, BASIC, BY_SERVER, COUNTERS, GAUGES};
-use super::namespaces::NamespaceFigures;
+use super::namespaces::NamespaceMetrics;
 use super::{ServerStats, Value, round_to_four_digits};
 
 /// Count, sum, least and largest; percentiles where they are kept.
@@ -76,7 +76,7 @@ fn keyed_summary((server, sum): &(String, Sum), ranks: &[(usize, f64)]) -> Metri
 
 /// Counters of the core, copied out under its lock.
 #[derive(Debug, Default)]
-struct CoreFigures {
+struct CoreMetrics {
     stats: crate::core::stats::Stats,
     ephemerals: usize,
     watches: usize,
@@ -86,14 +86,14 @@ struct CoreFigures {
     digest_mismatches: u64,
     proposals: usize,
     drop_chance: f64,
-    namespaces: NamespaceFigures,
+    namespaces: NamespaceMetrics,
 }
 
 #[derive(Debug)]
 pub struct Figures {
     server: ServerStats,
-    core: CoreFigures,
-    log: LogFigures,
+    core: CoreMetrics,
+    log: LogMetrics,
     /// free bytes, and whether they are too few
     disk_space: (u64, bool),
     rejected: u64,
@@ -105,14 +105,14 @@ pub struct Figures {
     open_files: u64,
     max_files: u64,
     startup: crate::net::Startup,
-    snapshot_rate_limit: SnapshotCommandFigures,
+    snapshot_rate_limit: SnapshotCommandMetrics,
     /// what a leader has of each server of the ensemble
     ack_ms: Vec<(String, Sum)>,
     /// of each learner: packets that wait for it, and how long
     packets: [Vec<(String, Sum)>; 2],
     /// of a member of an ensemble, and of one with TLS
     member: Vec<(&'static str, Value)>,
-    elections: ElectionFigures,
+    elections: ElectionMetrics,
     /// followers may serve observers
     observer_masters: bool,
 }
@@ -121,7 +121,7 @@ impl Figures {
     pub fn collect(net: &Net) -> Self {
         let core = net.core.with_server(|server| {
             let tree = server.database().tree();
-            CoreFigures {
+            CoreMetrics {
                 stats: server.stats().clone(),
                 ephemerals: tree.ephemeral_count(),
                 watches: server.watch_count(),
@@ -131,7 +131,7 @@ impl Figures {
                 digest_mismatches: server.database().digest_mismatches(),
                 proposals: server.outstanding_proposals(),
                 drop_chance: server.connection_drop_chance(),
-                namespaces: NamespaceFigures::collect(server),
+                namespaces: NamespaceMetrics::collect(server),
             }
         });
         let mut member = Member::collect(net).map_or_else(Vec::new, |member| member.gauges(net));
@@ -165,7 +165,7 @@ impl Figures {
             member,
             elections: match net.core.ensemble() {
                 Some(ensemble) => ensemble.metrics().clone(),
-                None => ElectionFigures::default(),
+                None => ElectionMetrics::default(),
             },
             observer_masters: net.config.ensemble.observer_port.is_some(),
         }

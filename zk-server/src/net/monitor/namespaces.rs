@@ -30,7 +30,7 @@ struct Traffic {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct NamespaceFigures {
+pub(super) struct NamespaceMetrics {
     quotas: BTreeMap<String, Quota>,
     traffic: Vec<Traffic>,
 }
@@ -50,7 +50,7 @@ const SUMS: [Named<Traffic, Option<Sum>>; 2] = [
     ("read_per_namespace", |t| t.reads),
 ];
 
-impl NamespaceFigures {
+impl NamespaceMetrics {
     pub(super) fn collect(server: &Server) -> Self {
         let mut quotas: BTreeMap<String, Quota> = BTreeMap::new();
         for (path, limits, usage) in server.database().tree().all_quotas() {

@@ -42,7 +42,7 @@ enum Item {
 
 /// Packets on their way to the socket.
 #[derive(Debug, Clone, Default)]
-pub struct LinkFigures {
+pub struct LinkMetrics {
     /// that wait, whenever one more comes
     pub waiting: Summary,
     /// milliseconds that the first of those waited that left together
@@ -51,7 +51,7 @@ pub struct LinkFigures {
 
 #[derive(Debug)]
 struct Outbox {
-    figures: LinkFigures,
+    figures: LinkMetrics,
     /// packets that wait, and when the first of them came
     packets: u64,
     since: Option<Instant>,
@@ -86,7 +86,7 @@ impl Link {
             id,
             write: OnceLock::new(),
             out: Mutex::new(Outbox {
-                figures: LinkFigures::default(),
+                figures: LinkMetrics::default(),
                 packets: 0,
                 since: None,
                 items: VecDeque::new(),
@@ -180,7 +180,7 @@ impl Link {
         out.closing || out.broken.is_some()
     }
 
-    pub fn metrics(&self) -> LinkFigures {
+    pub fn metrics(&self) -> LinkMetrics {
         self.out().figures.clone()
     }
 

@@ -157,7 +157,7 @@ impl Learner {
                 config_version: self.start.active.version(),
             }));
         }
-        self.has_reached_nobody = !is_gone;
+        self.has_reached_no_server_yet = !is_gone;
         let master = self.master_name();
         let reason = format!("{master} can't be reached, {dials} tries: {reason}");
         self.finish(reason, out);

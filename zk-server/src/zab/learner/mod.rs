@@ -112,7 +112,7 @@ pub struct Learner {
     /// how long `Connecting` may last
     give_up_us: u64,
     /// the role has ended, and no packet of the leader has come in it
-    has_reached_nobody: bool,
+    has_reached_no_server_yet: bool,
     /// the last transaction here that is committed
     applied: i64,
     /// the last one that was proposed, or that is committed
@@ -179,7 +179,7 @@ impl Learner {
             probed_us: 0,
             dialled: 0,
             give_up_us,
-            has_reached_nobody: false,
+            has_reached_no_server_yet: false,
             applied: start.last_zxid,
             last: start.last_zxid,
             waiting: VecDeque::new(),
@@ -297,7 +297,7 @@ impl Learner {
                 if !self.unreachable.is_empty() {
                     reason = format!("{reason}: {}", self.unreachable);
                 }
-                self.has_reached_nobody = true;
+                self.has_reached_no_server_yet = true;
                 self.abandon(reason, out);
             }
             _ => {}
@@ -399,7 +399,7 @@ impl Learner {
 
     /// Whether this role has ended without a packet of the leader that was elected.
     pub fn never_reached_leader(&self) -> bool {
-        self.has_reached_nobody && self.masters.is_empty() && self.role == Role::Participant
+        self.has_reached_no_server_yet && self.masters.is_empty() && self.role == Role::Participant
     }
 
     /// Whether the files have run ahead of the database, so that `DiskOrder::Reload` has to come

@@ -26,7 +26,8 @@ use crate::addresses::{
 };
 use crate::config::{EndPoint, KafkaConfig, Settings, TopicOverrides, jvm};
 use crate::log::LogConfig;
-use crate::membership::session_task::{self, ClusterMembership};
+use crate::membership::connect::{self, ConnectError};
+use crate::membership::session_task::ClusterMembership;
 use crate::membership::{acls, configs, former_id, tokens, users};
 use crate::metadata::OFFSETS_TOPIC;
 use crate::metrics::BrokerState;
@@ -469,11 +470,13 @@ async fn join_cluster(
     let limit = Duration::from_millis(
         u64::try_from(config.zookeeper_connect_timeout_ms()).unwrap_or(18_000),
     );
-    let unreachable = |why: String| {
+    let unreachable = |why: ConnectError| {
         let place = config.settings.location_of("zookeeper.connect");
-        let remedy = match why.contains("refuses the user") {
-            true => "correct the section Client of the JAAS file in KAFKA_OPTS",
-            false => {
+        let remedy = match why {
+            ConnectError::Login(_) => {
+                "correct the section Client of the JAAS file in KAFKA_OPTS, or its keytab"
+            }
+            ConnectError::Unreachable(_) => {
                 "start ZooKeeper, or name the servers that run; a start waits zookeeper.connection.timeout.ms for them"
             }
         };
@@ -487,7 +490,7 @@ async fn join_cluster(
             connect: servers.to_owned(),
             ..client_config.clone()
         };
-        let (client, _events) = session_task::connect(&rooted, left())
+        let (client, _events) = connect::connect(&rooted, left())
             .await
             .map_err(unreachable)?;
         access::create_all(&client, &format!("/{chroot}"), None)
@@ -495,10 +498,10 @@ async fn join_cluster(
             .map_err(to_start_error)?;
         client.close().await;
     }
-    session_task::close_old(client_config, first_dir, left())
+    connect::close_old(client_config, first_dir, left())
         .await
         .map_err(unreachable)?;
-    session_task::connect(client_config, left())
+    connect::connect(client_config, left())
         .await
         .map_err(unreachable)
 }

@@ -3,12 +3,14 @@
 //!
 //! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
+//! `connect` opens a session;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
 //! delegation tokens.
 
 pub(crate) mod acls;
 pub(crate) mod configs;
+pub(crate) mod connect;
 pub mod controller_watch;
 pub mod election;
 pub(crate) mod former_id;

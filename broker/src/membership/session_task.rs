@@ -19,6 +19,7 @@ use tracing::{error, info, warn};
 use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
+use super::connect::connect;
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
@@ -45,66 +46,6 @@ const RETRY_EVERY: Duration = Duration::from_secs(5);
 /// Delay before a new controller first checks whether the preferred replicas lead
 /// (KafkaController.onControllerFailover).
 const FIRST_BALANCE: Duration = Duration::from_secs(5);
-
-/// Time without an answer after which a warning names what the start is waiting for.
-const WARN_AFTER: Duration = Duration::from_secs(2);
-
-/// One attempt at a first session.
-pub(crate) async fn connect(
-    config: &ClientConfig,
-    limit: Duration,
-) -> Result<(ZkClient, ZkEvents), String> {
-    let (client, events) = ZkClient::connect(config.clone()).map_err(|e| e.to_string())?;
-    let mut waited = client.wait_connected(limit.min(WARN_AFTER)).await;
-    if waited.is_err() && client.state().is_alive() && limit > WARN_AFTER {
-        warn!(
-            "no ZooKeeper server answers yet at zookeeper.connect={} ({}); retrying for {} ms",
-            config.connect,
-            client.reach().describe_failures(),
-            (limit - WARN_AFTER).as_millis()
-        );
-        waited = client.wait_connected(limit - WARN_AFTER).await;
-    }
-    match waited {
-        Ok(()) => Ok((client, events)),
-        Err(_) => Err(format!(
-            "no ZooKeeper server answers at zookeeper.connect={} within {} ms ({})",
-            config.connect,
-            limit.as_millis(),
-            client.reach().describe_failures()
-        )),
-    }
-}
-
-/// Ends the session that a former run has left, so that its registration does not stand in the
-/// way (Java waits for its expiry, or fails). Fails where no server answers in time: the session is
-/// left to the next start then.
-pub(crate) async fn close_old(
-    config: &ClientConfig,
-    log_dir: &std::path::Path,
-    limit: Duration,
-) -> Result<(), String> {
-    let Some(old) = session::load(log_dir) else {
-        return Ok(());
-    };
-    let begun = Instant::now();
-    let id = old.id;
-    let config = ClientConfig {
-        session: Some(old),
-        ..config.clone()
-    };
-    match connect(&config, limit).await {
-        Ok((client, _events)) if client.session().id == id => {
-            info!("Closing session 0x{id:x} of this broker's former run");
-            client.close().await;
-        }
-        Err(why) if begun.elapsed() >= limit => return Err(why),
-        // it has expired
-        _ => {}
-    }
-    session::remove_session_file(log_dir);
-    Ok(())
-}
 
 /// The controller, as this broker knows it.
 enum Controllership {

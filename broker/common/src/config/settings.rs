@@ -356,10 +356,23 @@ impl Settings {
                             "{name} is not a key of Kafka and has no effect: did you mean {key}?"
                         )
                     }
-                    None => format!("{name} is not a key of Kafka; kept, and unused"),
+                    None => match self.empty_secret_before(name) {
+                        Some(key) => format!("this line has no key of Kafka, and {key} is empty: write its value on the same line"),
+                        None => format!("{name} is not a key of Kafka; kept, and unused"),
+                    },
                 },
             )
         })
+    }
+
+    /// Returns the key of a secret without a value on the line before `name`, which may be that secret.
+    fn empty_secret_before(&self, name: &str) -> Option<&str> {
+        let line = self.file.get(name)?.line;
+        let earlier = self.file.iter().filter(|property| property.line < line);
+        let previous = earlier.max_by_key(|property| property.line)?;
+        let key = &previous.key;
+        let known = keys::broker_key(strip_listener_prefix(key).unwrap_or(key))?;
+        (known.kind == Kind::Password && previous.value.is_empty()).then_some(key)
     }
 
     /// A line for each value that counts and does something: those that are set, and defaults that operators ask for.
@@ -618,6 +631,14 @@ mod tests {
         assert_eq!(warnings.len(), 2, "{warnings:?}");
         assert!(warnings[0].starts_with("server.properties, line 1: confluent."));
         assert!(warnings[1].contains("Windows"));
+    }
+
+    #[test]
+    fn secret_on_a_line_of_its_own_is_not_printed() {
+        let warnings = settings("ssl.key.password=\nhunter2\n", &[]).warnings();
+        let warnings = warnings.join("\n");
+        assert!(warnings.contains("ssl.key.password is empty"), "{warnings}");
+        assert!(!warnings.contains("hunter2"), "{warnings}");
     }
 
     #[test]

@@ -78,6 +78,34 @@ fn running_servers_are_looked_at() {
     assert_eq!(findings(&look), (ids(&["brokers", "quorum"]), 2));
 }
 
+#[test]
+fn options_in_java_env_count() {
+    let dir = tempfile::tempdir().unwrap();
+    let [zoo, jaas, env] = ["zoo.cfg", "jaas", "java.env"].map(|name| dir.path().join(name));
+    let port = Port::reserve();
+    let text = format!(
+        "dataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\nsessionRequireClientSASLAuth=true\n",
+        dir.path().display(),
+        port.number()
+    );
+    std::fs::write(&zoo, text).unwrap();
+    let is_refused = || {
+        findings(&["--config", zoo.to_str().unwrap()])
+            .0
+            .contains("config")
+    };
+    assert!(is_refused());
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    std::fs::write(&jaas, format!("Server {{ {module} user_a=\"b\"; }};")).unwrap();
+    let options = format!(
+        "SERVER_JVMFLAGS='-Djava.security.auth.login.config={} \
+         -Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider'",
+        jaas.display()
+    );
+    std::fs::write(env, options).unwrap();
+    assert!(!is_refused());
+}
+
 #[track_caller]
 fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {

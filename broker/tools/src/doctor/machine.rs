@@ -105,8 +105,10 @@ pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
     };
     for path in paths {
         let mut file = read_config_file(path)?;
-        file.refusal = startup_error(&file).map(without_secret);
-        match find_server_process(&file) {
+        let server = find_server_process(&file);
+        let pid = server.as_ref().map(|server| server.pid);
+        file.refusal = startup_error(&file, pid).map(without_secret);
+        match server {
             Some(server) => {
                 add_options(&mut file, server.pid);
                 machine.servers.push(server);
@@ -160,20 +162,31 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
     }
 }
 
+fn read_process_file(pid: u32, name: &str) -> String {
+    let bytes = std::fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Returns the variables with Java options that a process was started with.
+fn option_variables(pid: u32) -> Vec<(&'static str, String)> {
+    let variables = read_process_file(pid, "environ");
+    let find = |name: &'static str| {
+        let mut all = variables.split('\0').filter_map(|one| one.split_once('='));
+        Some((name, all.find(|(key, _)| *key == name)?.1.to_owned()))
+    };
+    let names = ["KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
+    names.into_iter().filter_map(find).collect()
+}
+
 /// Adds the Java options of a running ZooKeeper server that checks read. Lines of the file count more.
 fn add_options(file: &mut ConfigFile, pid: u32) {
     if file.kind != Kind::ZooKeeper {
         return;
     }
-    let read = |name: &str| {
-        let bytes = std::fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
-    };
-    let (variables, arguments) = (read("environ"), read("cmdline"));
-    let variable = |name: &str| variables.split('\0').find_map(|one| one.strip_prefix(name));
-    let names = ["KAFKA_OPTS=", "SERVER_JVMFLAGS=", "JVMFLAGS="];
-    let values = names.into_iter().filter_map(variable);
-    let words = values.flat_map(str::split_whitespace);
+    let (variables, arguments) = (option_variables(pid), read_process_file(pid, "cmdline"));
+    let words = variables
+        .iter()
+        .flat_map(|(_, value)| value.split_whitespace());
     let options = words.chain(arguments.split('\0')).filter_map(|word| {
         let (name, value) = word.split_once('=')?;
         let key = name.strip_prefix("-Dzookeeper.").unwrap_or(name);
@@ -188,19 +201,29 @@ fn add_options(file: &mut ConfigFile, pid: u32) {
 /// A message may quote the value that is wrong.
 fn without_secret(message: String) -> String {
     match is_secret(&message) {
-        true => "no server starts with this file, because of a key with a secret value".into(),
+        true => "no server starts with this file. The reason is left out, as it may quote a secret"
+            .into(),
         false => message,
     }
 }
 
-/// Why a server does not start with this file.
-fn startup_error(file: &ConfigFile) -> Option<String> {
+/// Why a server does not start with this file. `pid` is the process that runs with it.
+fn startup_error(file: &ConfigFile, pid: Option<u32>) -> Option<String> {
+    /// Reads the files next to zoo.cfg as zkServer.sh does.
+    const WITH_ENV_FILES: &str = r#"for file in "$(dirname "$2")"/{zookeeper-env.sh,java.env}; do
+        [ ! -r "$file" ] || . "$file" &> /dev/null; done; export SERVER_JVMFLAGS JVMFLAGS; exec "$0" "$@""#;
     let server = match file.kind {
         Kind::Broker => "broker",
         Kind::ZooKeeper | Kind::MyId => "zk-server",
     };
     let server = std::env::current_exe().ok()?.with_file_name(server);
-    let checked = Command::new(server)
+    let mut check = Command::new(&server);
+    if file.kind == Kind::ZooKeeper && server.exists() {
+        check = Command::new("bash");
+        check.args(["-c", WITH_ENV_FILES]).arg(server);
+    }
+    let checked = check
+        .envs(pid.map(option_variables).unwrap_or_default())
         .arg("--check")
         .arg(&file.path)
         .output()

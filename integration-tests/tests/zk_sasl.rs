@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use integration_tests::java_or_skip;
-use integration_tests::proc::{Finished, TEST_TIMEOUT, binary, run, wait_until};
+use integration_tests::proc::{Finished, TEST_TIMEOUT, binary, install, run, wait_until};
 use integration_tests::zk::{RawConn, Received, ZkConfig, ZkServer, frame, plain_connect};
 use proto::buf::Reader;
 use proto::jute::Jute;
@@ -168,6 +168,19 @@ fn only_clients_that_log_in_are_served() {
         let code = Some(ErrorCode::SessionClosedRequireSaslAuth);
         assert_eq!(refused.code(), code);
     });
+    let prefix = dir.path().join("opt");
+    install(&prefix);
+    let shell = |options: &[String]| {
+        let mut shell = Command::new(prefix.join("kafka/bin/zookeeper-shell.sh"));
+        shell.env("KAFKA_OPTS", options.join(" "));
+        shell.args([&server.connect_string(), "ls", "/"]);
+        run(shell, b"")
+    };
+    assert!(!shell(&[]).status.success());
+    let listed = shell(&options(dir.path(), "bob", "builder")).success();
+    assert!(listed.contains("[zookeeper]"), "{listed}");
+    let log = server.process.log();
+    assert_eq!(log.matches("it has not logged in").count(), 1, "{log}");
 }
 
 #[test]

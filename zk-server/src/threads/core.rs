@@ -578,6 +578,9 @@ impl Core {
                 let cause = format!("{failure:?}");
                 !self.complaints.may_complain(client.ip(), &cause)
             }
+            Some(Event::NotAuthenticated { client }) => {
+                !self.complaints.may_complain(client.ip(), "no login")
+            }
             _ => false,
         }
     }

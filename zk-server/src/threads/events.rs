@@ -344,7 +344,8 @@ fn report_server(event: &Event) {
              take together (largeRequestMaxBytes)"
         ),
         Event::NotAuthenticated { client } => tracing::error!(
-            "Closing the connection of {client}: it has no identity of a scheme that enforce.auth.schemes names"
+            "Closing the connection of {client}: it has not logged in, and sessionRequireClientSASLAuth or \
+             enforce.auth.enabled requires that. For SASL the client needs a JAAS file with a section Client"
         ),
         Event::ConnectionThrottled { client } => tracing::warn!(
             "Closing the connection of {client}: sessions come faster than connection_throttle_tokens allows"

@@ -410,7 +410,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<PreparedBroker, StartError> 
     broker.replicas.fetch_with(fetchers);
     isr_sender::start(&broker);
     let recovering = broker.clone();
-    tokio::spawn(async move { recovering.serve_recovered().await });
+    tokio::spawn(async move { recovering.serve_deferred().await });
     let (stop, stopped) = watch::channel(false);
     let (started, is_started) = oneshot::channel();
     let membership = ClusterMembership {

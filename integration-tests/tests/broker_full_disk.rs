@@ -209,3 +209,46 @@ fn an_append_without_room_is_cut_off_again() {
     let log = broker.process.log();
     assert!(!log.contains("Stopping serving logs"), "{log}");
 }
+
+#[test]
+fn topic_created_on_a_full_disk_is_served_once_there_is_room() {
+    if !is_root() {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = ["log.retention.ms=-1"];
+    let start = |id| Small::start(dir.path(), id, &zookeeper.connect_string(), &lines);
+    let brokers = [0, 1].map(start);
+    wait_until("both brokers to be known", || {
+        broker_count(brokers[0].config.addr()) == Some(2)
+    });
+    let filler = brokers[1].disk.join("filler");
+    assert!(fs::write(filler, vec![1; 65 << 20]).is_err());
+    let mut client = brokers[0].client();
+    client
+        .call(5, &create_on("followed", [vec![0, 1]]))
+        .unwrap();
+    client.call(5, &create_on("led", [vec![1, 0]])).unwrap();
+    wait_until("both logs to be deferred", || {
+        brokers[1]
+            .process
+            .log()
+            .matches("is created when its disk has room")
+            .count()
+            == 2
+    });
+    brokers[1].make_room();
+    for (leader, topic) in [(0, "followed"), (1, "led")] {
+        let mut client = brokers[leader].client();
+        wait_until("a record to be taken", || {
+            client.append(topic, record(100)).error_code == ErrorCode::NONE
+        });
+        for broker in &brokers {
+            let segment = broker.disk.join(format!("{topic}-0/{:020}.log", 0));
+            wait_until("each replica to have it", || {
+                fs::metadata(&segment).is_ok_and(|file| file.len() > 0)
+            });
+        }
+    }
+}

@@ -14,13 +14,13 @@ use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
-use tokio::sync::{RwLock, RwLockReadGuard};
+use tokio::sync::{Notify, RwLock, RwLockReadGuard};
 use tracing::{error, info, warn};
 
 use super::fence::{AssignedRole, AssignmentAction, Fence, Reassigned, StopOrder, log_other_topic};
 use super::fetchers::{Fetchers, Following};
 use crate::join_bounded::join_bounded;
-use crate::log::{LogConfig, LogError};
+use crate::log::{LogConfig, LogError, file};
 use crate::names::TopicPartition;
 use crate::partition::Assignment;
 use crate::shard::{LogManager, Partition, Role, ShardGone, Shards};
@@ -46,6 +46,8 @@ pub struct ReplicaManager {
     changing: tokio::sync::Mutex<()>,
     listeners: OnceLock<Vec<Box<dyn LeadershipListener>>>,
     fetchers: OnceLock<Fetchers>,
+    /// a full disk has refused the log of a partition, whose assignment is deferred
+    out_of_space: Notify,
 }
 
 impl ReplicaManager {
@@ -58,6 +60,7 @@ impl ReplicaManager {
             changing: tokio::sync::Mutex::default(),
             listeners: OnceLock::new(),
             fetchers: OnceLock::new(),
+            out_of_space: Notify::new(),
         }
     }
 
@@ -171,7 +174,7 @@ impl ReplicaManager {
             ..LeaderAndIsrPartitionError::default()
         });
         let mut errors: Vec<_> = errors.collect();
-        let codes = self.assign_roles(all, lost, config).await;
+        let codes = self.assign_roles(all, lost, config, false).await;
         for (error, code) in errors.iter_mut().zip(codes) {
             error.error_code = code;
         }
@@ -191,8 +194,13 @@ impl ReplicaManager {
         response
     }
 
-    /// Gives their roles to partitions whose logs have got ready since they were assigned.
-    pub(crate) async fn assign_recovered(&self, config: &ConfigOf<'_>) {
+    /// Returns when a full disk has refused a log since the last call.
+    pub(crate) async fn wait_for_refused_log(&self) {
+        self.out_of_space.notified().await;
+    }
+
+    /// Retries the deferred assignments, except for those whose logs are still being recovered.
+    pub(crate) async fn assign_deferred(&self, config: &ConfigOf<'_>) {
         let _changing = self.changing.lock().await;
         let recovery = self.shards.recovery();
         let due = self
@@ -202,7 +210,7 @@ impl ReplicaManager {
             return;
         }
         let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
-        self.assign_roles(due, &HashSet::new(), config).await;
+        self.assign_roles(due, &HashSet::new(), config, true).await;
         // changes of configurations have passed them by meanwhile
         let configs = partitions.into_iter().map(|partition| {
             let config = config(&partition.topic);
@@ -223,6 +231,7 @@ impl ReplicaManager {
         all: Vec<AssignedRole>,
         lost: &HashSet<TopicPartition>,
         config: &ConfigOf<'_>,
+        is_retry: bool,
     ) -> Vec<ErrorCode> {
         let mut codes = vec![ErrorCode::NONE; all.len()];
         let (mut taken, mut to_open, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
@@ -239,7 +248,9 @@ impl ReplicaManager {
             }
         }
         self.answer_repeated(repeated, &mut codes).await;
-        let opening = to_open.iter().map(|(_, one)| self.open(one, config));
+        let opening = to_open
+            .iter()
+            .map(|(_, one)| self.open(one, config, is_retry));
         let opened = join_bounded(opening.collect()).await;
         for ((at, assigned), opened) in to_open.into_iter().zip(opened) {
             match opened {
@@ -312,11 +323,12 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether the log is there. One that is still being recovered will be.
+    /// Whether the log is there. One that is still being recovered will be, and so will one that a full disk refuses.
     async fn open(
         &self,
         assigned: &AssignedRole,
         config: &ConfigOf<'_>,
+        is_retry: bool,
     ) -> Result<bool, ErrorCode> {
         let AssignedRole {
             partition,
@@ -343,6 +355,13 @@ impl ReplicaManager {
         let opened = logs.create(partition.clone(), id.as_deref(), state.is_new, config);
         match opened.await {
             Ok(Ok(())) => Ok(true),
+            Ok(Err(LogError::Io(e))) if file::is_full(&e) && self.shards.tolerates_full_disks() => {
+                if !is_retry {
+                    warn!("The log of {partition} is created when its disk has room again: {e}");
+                }
+                self.out_of_space.notify_one();
+                Ok(false)
+            }
             Ok(Err(e)) => {
                 error!("log of {partition} cannot be opened: {e}");
                 Err(ErrorCode::KAFKA_STORAGE_ERROR)

@@ -320,15 +320,17 @@ impl Broker {
         response
     }
 
-    /// Serves partitions as their logs get ready, until all are.
-    pub(crate) async fn serve_recovered(&self) {
+    /// Serves partitions as their logs get ready: those that the start recovers, and later those that a full disk has refused.
+    pub(crate) async fn serve_deferred(&self) {
+        const RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(2);
+        let config = |topic: &str| self.log_config(topic);
         let mut left = self.shards.recovery().watch_remaining();
         loop {
-            let is_last = *left.borrow_and_update() == 0;
-            let config = |topic: &str| self.log_config(topic);
-            self.replicas.assign_recovered(&config).await;
-            if is_last || left.changed().await.is_err() {
-                return;
+            left.mark_unchanged();
+            self.replicas.assign_deferred(&config).await;
+            tokio::select! {
+                Ok(()) = left.changed() => {}
+                () = self.replicas.wait_for_refused_log() => tokio::time::sleep(RETRY_INTERVAL).await,
             }
         }
     }

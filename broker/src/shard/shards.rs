@@ -200,6 +200,11 @@ impl Shards {
         self.context.take_events()
     }
 
+    /// Whether a full disk is a state that ends by itself, and not a failure.
+    pub(crate) fn tolerates_full_disks(&self) -> bool {
+        self.context.full.broker().is_some()
+    }
+
     /// The logs that are not ready yet.
     pub fn recovery(&self) -> &Recovery {
         &self.context.recovery

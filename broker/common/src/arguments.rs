@@ -35,6 +35,13 @@ pub fn on_standard_error(message: &str) -> i32 {
     1
 }
 
+/// Follows a mistake in the arguments of a tool that Apache does not have. `code` is the exit code of the parser.
+pub fn point_to_help(code: &i32) {
+    if *code != 0 {
+        eprintln!("--help lists the options.");
+    }
+}
+
 /// Parses the arguments. Mistakes have the messages and the exit codes of Java's tools; as theirs, help goes to
 /// standard error with code 1. Words that belong to no option are passed over, as Java's tools do; but with a warning.
 pub fn parse<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {

@@ -10,7 +10,9 @@ use proto::text::trim;
 use service_common::kafka_client::cluster::parse_addresses;
 use service_common::kafka_client::{Cluster, Options as ClientOptions};
 
-pub use broker_common::arguments::{Tool, on_standard_error, parse, parse_with_words};
+pub use broker_common::arguments::{
+    Tool, on_standard_error, parse, parse_with_words, point_to_help,
+};
 
 use super::Failure;
 use super::settings::Settings;
@@ -43,6 +45,8 @@ pub enum Parser {
     JoptSimple,
     /// help is no mistake there, and what belongs to no option is one
     Argparse4j,
+    /// for a tool that Apache does not have: as `Argparse4j`, and a mistake points to `--help`
+    Own,
 }
 
 /// A tool that does one thing: parses the arguments, and gives the exit code. Failures go to standard error.
@@ -59,6 +63,7 @@ pub async fn run_tool<T: Table>(
     let parsed = match parser {
         Parser::JoptSimple => parse(&tool, args),
         Parser::Argparse4j => parse_strictly(&tool, args),
+        Parser::Own => parse_strictly(&tool, args).inspect_err(point_to_help),
     };
     let options: T = match parsed {
         Ok(options) => options,
@@ -67,7 +72,7 @@ pub async fn run_tool<T: Table>(
     if let Some(missing) = options.missing_with(ALWAYS[0]) {
         return on_standard_error(&match parser {
             Parser::JoptSimple => format!("Missing required argument \"[{missing}]\""),
-            Parser::Argparse4j => format!("argument --{missing} is required"),
+            Parser::Argparse4j | Parser::Own => format!("argument --{missing} is required"),
         });
     }
     match work(options).await {

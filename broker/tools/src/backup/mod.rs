@@ -68,7 +68,7 @@ options! {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::Argparse4j, ABOUT);
+    let parser = (Parser::Own, ABOUT);
     run_tool(parser, args, async |options: Options| {
         execute(&options).await
     })

@@ -70,6 +70,38 @@ impl Partitions {
         self.0.get(topic).is_some_and(has)
     }
 
+    /// Makes a sentence that lists these partitions name the one that a question is about, or those of its topic.
+    pub(super) fn name_in(&self, sentence: &mut String, topic: &str, partition: Option<i32>) {
+        if self.len() <= MAX_NAMED {
+            return;
+        }
+        let of_topic = self.0.get(topic).into_iter().flatten();
+        let asked = of_topic.filter(|index| partition.is_none_or(|wanted| wanted == **index));
+        let mut names: Vec<String> = asked
+            .take(MAX_NAMED)
+            .map(|index| format!("{topic}-{index}"))
+            .collect();
+        let list = self.to_string();
+        if sentence.contains(&list) {
+            let mut others = self.first_names();
+            others.retain(|name| !names.contains(name));
+            names.extend(others);
+            names.truncate(MAX_NAMED);
+            *sentence = sentence.replace(&list, &text::format_list(&names, self.len()));
+        } else if let Some(partition) = partition {
+            sentence.push_str(&format!(" (This includes {topic}-{partition}.)"));
+        }
+    }
+
+    fn first_names(&self) -> Vec<String> {
+        let names = self.0.iter().flat_map(|(topic, partitions)| {
+            let whole = partitions.is_empty().then(|| topic.clone());
+            let each = partitions.iter().map(move |p| format!("{topic}-{p}"));
+            whole.into_iter().chain(each)
+        });
+        names.take(MAX_NAMED).collect()
+    }
+
     /// Removes the topics beyond [`MAX_LISTED_BYTES`]. Returns whether there were any.
     fn truncate(&mut self) -> bool {
         let mut bytes = 0;
@@ -84,13 +116,7 @@ impl Partitions {
 /// `t-0, t-1, u-0 and 47 more`
 impl fmt::Display for Partitions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = self.0.iter().flat_map(|(topic, partitions)| {
-            let whole = partitions.is_empty().then(|| topic.clone());
-            let each = partitions.iter().map(move |p| format!("{topic}-{p}"));
-            whole.into_iter().chain(each)
-        });
-        let names: Vec<String> = names.take(MAX_NAMED).collect();
-        f.write_str(&text::format_list(&names, self.len()))
+        f.write_str(&text::format_list(&self.first_names(), self.len()))
     }
 }
 

@@ -79,7 +79,10 @@ impl<'a> Matches<'a> {
             return;
         }
         if let Question::Topic(topic, partition) = self.question {
-            if !line.about.partitions.contains(topic, *partition) {
+            let listed = &line.about.partitions;
+            if listed.contains(topic, *partition) {
+                listed.name_in(&mut line.event.sentence, topic, *partition);
+            } else {
                 line.event.sentence +=
                     " (Not all partitions were recorded: this one may not be among them.)";
             }

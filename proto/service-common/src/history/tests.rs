@@ -111,7 +111,8 @@ fn ten_thousand_partitions_are_one_event() {
     wait_until_idle(&recorder);
     let of =
         |topic: &str, partition| sentences(dir.path(), &Question::Topic(topic.into(), partition));
-    assert_eq!(of("t", Some(19_998)), ["t-0, t-2, t-4 and 9997 more"]);
+    assert_eq!(of("t", Some(19_998)), ["t-19998, t-0, t-2 and 9997 more"]);
+    assert_eq!(of("t", None), ["t-0, t-2, t-4 and 9997 more"]);
     assert!(of("t", Some(1)).is_empty() && of("u", None).is_empty());
     assert!(std::fs::metadata(dir.path().join(FILE)).unwrap().len() < 60_000);
     let mut many = Partitions::default();

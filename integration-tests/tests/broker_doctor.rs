@@ -72,6 +72,37 @@ fn running_servers_are_looked_at() {
     let (zoo, config) = (zk_dir.join("zoo.cfg"), config.to_str().unwrap());
     let look = ["--config", zoo.to_str().unwrap(), config];
     wait_until("a sound cluster", || findings(&look).0.is_empty());
+
+    // The files change while the servers run.
+    let (sound, sound_zoo) = (
+        std::fs::read_to_string(config).unwrap(),
+        std::fs::read_to_string(&zoo).unwrap(),
+    );
+    let mistakes = "min.insync.replica=2\ndefault.replication.factor=2\nbroker.id=7\n";
+    std::fs::write(config, format!("{sound}{mistakes}")).unwrap();
+    std::fs::write(&zoo, format!("tickTme=2000\n{sound_zoo}")).unwrap();
+    let folders = [
+        "--config",
+        zk_dir.to_str().unwrap(),
+        folder.to_str().unwrap(),
+    ];
+    assert_eq!(findings(&folders), (ids(&["data", "factor", "typo"]), 2));
+    let typo = format!(
+        "server.properties, line {}: min.insync.replica is",
+        sound.lines().count() + 1
+    );
+    let parts = [
+        typo.as_str(),
+        "zoo.cfg, line 1: tickTme is",
+        "has the data of broker 0",
+    ];
+    assert_contains(&doctor(&folders).stdout, &parts);
+    let moved = format!("{sound}log.dirs={}\n", dir.path().join("new").display());
+    std::fs::write(config, moved).unwrap();
+    assert_contains(&doctor(&look).stdout, &["which log.dirs does not name"]);
+    std::fs::write(config, sound).unwrap();
+    std::fs::write(&zoo, sound_zoo).unwrap();
+
     process.kill();
     assert_eq!(findings(&look), (ids(&["brokers"]), 2));
     zookeeper.process.kill();
@@ -270,6 +301,17 @@ fn files_are_compared_without_servers() {
     assert_eq!(missing.status.code(), Some(3));
     assert!(missing.stderr.contains("/no/such/file"));
     assert_eq!(doctor(&["--nonsense"]).status.code(), Some(3));
+    for (tool, has_hint) in [
+        ("kafka-doctor", true),
+        ("kafka-why", true),
+        ("kafka-backup", true),
+        ("kafka-topics", false),
+    ] {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args([tool, "--leeder"]);
+        let error = run(command, b"").stderr;
+        assert_eq!(error.contains("--help"), has_hint, "{tool}: {error}");
+    }
     let help = doctor(&["--help"]);
     assert_eq!(help.status.code(), Some(0));
     assert!(help.stdout.contains("--bootstrap-server"));

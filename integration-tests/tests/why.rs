@@ -493,6 +493,12 @@ fn broker_explains_groups_and_segments_also_while_its_history_cannot_be_written(
         expect(config, &["--topic", topic], pattern);
     }
 
+    expect(
+        &dir.path().join("b"),
+        &["--topic", "old-0"],
+        "ask with --topic old --partition 0.",
+    );
+
     // All of that came from memory. It reaches the file once the disk works.
     assert!(disk.has_failed("write ENOSPC"));
     assert_eq!(fs::read(broker.log_dir().join(history::FILE)).unwrap(), b"");

@@ -16,6 +16,9 @@ pub(super) const SLOW_SYNC_MS: u64 = 100;
 pub(super) const LAG_TRANSACTIONS: u64 = 1000;
 /// Key under which a `zoo.cfg` has this option of its running server.
 pub(super) const MAX_BUFFER_OPTION: &str = "-Djute.maxbuffer";
+/// Keys with the free bytes below which ZooKeeper and a broker refuse writes.
+pub(super) const ZOOKEEPER_MIN_FREE: &str = "diskMinFreeBytes";
+pub(super) const BROKER_MIN_FREE: &str = "log.dir.min.free.bytes";
 
 /// Keys whose values are never read into facts.
 const SECRETS: [&str; 6] = [
@@ -50,6 +53,15 @@ pub(crate) struct ConfigFile {
     pub(super) entries: Vec<(String, String, u32)>,
     /// a server refuses to start with it
     pub(super) refusal: Option<String>,
+    /// warnings of `--check` about misspelt keys, with their lines
+    #[serde(default)]
+    pub(super) typos: Vec<(Option<u32>, String)>,
+    /// a broker's folders, each with the `broker.id` in its `meta.properties`
+    #[serde(default)]
+    pub(super) stored_ids: Vec<(String, i64)>,
+    /// log directories of the running broker that the file does not name
+    #[serde(default)]
+    pub(super) omitted_dirs: Vec<String>,
 }
 
 impl ConfigFile {
@@ -67,6 +79,9 @@ impl ConfigFile {
             path: path.to_owned(),
             entries: entries.collect(),
             refusal: None,
+            typos: Vec::new(),
+            stored_ids: Vec::new(),
+            omitted_dirs: Vec::new(),
         }
     }
 
@@ -196,7 +211,7 @@ pub(super) struct Certificate {
 pub(super) struct Deletion {
     pub(super) topic: String,
     pub(super) waited_ms: i64,
-    /// brokers that have replicas of it and do not run
+    /// brokers that have replicas of it and are not registered
     pub(super) absent_brokers: Vec<i64>,
 }
 

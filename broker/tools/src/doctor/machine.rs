@@ -8,7 +8,7 @@
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 
 use broker_common::clock::now_ms;
 use proto::properties::Properties;
@@ -17,10 +17,14 @@ use service_common::port_holder;
 
 use super::checks::is_elsewhere;
 use super::facts::{
-    ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, is_secret,
+    ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
+    is_secret,
 };
 use super::{certificates, storage, zookeeper};
 use crate::Failure;
+
+/// Default of `log.dir`.
+pub(crate) const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 /// Files whose owners are compared: deeper ones were made by the same server.
 const MAX_COMPARED_FILES: usize = 10_000;
@@ -28,8 +32,25 @@ const MAX_COMPARED_FILES: usize = 10_000;
 /// Bits of a Raspberry Pi's `get_throttled`: too low a voltage now, and since the start.
 const LOW_VOLTAGE: u64 = 0x1_0001;
 
+/// Returns the files of `--config`, or those of the installation. A folder stands for its `zoo.cfg` and `server.properties`.
+pub(crate) fn config_paths(named: &[String]) -> Vec<String> {
+    if named.is_empty() {
+        return installed_config_paths();
+    }
+    let mut paths = Vec::new();
+    for path in named {
+        let inside = ["zoo.cfg", "server.properties"].map(|name| Path::new(path).join(name));
+        let inside: Vec<_> = inside.iter().filter(|file| file.exists()).collect();
+        if inside.is_empty() {
+            paths.push(path.clone());
+        }
+        paths.extend(inside.iter().map(|file| file.display().to_string()));
+    }
+    paths
+}
+
 /// The configuration of the installation that this program belongs to.
-pub(crate) fn installed_config_paths() -> Vec<String> {
+fn installed_config_paths() -> Vec<String> {
     let program = std::env::current_exe().and_then(|path| path.canonicalize());
     let Ok(program) = program else {
         return Vec::new();
@@ -48,6 +69,11 @@ pub(crate) fn installed_config_paths() -> Vec<String> {
 }
 
 fn read(path: &str) -> Result<Properties, Failure> {
+    if Path::new(path).is_dir() {
+        return Err(Failure(format!(
+            "{path} is a folder: name a zoo.cfg or a server.properties"
+        )));
+    }
     let text = std::fs::read(path).map_err(|error| Failure(format!("{path}: {error}")))?;
     Properties::parse(path, &text).map_err(|error| Failure(error.to_string()))
 }
@@ -107,7 +133,11 @@ pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
         let mut file = read_config_file(path)?;
         let server = find_server_process(&file);
         let pid = server.as_ref().map(|server| server.pid);
-        file.refusal = startup_error(&file, pid).map(without_secret);
+        if let Some(checked) = run_check(&file, pid) {
+            file.refusal = startup_error(&checked).map(without_secret);
+            file.typos = typos(path, &String::from_utf8_lossy(&checked.stdout));
+        }
+        add_broker_data(&mut file, pid);
         match server {
             Some(server) => {
                 add_options(&mut file, server.pid);
@@ -190,7 +220,8 @@ fn add_options(file: &mut ConfigFile, pid: u32) {
     let options = words.chain(arguments.split('\0')).filter_map(|word| {
         let (name, value) = word.split_once('=')?;
         let key = name.strip_prefix("-Dzookeeper.").unwrap_or(name);
-        let is_read = key == MAX_BUFFER_OPTION || key.starts_with("admin.");
+        let is_read =
+            [MAX_BUFFER_OPTION, ZOOKEEPER_MIN_FREE].contains(&key) || key.starts_with("admin.");
         (is_read && !is_secret(key)).then(|| (key.to_owned(), value.to_owned(), 0))
     });
     let mut entries: Vec<_> = options.collect();
@@ -207,8 +238,8 @@ fn without_secret(message: String) -> String {
     }
 }
 
-/// Why a server does not start with this file. `pid` is the process that runs with it.
-fn startup_error(file: &ConfigFile, pid: Option<u32>) -> Option<String> {
+/// Runs the server's `--check` on this file. `pid` is the process that runs with it.
+fn run_check(file: &ConfigFile, pid: Option<u32>) -> Option<Output> {
     /// Reads the files next to zoo.cfg as zkServer.sh does.
     const WITH_ENV_FILES: &str = r#"for file in "$(dirname "$2")"/{zookeeper-env.sh,java.env}; do
         [ ! -r "$file" ] || . "$file" &> /dev/null; done; export SERVER_JVMFLAGS JVMFLAGS; exec "$0" "$@""#;
@@ -222,17 +253,89 @@ fn startup_error(file: &ConfigFile, pid: Option<u32>) -> Option<String> {
         check = Command::new("bash");
         check.args(["-c", WITH_ENV_FILES]).arg(server);
     }
-    let checked = check
+    check
         .envs(pid.map(option_variables).unwrap_or_default())
         .arg("--check")
         .arg(&file.path)
         .output()
-        .ok()?;
+        .ok()
+}
+
+/// Why a server does not start, from the result of its `--check`.
+fn startup_error(checked: &Output) -> Option<String> {
     if checked.status.success() {
         return None;
     }
     let error = String::from_utf8_lossy(&checked.stderr).trim().to_owned();
     Some(error).filter(|error| !error.is_empty())
+}
+
+/// Returns the warnings about misspelt keys in the output of `--check`, each with its line. They quote no value.
+fn typos(path: &str, output: &str) -> Vec<(Option<u32>, String)> {
+    const MARKS: [&str; 2] = ["has no effect: did you mean ", "has no effect: write "];
+    let place = format!("{path}, line ");
+    let warnings = output
+        .lines()
+        .filter_map(|line| line.strip_prefix("warning: "));
+    let misspelt = warnings.filter(|text| MARKS.iter().any(|mark| text.contains(mark)));
+    let split = |text: &str| match text
+        .strip_prefix(&place)
+        .and_then(|rest| rest.split_once(": "))
+    {
+        Some((line, sentence)) => (line.parse().ok(), sentence.to_owned()),
+        None => (None, text.to_owned()),
+    };
+    misspelt.map(split).collect()
+}
+
+/// Adds the ids in a broker's folders, and the folders that the running broker has locked and the file does not name.
+fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
+    if file.kind != Kind::Broker {
+        return;
+    }
+    let arguments = pid
+        .map(|pid| read_process_file(pid, "cmdline"))
+        .unwrap_or_default();
+    let is_overridden = |key: &&str| arguments.contains(&format!("{key}="));
+    let folders = file.data_folders();
+    let has_variable = folders.iter().any(|(_, path)| path.contains("${"));
+    if has_variable
+        || ["broker.id", "log.dirs", "log.dir"]
+            .iter()
+            .any(is_overridden)
+    {
+        return;
+    }
+    let start = pid
+        .map(|pid| PathBuf::from(format!("/proc/{pid}/cwd")))
+        .unwrap_or_default();
+    let mut named = Vec::new();
+    for (_, path) in &folders {
+        let folder = start.join(path);
+        let meta = read(&folder.join("meta.properties").display().to_string()).ok();
+        let id: Option<i64> = meta.and_then(|meta| meta.trimmed_value("broker.id")?.parse().ok());
+        file.stored_ids.extend(id.map(|id| (path.clone(), id)));
+        named.extend(folder.canonicalize().ok());
+    }
+    if folders.is_empty() {
+        named.extend(Path::new(DEFAULT_LOG_DIR).canonicalize().ok());
+    }
+    let locked = pid.map(locked_folders).unwrap_or_default();
+    let omitted = locked.iter().filter(|folder| !named.contains(folder));
+    file.omitted_dirs = omitted.map(|folder| folder.display().to_string()).collect();
+}
+
+/// Returns the folders whose `.lock` a process has open.
+fn locked_folders(pid: u32) -> Vec<PathBuf> {
+    let open = std::fs::read_dir(format!("/proc/{pid}/fd"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let files = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
+    let locks = files.filter(|path| path.ends_with(".lock"));
+    locks
+        .filter_map(|lock| lock.parent().map(Path::to_owned))
+        .collect()
 }
 
 /// The process that was started with this file.

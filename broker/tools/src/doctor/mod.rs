@@ -22,7 +22,9 @@ use finding::{Finding, Level};
 use serde_json::json;
 
 use super::Failure;
-use super::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, on_standard_error, parse};
+use super::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, on_standard_error, parse, point_to_help,
+};
 
 const ABOUT: &str = "Looks at the configuration, this machine and the running servers, and names what will cause trouble: \
 a sentence and a command each.\nExit code: 0 nothing found, 1 warnings, 2 errors, 3 could not look.";
@@ -36,7 +38,7 @@ options! {
     Options {
         config: Vec<String> = takes_values(
             "file",
-            "zoo.cfg and server.properties of this machine's servers; without it those of the installation",
+            "zoo.cfg and server.properties of this machine's servers, or their folders; without it those of the installation",
         ),
         files: Vec<String> = takes_values(
             "file",
@@ -75,7 +77,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         alone: None,
         bad_value: on_standard_error,
     };
-    let options: Options = match parse(&tool, args) {
+    let options: Options = match parse(&tool, args).inspect_err(point_to_help) {
         Ok(options) => options,
         Err(0) => return 0,
         Err(_) => return NOT_LOOKED,
@@ -127,10 +129,7 @@ async fn print_facts(options: &Options) -> i32 {
 }
 
 async fn inspect_local_machine(options: &Options) -> Result<Machine, Failure> {
-    let paths = match options.config.as_slice() {
-        [] => machine::installed_config_paths(),
-        named => named.to_vec(),
-    };
+    let paths = machine::config_paths(&options.config);
     if paths.is_empty() && options.bootstrap_server.is_none() {
         return Err(Failure::new(
             "No zoo.cfg and no server.properties belong to this installation: name them with --config FILE..., or a \

@@ -98,6 +98,8 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
         topics: metadata.topics.iter().map(to_topic).collect(),
         ..Kafka::default()
     };
+    // Metadata has no fixed order.
+    kafka.topics.sort_by(|a, b| a.name.cmp(&b.name));
     let probes = kafka.brokers.values().map(|address| is_open(address));
     let are_open = join_bounded(probes.collect()).await;
     let closed = kafka.brokers.keys().zip(are_open).filter(|(_, is)| !is);

@@ -14,11 +14,10 @@ use tokio::net::TcpStream;
 use super::Asked;
 use crate::Failure;
 use crate::doctor::facts::{ConfigFile, Kind};
-use crate::doctor::machine;
+use crate::doctor::machine::{self, DEFAULT_LOG_DIR};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ANSWER_BYTES: u64 = 8 << 20;
-const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 /// Returns a result for each server that records such events; at least one.
 pub(super) async fn query_servers(
@@ -26,10 +25,7 @@ pub(super) async fn query_servers(
     question: &Question,
     count: usize,
 ) -> Vec<Asked> {
-    let paths = match configs {
-        [] => machine::installed_config_paths(),
-        named => named.to_vec(),
-    };
+    let paths = machine::config_paths(configs);
     let wanted = match question {
         Question::Recent => None,
         Question::Session(_) | Question::Znode(_) | Question::Leader => Some(Kind::ZooKeeper),

@@ -8,7 +8,7 @@ use service_common::history::{Answer, Entry, Question, text};
 
 use super::Failure;
 use super::doctor::remote;
-use super::options::{Tool, on_standard_error, parse_with_words, split_list};
+use super::options::{Tool, on_standard_error, parse_with_words, point_to_help, split_list};
 
 const ABOUT: &str = "Prints why something happened, from the history of this machine's servers. They need not run. Without a \
 question it prints the recent events.\nExit code: 0 answered, 1 a server's history could not be read, 3 none could be read.";
@@ -34,7 +34,7 @@ options! {
         last: Option<usize> = takes_value("count", "Prints up to this number of events, the newest (default: 20)"),
         config: Vec<String> = takes_values(
             "file",
-            "zoo.cfg and server.properties of this machine's servers; without it those of the installation",
+            "zoo.cfg and server.properties of this machine's servers, or their folders; without it those of the installation",
         ),
         ssh: Option<String> = takes_value(
             "hosts",
@@ -60,11 +60,12 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         alone: None,
         bad_value: on_standard_error,
     };
-    let (options, words): (Options, _) = match parse_with_words(&tool, args) {
-        Ok(parsed) => parsed,
-        Err(0) => return 0,
-        Err(_) => return NOT_ANSWERED,
-    };
+    let (options, words): (Options, _) =
+        match parse_with_words(&tool, args).inspect_err(point_to_help) {
+            Ok(parsed) => parsed,
+            Err(0) => return 0,
+            Err(_) => return NOT_ANSWERED,
+        };
     let question = match parse_question(&options, &words) {
         Ok(question) => question,
         Err(mistake) => {
@@ -194,4 +195,21 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
     for note in &answer.notes {
         println!("{note}");
     }
+    if let Some(hint) = partition_hint(answer, question) {
+        println!("{hint}");
+    }
+}
+
+/// Returns a hint if the answer knows no such topic, and the name has the form of a partition's: `test-0`.
+fn partition_hint(answer: &Answer, question: &Question) -> Option<String> {
+    let Question::Topic(name, None) = question else {
+        return None;
+    };
+    let (topic, number) = name.rsplit_once('-')?;
+    let partition: u32 = number.parse().ok()?;
+    let has_state = answer.notes.iter().any(|note| note.contains(" is led by "));
+    (answer.events.is_empty() && !has_state && !topic.is_empty()).then(|| {
+        let topic = text::format_name(topic);
+        format!("If you mean a partition, ask with --topic {topic} --partition {partition}.")
+    })
 }

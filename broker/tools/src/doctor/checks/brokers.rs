@@ -54,6 +54,36 @@ pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {
     )
 }
 
+/// A file whose `broker.id` or `log.dirs` are not those of the broker's data.
+pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (machine, file) in facts.files(Kind::Broker) {
+        let (id, former) = (file.number("broker.id"), file.number("broker.id.former"));
+        let id = id.filter(|id| *id >= 0);
+        let mut stored = file.stored_ids.iter();
+        let other = stored.find(|(_, stored)| ![id, former].contains(&Some(*stored)));
+        if let (Some(id), Some((path, stored))) = (id, other) {
+            let sentence = format!(
+                "broker.id is {id}, and {path} has the data of broker {stored}: the next start fails"
+            );
+            let command = format!(
+                "set broker.id={stored}. For a new broker, name folders of its own in log.dirs"
+            );
+            found.push(Finding::error(sentence, command).at_key(machine, file, "broker.id"));
+        }
+        for path in &file.omitted_dirs {
+            let sentence = format!(
+                "the running broker has its data in {path}, which log.dirs does not name: the next start is without that data"
+            );
+            let command = format!(
+                "name {path} in log.dirs, or stop the broker and move the data before it starts"
+            );
+            found.push(Finding::error(sentence, command).at_key(machine, file, "log.dirs"));
+        }
+    }
+    found
+}
+
 /// `host:port` parts of `zookeeper.connect`, and the path below them.
 fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, &str)> {
     let value = file.value("zookeeper.connect")?;

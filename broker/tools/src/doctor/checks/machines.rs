@@ -1,13 +1,19 @@
 //! Checks of each machine: disks, memory, power, ports, names, and files that no server starts with.
 
 use super::brokers::is_local;
-use crate::doctor::facts::{DAY_MS, Facts, Folder, Kind, Machine};
+use super::format_size;
+use crate::doctor::facts::{
+    BROKER_MIN_FREE, ConfigFile, DAY_MS, Facts, Folder, Kind, Machine, ZOOKEEPER_MIN_FREE,
+};
 use crate::doctor::finding::Finding;
 
 /// Clocks differ from here on.
 const CLOCK_LIMIT_MS: i64 = 1000;
 /// One part in `FREE_PART` has to be free.
 const FREE_PART: u64 = 10;
+/// Defaults of the servers' minimum of free space: bytes, and the part of the disk that limits them.
+const BROKER_RESERVE: (u64, u64) = (512 << 20, 50);
+const ZOOKEEPER_RESERVE: (u64, u64) = (128 << 20, 20);
 /// Less in swap is what the system has put aside unused.
 const SWAP_LIMIT_KB: u64 = 16 << 10;
 /// Files that a broker needs: for each partition, and for connections.
@@ -44,6 +50,23 @@ pub(super) fn check_config(facts: &Facts) -> Vec<Finding> {
     )
 }
 
+pub(super) fn check_typos(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (machine, file) in facts
+        .files(Kind::ZooKeeper)
+        .chain(facts.files(Kind::Broker))
+    {
+        for (line, sentence) in &file.typos {
+            let finding = Finding::warning(sentence, "correct the key, and restart the server");
+            found.push(Finding {
+                line: *line,
+                ..finding.at_key(machine, file, "")
+            });
+        }
+    }
+    found
+}
+
 pub(super) fn check_clock(facts: &Facts) -> Vec<Finding> {
     let clocks = facts.machines.iter();
     let mut clocks = clocks.filter_map(|machine| Some((machine, machine.clock_ahead_ms?)));
@@ -66,14 +89,36 @@ pub(super) fn check_clock(facts: &Facts) -> Vec<Finding> {
     differ.collect()
 }
 
+/// Returns the first file and key that name a host.
+fn find_host<'a>(machine: &'a Machine, host: &str) -> Option<(&'a ConfigFile, &'a str)> {
+    let has_hosts =
+        |key: &str| key.starts_with("server.") || ["listeners", "zookeeper.connect"].contains(&key);
+    let has_host = |value: &str| {
+        value
+            .split([':', ',', '/', ';', '|'])
+            .any(|part| part.trim() == host)
+    };
+    machine.files.iter().find_map(|file| {
+        let mut entries = file.entries.iter();
+        let (key, ..) = entries.find(|(key, value, _)| has_hosts(key) && has_host(value))?;
+        Some((file, key.as_str()))
+    })
+}
+
 pub(super) fn check_host_names(facts: &Facts) -> Vec<Finding> {
     findings_per_item(
         facts,
         |machine| machine.unknown_hosts.iter().collect(),
-        |_, host| {
+        |machine, host| {
             let sentence = format!("{host}, which the configuration names, has no address here");
-            let command = format!("write its address: echo 'ADDRESS {host}' >> /etc/hosts");
-            Some(Finding::error(sentence, command))
+            let command = format!(
+                "correct the name if it is misspelt, or else write its address: echo 'ADDRESS {host}' >> /etc/hosts"
+            );
+            let finding = Finding::error(sentence, command);
+            Some(match find_host(machine, host) {
+                Some((file, key)) => finding.at_key(machine, file, key),
+                None => finding,
+            })
         },
     )
 }
@@ -98,20 +143,52 @@ pub(super) fn findings_per_folder(
     findings_per_item(facts, all, |_, folder| finding(&folder))
 }
 
-fn low_space_finding(path: &str, (total, free): (u64, u64)) -> Option<Finding> {
-    let (free_gb, total_gb) = (free >> 30, total >> 30);
-    (free < total / FREE_PART).then(|| {
-        let sentence = format!("{free_gb} of {total_gb} GB are free for {path}");
-        let command =
-            "kafka-log-dirs.sh --describe shows the largest topics, du -x -d 1 / all others";
-        Finding::warning(sentence, command)
-    })
+/// Returns the free bytes below which a server refuses writes. `file` is its configuration, if that is known.
+fn min_free_bytes(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> u64 {
+    let (key, (bytes, part)) = match kind {
+        Kind::ZooKeeper => (ZOOKEEPER_MIN_FREE, ZOOKEEPER_RESERVE),
+        _ => (BROKER_MIN_FREE, BROKER_RESERVE),
+    };
+    let bytes = bytes.saturating_add(folder.snapshot_bytes.unwrap_or(0));
+    let configured = file.and_then(|file| u64::try_from(file.number(key)?).ok());
+    configured.unwrap_or(bytes.min(folder.total_bytes / part))
+}
+
+fn low_space_finding(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Option<Finding> {
+    let (free, total) = (folder.free_bytes, folder.total_bytes);
+    let sentence = format!(
+        "{} of {} are free for {}",
+        format_size(free),
+        format_size(total),
+        folder.path
+    );
+    let command = match kind {
+        Kind::ZooKeeper => {
+            "zkCleanup.sh -n 3 removes old snapshots and logs, du -x -d 1 / shows all other files"
+        }
+        _ => "kafka-log-dirs.sh --describe shows the largest topics, du -x -d 1 / all others",
+    };
+    if total > 0 && free < min_free_bytes(kind, file, folder).max(1) {
+        let sentence = format!("{sentence}: the disk is full, and the server refuses writes");
+        return Some(Finding::error(sentence, command));
+    }
+    (free < total / FREE_PART).then(|| Finding::warning(sentence, command))
 }
 
 pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
-    let mut found = findings_per_folder(facts, |folder| {
-        low_space_finding(&folder.path, (folder.total_bytes, folder.free_bytes))
-    });
+    let mut found = findings_per_item(
+        facts,
+        |machine| machine.folders.iter().collect(),
+        |machine, folder| {
+            let has_folder = |file: &&ConfigFile| {
+                file.data_folders()
+                    .iter()
+                    .any(|(_, path)| *path == folder.path)
+            };
+            let file = machine.files.iter().find(has_folder);
+            low_space_finding(file.map_or(Kind::Broker, |file| file.kind), file, folder)
+        },
+    );
     // those of other machines
     let here = facts
         .files(Kind::Broker)
@@ -119,8 +196,14 @@ pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
     let here: Vec<i64> = here.collect();
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     for dir in dirs.filter(|dir| !here.contains(&dir.broker.into())) {
-        let path = format!("{} of broker {}", dir.path, dir.broker);
-        found.extend(dir.space.and_then(|space| low_space_finding(&path, space)));
+        let (total_bytes, free_bytes) = dir.space.unwrap_or_default();
+        let folder = Folder {
+            path: format!("{} of broker {}", dir.path, dir.broker),
+            total_bytes,
+            free_bytes,
+            ..Folder::default()
+        };
+        found.extend(low_space_finding(Kind::Broker, None, &folder));
     }
     found
 }

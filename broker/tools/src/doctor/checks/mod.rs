@@ -26,6 +26,7 @@ const MAX_NAMES: usize = 3;
 /// The stable id of each check, and the check.
 pub(super) const CHECKS: &[(&str, Check)] = &[
     ("config", machines::check_config),
+    ("typo", machines::check_typos),
     ("clock", machines::check_clock),
     ("name", machines::check_host_names),
     ("name-differs", network::check_name_resolution),
@@ -59,11 +60,13 @@ pub(super) const CHECKS: &[(&str, Check)] = &[
     ("admin", access::check_admin_commands),
     ("session", brokers::check_session_timeout),
     ("id-twice", brokers::check_duplicate_ids),
+    ("data", brokers::check_data),
     ("advertised", brokers::check_advertised),
     ("connect", brokers::check_zookeeper_connect),
     ("unclean", brokers::check_unclean_election),
     ("brokers", topics::check_brokers),
     ("log-dir", topics::check_log_dirs),
+    ("factor", topics::check_default_factor),
     ("offsets", topics::check_offsets_topic),
     ("one-copy", topics::check_single_replica),
     ("min-all", topics::check_min_isr_all),
@@ -95,5 +98,13 @@ fn first_few(mut names: Vec<String>) -> String {
     match more {
         0 => names.join(", "),
         _ => format!("{} and {more} more", names.join(", ")),
+    }
+}
+
+/// Whole gigabytes, or megabytes below 1 GB; rounded down.
+fn format_size(bytes: u64) -> String {
+    match bytes >> 30 {
+        0 => format!("{} MB", bytes >> 20),
+        gigabytes => format!("{gigabytes} GB"),
     }
 }

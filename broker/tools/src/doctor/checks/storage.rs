@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::format_size;
 use super::machines::findings_per_folder;
 use crate::doctor::facts::{DAY_MS, Facts, LogDir, SLOW_SYNC_MS, Topic};
 use crate::doctor::finding::Finding;
@@ -10,6 +11,8 @@ use crate::doctor::finding::Finding;
 const WEAR_BYTES: u64 = 20 << 30;
 /// Days that are planned for a topic that keeps its records for ever.
 const PLANNED_DAYS: f64 = 30.0;
+/// Growth up to this size is no finding: `disk` reports a disk that has no room for it.
+const MIN_PLANNED_BYTES: u64 = 1 << 20;
 
 pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
     findings_per_folder(facts, |folder| {
@@ -67,13 +70,13 @@ fn disk_forecast_finding(
     }
     let needed = by_topic.values().copied().fold(0, u64::saturating_add);
     let (largest, _) = by_topic.into_iter().max_by_key(|(_, bytes)| *bytes)?;
-    (needed > free).then(|| {
+    (needed > free.max(MIN_PLANNED_BYTES)).then(|| {
         let sentence = format!(
-            "at the rate of the last day {} of broker {} needs {} GB more, most for {largest}, and {} GB are free",
+            "at the rate of the last day {} of broker {} needs {} more, most for {largest}, and {} are free",
             dir.path,
             dir.broker,
-            needed.div_ceil(1 << 30),
-            free >> 30
+            format_size(needed),
+            format_size(free)
         );
         let command = format!(
             "add a disk, or have the oldest records of each partition deleted: kafka-configs.sh --bootstrap-server {} \

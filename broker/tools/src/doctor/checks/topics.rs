@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
+use service_common::history::text::format_count;
 
 use super::first_few;
-use crate::doctor::facts::{Facts, Partition, Topic, Unanswered};
+use crate::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
 use crate::doctor::finding::Finding;
 
 /// Minimum number of brokers with which a topic's replicas can survive a loss and still have a majority.
@@ -37,11 +38,40 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
         Some(Err(why)) => return vec![unanswered_finding(why)],
         Some(Ok(kafka)) => kafka,
     };
-    let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
-    let known: BTreeSet<i32> = partitions.flat_map(|one| one.replicas.clone()).collect();
+    let known = known_brokers(kafka);
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
-    away.map(|id| Finding::error(format!("broker {id} has replicas and does not run"), START))
-        .collect()
+    let command = "check that its machine is on the network, and there: systemctl status kafka";
+    away.map(|id| {
+        Finding::error(
+            format!("broker {id} has replicas and is not registered"),
+            command,
+        )
+    })
+    .collect()
+}
+
+/// Returns the brokers that are registered or have replicas.
+fn known_brokers(kafka: &Kafka) -> BTreeSet<i32> {
+    let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
+    let replicas = partitions.flat_map(|one| &one.replicas);
+    replicas.chain(kafka.brokers.keys()).copied().collect()
+}
+
+pub(super) fn check_default_factor(facts: &Facts) -> Vec<Finding> {
+    const KEY: &str = "default.replication.factor";
+    let Some(count) = facts.kafka().map(|kafka| known_brokers(kafka).len()) else {
+        return Vec::new();
+    };
+    let too_large = facts.files(Kind::Broker).filter_map(|(machine, file)| {
+        let factor = usize::try_from(file.number(KEY)?).ok()?;
+        (factor > count).then(|| {
+            let brokers = format_count(count, "broker");
+            let sentence = format!("{KEY} is {factor}, and the cluster has {brokers}: no topic is created with this default");
+            let command = format!("start the missing brokers, or set {KEY}={count}");
+            Finding::error(sentence, command).at_key(machine, file, KEY)
+        })
+    });
+    too_large.collect()
 }
 
 pub(super) fn check_log_dirs(facts: &Facts) -> Vec<Finding> {

@@ -12,6 +12,26 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "log.dirs is missing",
     ),
     (
+        "typo",
+        |f| f.machines[0].files[0].typos = vec![(Some(3), "did you mean tickTime?".into())],
+        "did you mean tickTime?",
+    ),
+    (
+        "data",
+        |f| f.machines[0].files[2].stored_ids = vec![("/data".into(), 7)],
+        "broker.id is 1, and /data has the data of broker 7",
+    ),
+    (
+        "data",
+        |f| f.machines[0].files[2].omitted_dirs = vec!["/old".into()],
+        "has its data in /old",
+    ),
+    (
+        "factor",
+        |f| line(f, Kind::Broker, "default.replication.factor", "4"),
+        "is 4, and the cluster has 3 brokers",
+    ),
+    (
         "clock",
         |f| f.machines[1].clock_ahead_ms = Some(4300),
         "4 s ahead of",
@@ -36,7 +56,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "disk",
         |f| f.machines[0].folders[1].free_bytes = 3 << 30,
-        "3 of 32 GB are free for /opt/kafka_data",
+        "3 GB of 32 GB are free for /opt/kafka_data",
     ),
     (
         "disk",
@@ -49,7 +69,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 partitions: BTreeMap::new(),
             })
         },
-        "1 of 32 GB are free for /opt/kafka_data of broker 9",
+        "1 GB of 32 GB are free for /opt/kafka_data of broker 9",
     ),
     (
         "volatile",
@@ -173,7 +193,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "brokers",
         |f| drop(kafka(f).brokers.remove(&3)),
-        "broker 3 has replicas and does not run",
+        "broker 3 has replicas and is not registered",
     ),
     (
         "log-dir",

@@ -207,7 +207,19 @@ fn sound_cluster_has_no_findings() {
 
 #[test]
 fn harmless_differences_are_no_findings() {
-    let harmless: [Break; 6] = [
+    let harmless: [Break; 8] = [
+        |f| {
+            f.machines[1].files[2].stored_ids = vec![("/data".into(), 7)];
+            line(f, Kind::Broker, "broker.id.former", "7");
+        },
+        // a topic of a kilobyte
+        |f| {
+            test_topic(f).partitions[0].recent_share = 1.0;
+            let dir = &mut kafka(f).log_dirs[0];
+            dir.partitions = [(("test".to_owned(), 0), 1024)].into();
+            dir.space = Some((32 << 30, 0));
+            kafka(f).log_dirs.truncate(1);
+        },
         // an upgrade that began today
         |f| (f.machines[1].version, f.machines[1].installed_ms_ago) = ("1.0.0".into(), 1000),
         |f| {
@@ -232,6 +244,30 @@ fn harmless_differences_are_no_findings() {
         change(&mut facts);
         assert_eq!(run(&facts), [], "change {number}");
     }
+}
+
+#[test]
+fn full_disk_is_an_error_with_the_command_of_its_server() {
+    for (folder, megabytes, start, command) in [
+        (0, 300, "error   pi1: 300 MB of 32 GB", "zkCleanup.sh"),
+        (0, 400, "warning pi1: 400 MB of 32 GB", "zkCleanup.sh"),
+        (1, 400, "error   pi1: 400 MB of 32 GB", "kafka-log-dirs.sh"),
+    ] {
+        let mut facts = sound();
+        facts.machines[0].folders[folder].free_bytes = megabytes << 20;
+        let text = run(&facts)[0].text();
+        assert!(text.starts_with(start) && text.contains(command), "{text}");
+    }
+}
+
+#[test]
+fn unknown_host_has_its_file_and_line() {
+    let mut facts = sound();
+    lines(&mut facts, Kind::ZooKeeper, "server.3", "pi51:2888:3888");
+    facts.machines[0].unknown_hosts.push("pi51".into());
+    let found = &run(&facts)[0];
+    assert!(found.text().contains("zoo.cfg, line 9: pi51"), "{found:?}");
+    assert!(found.command.starts_with("correct the name"), "{found:?}");
 }
 
 #[test]

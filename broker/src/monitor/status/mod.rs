@@ -96,7 +96,10 @@ impl StatusPage {
     async fn page(&self, query: &Query) -> Page {
         match &query.subject {
             Subject::Overview => self.overview_page(query).await,
-            Subject::Broker(id) => self.cached_cluster().await.broker_page(query, id),
+            Subject::Broker(id) => {
+                let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
+                cluster.broker_page(query, id, &servers)
+            }
             Subject::Topic(name) => self.topic_page(query, name).await,
             Subject::Group(name) => {
                 groups::group_page(query, &self.asker, &*self.cached_cluster().await, name).await
@@ -131,6 +134,10 @@ impl StatusPage {
             .await
     }
 
+    async fn cached_servers(&self) -> Arc<Vec<Server>> {
+        self.zookeeper.get(ask_zookeeper(&self.asker.broker)).await
+    }
+
     async fn cached_groups(&self, cluster: &Cluster) -> Arc<groups::Groups> {
         self.groups
             .get(groups::Groups::query_all(&self.asker, cluster))
@@ -139,10 +146,7 @@ impl StatusPage {
 
     async fn overview_page(&self, query: &Query) -> Page {
         let broker = &self.asker.broker;
-        let (cluster, servers) = tokio::join!(
-            self.cached_cluster(),
-            self.zookeeper.get(ask_zookeeper(broker))
-        );
+        let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
         let groups = self.cached_groups(&cluster).await;
         let mut page = Page {
             summary: Some(cluster.summary()),
@@ -154,7 +158,7 @@ impl StatusPage {
             page.findings
                 .push(finding.with_command("kafka-doctor.sh".to_owned()));
         }
-        cluster.add_brokers(query, &mut page);
+        cluster.add_brokers(query, &servers, &mut page);
         page.findings.extend(
             servers
                 .iter()

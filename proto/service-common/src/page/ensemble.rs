@@ -101,6 +101,11 @@ impl Server {
         }
     }
 
+    /// Whether this server is on `host`, and that machine does not answer.
+    pub(super) fn is_unreachable_on(&self, host: &str) -> bool {
+        self.state == State::Down && self.is_silent && self.host.eq_ignore_ascii_case(host)
+    }
+
     /// Takes over an answer to `srvr`.
     fn read(&mut self, answer: io::Result<String>) {
         let text = match answer {

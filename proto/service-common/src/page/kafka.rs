@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::ensemble::Server;
 use super::model::{Cell, Finding, Level, Page, Table};
 use super::query::{Query, Subject};
 use super::text::{format_count, on_host, ping_command, size};
@@ -223,15 +224,17 @@ impl Cluster {
         )
     }
 
-    /// Adds the findings, the facts and the table of brokers to an overview.
-    pub fn add_brokers(&self, query: &Query, page: &mut Page) {
+    /// Adds the findings, the facts and the table of brokers to an overview. `servers` are those of ZooKeeper.
+    pub fn add_brokers(&self, query: &Query, servers: &[Server], page: &mut Page) {
         let rated = self.partitions_by_health();
         for (id, broker) in &self.brokers {
-            page.findings.extend(broker_findings(*id, broker, &rated));
+            page.findings
+                .extend(broker_findings(*id, broker, &rated, servers));
         }
-        let is_up = |broker: &&Broker| broker.state != BrokerState::Down;
+        let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
         let up = self.brokers.values().filter(is_up).count();
-        if self.controller.is_none() && up > 0 {
+        let is_registered = |broker: &Broker| broker.state != BrokerState::Down;
+        if self.controller.is_none() && self.brokers.values().any(is_registered) {
             let sentence = "Kafka has no controller: no partition gets a new leader.".to_owned();
             let finding = Finding::new(Level::Error, "no-controller", "", sentence);
             page.findings
@@ -321,7 +324,7 @@ impl Cluster {
         Table::new(query, ("topics", "Topics"), columns, topics.len(), &row)
     }
 
-    pub fn broker_page(&self, query: &Query, id: &str) -> Page {
+    pub fn broker_page(&self, query: &Query, id: &str, servers: &[Server]) -> Page {
         let title = format!("Broker {id}");
         let found = id
             .parse()
@@ -335,7 +338,7 @@ impl Cluster {
         let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
         let mut page = Page::titled(title);
         page.summary = Some(format!("Broker {} is up.", broker.name(id)));
-        page.findings = broker_findings(id, broker, &rated);
+        page.findings = broker_findings(id, broker, &rated, servers);
         for finding in &mut page.findings {
             finding.href = None;
         }
@@ -460,7 +463,12 @@ fn replica_counts(id: i32, rated: &[Rated<'_>]) -> [Cell; 3] {
     [leads, own.count(), out_of_sync.count()].map(Cell::count)
 }
 
-fn broker_findings(id: i32, broker: &Broker, rated: &[Rated<'_>]) -> Vec<Finding> {
+fn broker_findings(
+    id: i32,
+    broker: &Broker,
+    rated: &[Rated<'_>],
+    servers: &[Server],
+) -> Vec<Finding> {
     let (name, host) = (broker.name(id), broker.host());
     let mut findings = Vec::new();
     let mut add = |level, kind, sentence, command| {
@@ -496,12 +504,12 @@ fn broker_findings(id: i32, broker: &Broker, rated: &[Rated<'_>]) -> Vec<Finding
                 ),
             };
             let sentence = format!("Broker {name} is down{effect}.");
-            add(
-                level,
-                "broker-down",
-                sentence,
-                on_host(host, "sudo systemctl start kafka"),
-            );
+            let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
+            let command = match host {
+                Some(host) if is_unreachable(host) => ping_command(host),
+                _ => on_host(host, "sudo systemctl start kafka"),
+            };
+            add(level, "broker-down", sentence, command);
         }
     }
     for dir in &broker.log_dirs {
@@ -608,4 +616,53 @@ fn partition_table(
         ]
     };
     Table::new(query, name, columns, rated.len(), &row)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::page::ensemble::State;
+
+    #[test]
+    fn commands_fit_the_machine_and_silent_brokers_are_not_up() {
+        let broker = |state, host: Option<&str>| Broker {
+            state,
+            address: host.map(|host| (host.to_owned(), 9092)),
+            ..Broker::default()
+        };
+        let brokers = [
+            broker(BrokerState::Up, Some("pi1")),
+            broker(BrokerState::Silent, Some("pi2")),
+            broker(BrokerState::Down, Some("pi3")),
+            broker(BrokerState::Down, Some("pi4")),
+            broker(BrokerState::Down, None),
+        ];
+        let cluster = Cluster {
+            controller: Some(1),
+            brokers: (1..).zip(brokers).collect(),
+            ..Cluster::default()
+        };
+        let servers = [("pi3", true), ("pi4", false)].map(|(host, is_silent)| Server {
+            host: host.to_owned(),
+            state: State::Down,
+            is_silent,
+            ..Server::default()
+        });
+        let mut page = Page::default();
+        cluster.add_brokers(&Query::parse(&[], false), &servers, &mut page);
+        let commands = page
+            .findings
+            .iter()
+            .filter_map(|one| one.command.as_deref());
+        assert_eq!(
+            commands.collect::<Vec<_>>(),
+            [
+                "ping -c 3 pi2",
+                "ping -c 3 pi3",
+                "ssh pi4 sudo systemctl start kafka",
+                "ssh HOST sudo systemctl start kafka"
+            ]
+        );
+        assert!(matches!(&page.facts[0], ("Brokers up", Cell::Text(up)) if up == "1 of 5"));
+    }
 }

@@ -80,13 +80,11 @@ fn is_plain(host: &str) -> bool {
     host.starts_with(|c: char| c.is_ascii_alphanumeric()) && host.chars().all(is_allowed)
 }
 
-/// A command for the machine with this name.
+/// A command for the machine with this name. `HOST` stands for a name that is unknown or not safe.
 pub(super) fn on_host(host: Option<&str>, command: &str) -> String {
-    match host {
-        Some(host) if is_plain(host) && host != "localhost" && !host.starts_with("127.") => {
-            format!("ssh {host} {command}")
-        }
-        _ => command.to_owned(),
+    match host.filter(|host| is_plain(host)).unwrap_or("HOST") {
+        host if host == "localhost" || host.starts_with("127.") => command.to_owned(),
+        host => format!("ssh {host} {command}"),
     }
 }
 
@@ -110,8 +108,9 @@ mod tests {
     #[test]
     fn only_plain_host_names_get_into_commands() {
         assert_eq!(on_host(Some("pi-node13"), "df"), "ssh pi-node13 df");
-        for host in ["a;reboot", "-oProxyCommand=x", "$(x)", "", "localhost"] {
-            assert_eq!(on_host(Some(host), "df"), "df");
+        for host in ["a;reboot", "-oProxyCommand=x", "$(x)", ""] {
+            assert_eq!(on_host(Some(host), "df"), "ssh HOST df");
         }
+        assert_eq!(on_host(Some("localhost"), "df"), "df");
     }
 }

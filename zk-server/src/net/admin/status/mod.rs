@@ -102,7 +102,8 @@ impl StatusPage {
             }
             Subject::Broker(id) => match &*self.cached_kafka(net).await {
                 Some(kafka) => {
-                    let mut page = kafka.cluster.broker_page(query, id);
+                    let servers = self.servers.get(Servers::query_all(net)).await;
+                    let mut page = kafka.cluster.broker_page(query, id, &servers.all);
                     self.explain_brokers(&mut page, net, kafka).await;
                     page
                 }
@@ -163,7 +164,7 @@ impl StatusPage {
                 chroot, cluster, ..
             } = kafka;
             summary = format!("{summary} {}", cluster.summary());
-            cluster.add_brokers(query, &mut page);
+            cluster.add_brokers(query, &servers.all, &mut page);
             self.explain_brokers(&mut page, net, kafka).await;
             page.add(cluster.unhealthy_table(query));
             page.add(cluster.topic_table(query));

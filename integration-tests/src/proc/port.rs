@@ -15,8 +15,12 @@ pub struct Port {
 }
 
 impl Port {
+    /// A port of 127.0.0.1 that is free on all addresses: a server may listen on all of them, and clients of other tests use
+    /// thousands of ports on other loopback addresses.
     pub fn reserve() -> Self {
-        Self::reserve_on(Ipv4Addr::LOCALHOST.into())
+        let mut port = Self::reserve_on(Ipv4Addr::UNSPECIFIED.into());
+        port.addr.set_ip(Ipv4Addr::LOCALHOST.into());
+        port
     }
 
     pub fn reserve_on(host: IpAddr) -> Self {

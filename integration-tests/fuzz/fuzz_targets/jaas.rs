@@ -11,7 +11,7 @@ fuzz_target!(|data: &[u8]| {
     if let Ok(module) = parse_value("sasl.jaas.config", &text) {
         let _ = UnsecuredValidator::new(&module);
         if let Ok(Some(login)) = UnsecuredLogin::new(&module) {
-            let _ = login.token(0);
+            let _ = login.issue_token(0);
         }
     }
 });

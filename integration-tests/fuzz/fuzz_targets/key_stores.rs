@@ -10,7 +10,7 @@ fuzz_target!(|data: &[u8]| {
             continue;
         };
         for certificate in store.trusted.iter().chain(&store.unmarked) {
-            let _ = Summary::of(certificate);
+            let _ = Summary::parse(certificate);
         }
     }
 });

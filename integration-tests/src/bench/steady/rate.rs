@@ -16,10 +16,16 @@ const RECORDS_PER_REQUEST: usize = 25;
 const INTERVAL: Duration = Duration::from_millis(5);
 /// Length of a round as a multiple of `--seconds`.
 const ROUND_FACTOR: u32 = 3;
+/// Length of the first warm-up, in the same unit. Three JVMs on few cores compile for longer than their cost shows.
+const WARM_UP_FACTOR: u32 = 35;
 
 pub(super) fn empty(plan: &Plan, clusters: &Clusters<'_>, table: &mut Table) -> Result<()> {
     const TOPIC: &str = "spread";
-    measure(plan, EMPTY, clusters.sides(TOPIC, 3)?, table)?;
+    let mut sides = clusters.sides(TOPIC, 3)?;
+    if let Some(java) = &mut sides.java {
+        java.warm_up(plan.time * WARM_UP_FACTOR)?;
+    }
+    measure(plan, EMPTY, sides, table)?;
     clusters.each(|topics| topics.delete(&[TOPIC.to_owned()]))
 }
 

@@ -90,7 +90,7 @@ impl Machines {
             let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
             let metrics = format!("metricsProvider.className={provider}");
             append(&machines.path(id, ZOO), &metrics);
-            append(&machines.path(id, BROKER), "metrics.http.port=7071");
+            append(&machines.path(id, BROKER), "metrics.http.host=0.0.0.0");
         }
         fs::write(dir.join("hosts"), hosts).unwrap();
         machines

@@ -70,6 +70,16 @@ impl SimShard {
         self.worker.partitions.contains_key(partition)
     }
 
+    /// All partitions, in no order.
+    pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.worker.partitions.values()
+    }
+
+    /// A log, for reads that the shard is not to notice.
+    pub fn log_mut(&mut self, partition: &TopicPartition) -> Option<&mut Log> {
+        Some(&mut self.worker.partitions.get_mut(partition)?.log)
+    }
+
     /// The log moves out.
     pub fn remove(&mut self, partition: &TopicPartition) {
         let (reply, _) = oneshot::channel();

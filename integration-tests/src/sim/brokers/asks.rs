@@ -79,6 +79,24 @@ pub(super) enum Answer {
     Marked(ErrorCode),
 }
 
+impl Answer {
+    /// Whether a client takes it as the word of a partition's leader, or of a coordinator.
+    pub(super) fn confirms(&self) -> bool {
+        match self {
+            Self::Produced(result) => result.is_ok(),
+            Self::Offset(result) => result.is_ok(),
+            Self::Transaction(txn::effect::Reply::Producer(result)) => result.is_ok(),
+            Self::Heartbeat(code) | Self::Transaction(txn::effect::Reply::Done(code)) => {
+                *code == ErrorCode::NONE
+            }
+            Self::Group(Reply::Join(reply)) => reply.error == ErrorCode::NONE,
+            Self::Group(Reply::Sync(reply)) => reply.error == ErrorCode::NONE,
+            Self::Group(Reply::Commit(codes)) => codes.contains(&ErrorCode::NONE),
+            _ => false,
+        }
+    }
+}
+
 /// Records for a consumer.
 #[derive(Debug, Default)]
 pub(super) struct Records {

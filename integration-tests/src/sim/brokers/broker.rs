@@ -33,12 +33,10 @@ use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::replication::{Following, IsrSender, Parked};
 use super::session::{Input, Member, Output, RETRY, Shared, Task};
+use super::space::Space;
 use super::transactions::{self, Errands};
 use super::world::{Event, World};
 use super::zookeeper::MORNING_MS;
-
-/// Default of max.incremental.fetch.session.cache.slots.
-const MAX_FETCH_SESSIONS: usize = 1000;
 
 /// A machine and what lasts on it.
 pub(super) struct Node {
@@ -56,6 +54,10 @@ pub(super) struct Node {
     pub(super) former: Option<Credentials>,
     pub(super) paused_until: u64,
     pub(super) deferred: Vec<Event>,
+    pub(super) space: Space,
+    /// its registration is in ZooKeeper
+    pub(super) is_registered: bool,
+    pub(super) heard_by_zookeeper_at: u64,
     /// without power
     pub(super) is_dark: bool,
     /// Partitions that lost records in a power cut and have not all of them again: whether it has left the ISR since.
@@ -153,7 +155,7 @@ impl World {
         self.log(|| format!("broker {} starts", index + 1));
         let clock = Arc::new(AtomicU64::new(self.now / MS));
         let max_lag = Duration::from_millis(self.plan.max_lag_ms);
-        let node = &mut self.nodes[index];
+        let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
         node.lives += 1;
         node.is_dark = false;
         let (id, life) = (index as i32 + 1, node.lives);
@@ -162,6 +164,7 @@ impl World {
         let member = Member {
             id,
             seed: self.plan.seed ^ (id as u64) << 32 ^ life << 40,
+            session_ms: self.plan.session_timeout_ms(),
             former: node.former.clone(),
             may_lack_records: node.has_lost_power.into(),
             shared: shared.clone(),
@@ -178,10 +181,10 @@ impl World {
             epoch: -1,
             following: BTreeMap::new(),
             isr: IsrSender::default(),
-            sessions: FetchSessions::new(MAX_FETCH_SESSIONS, || 0),
+            sessions: FetchSessions::new(limits.max_incremental_fetch_session_cache_slots, || 0),
             parked: Vec::new(),
-            groups: Coordinator::new(groups::machine(self.now, id, life)),
-            transactions: Coordinator::new(transactions::machine(self.now)),
+            groups: Coordinator::new(groups::machine(limits, self.now, id, life)),
+            transactions: Coordinator::new(transactions::machine(limits, self.now)),
             errands: BTreeMap::new(),
             rules: None,
             channels: BTreeMap::new(),
@@ -212,6 +215,7 @@ impl World {
     }
 
     pub(super) fn end_process(&mut self, node: usize) {
+        self.see_resignation(node);
         self.drop_sessions(node);
         let node = &mut self.nodes[node];
         if let Some(process) = node.process.take() {
@@ -236,6 +240,7 @@ impl World {
     /// The operator stops it, and starts it again a moment later.
     pub(super) fn begin_stop(&mut self, node: usize) {
         self.log(|| format!("broker {} is to stop", node + 1));
+        self.see_resignation(node);
         let Some(process) = self.at(node) else { return };
         process.is_stopping = true;
         let life = process.life;
@@ -343,6 +348,8 @@ impl World {
             Output::Registered(epoch, credentials) => {
                 process.epoch = epoch;
                 let early = std::mem::take(&mut process.early);
+                // what it was assigned until now was meant for the last registration
+                self.see_resignation(node);
                 self.nodes[node].former = Some(credentials);
                 self.nodes[node].has_lost_power = false;
                 self.log(|| format!("broker {} registered, epoch {epoch}", node + 1));
@@ -427,14 +434,16 @@ impl World {
     }
 
     fn appends_are_done(&mut self, node: usize) -> bool {
-        // what is committed is looked at first
-        self.observe(node);
         let Some(process) = self.at(node) else {
             return false;
         };
         let appended = process.appended.clone();
         let done = std::mem::take(&mut *appended.lock().unwrap_or_else(PoisonError::into_inner));
         let is_busy = !done.is_empty();
+        if is_busy {
+            // what is committed is looked at first
+            self.observe(node);
+        }
         for (who, appended) in done {
             let result = match (appended.result, appended.uncommitted) {
                 (Ok(info), None) => Ok(info.first_offset),
@@ -446,6 +455,9 @@ impl World {
             };
             match who {
                 Appender::Client((conn, number)) => {
+                    if let Ok(offset) = result {
+                        self.observe_append(node, conn, offset);
+                    }
                     self.answer(conn, number, Answer::Produced(result));
                 }
                 Appender::Coordinator(which, id) => {

@@ -166,6 +166,22 @@ impl Client {
         }
     }
 
+    pub(super) fn is_producer(&self) -> bool {
+        matches!(self.role, Role::Producer { .. })
+    }
+
+    /// The records that a producer with acks=1 has sent.
+    pub(super) fn sent_with_acks_one(&self) -> &[u64] {
+        match &self.role {
+            Role::Producer {
+                needs_all: false,
+                batch: Some(batch),
+                ..
+            } => &batch.values,
+            _ => &[],
+        }
+    }
+
     pub(super) fn is_member(&self) -> bool {
         matches!(self.role, Role::Member { .. })
     }
@@ -616,7 +632,7 @@ fn commit(member_id: &str, generation: i32, offset: i64) -> CommitRequest {
 
 /// Makes the topics once all brokers are there, and then does what is asked.
 pub(super) async fn operator(shared: Shared, plan: Plan) {
-    let client = shared.open(plan.seed ^ 0x0E, None);
+    let client = shared.open(plan.seed ^ 0x0E, 40_000, None);
     loop {
         let there = client.get_children(paths::BROKER_IDS, false).await;
         if there.is_ok_and(|(ids, _)| ids.len() == plan.brokers) {
@@ -624,10 +640,17 @@ pub(super) async fn operator(shared: Shared, plan: Plan) {
         }
         pause(Duration::from_millis(50)).await;
     }
-    create(&client, plan.topic, plan.partitions, plan.brokers).await;
-    create(&client, OFFSETS, 1, plan.brokers).await;
+    create(
+        &client,
+        plan.topic,
+        plan.partitions,
+        plan.replicas,
+        plan.brokers,
+    )
+    .await;
+    create(&client, OFFSETS, 1, 3, plan.brokers).await;
     if plan.transactional > 0 {
-        create(&client, TRANSACTIONS, 1, plan.brokers).await;
+        create(&client, TRANSACTIONS, 1, 3, plan.brokers).await;
     }
     loop {
         if let Input::Reassign(moves) = shared.next().await {
@@ -641,9 +664,9 @@ pub(super) async fn operator(shared: Shared, plan: Plan) {
     }
 }
 
-async fn create(client: &ZkClient, topic: &str, partitions: i32, brokers: usize) {
+async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, brokers: usize) {
     let replicas = |index: i32| {
-        let ids = (0..3).map(|n| (index + n) % brokers as i32 + 1);
+        let ids = (0..copies as i32).map(|n| (index + n) % brokers as i32 + 1);
         let assignment = Assignment {
             replicas: ids.collect(),
             ..Assignment::default()

@@ -16,10 +16,12 @@ const REQUIRED_EVENTS: &[&str] = &[
     "death noticed before the session ended",
     "follower asked where an epoch ends",
     "groups loaded",
+    "packet sent again",
     "power cut took records",
     "record outside a transaction refused",
     "request for a former run refused",
     "request of a former controller refused",
+    "retention deleted segments",
     "transactional producer fenced",
     "transactions loaded",
 ];

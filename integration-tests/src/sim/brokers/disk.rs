@@ -33,19 +33,19 @@ pub(super) fn place() -> PathBuf {
     }
 }
 
-/// The batches between two offsets.
+/// The batches between two offsets that retention has left.
 pub(super) fn read_log(
     shard: &mut SimShard,
     partition: &TopicPartition,
     from: i64,
     to: i64,
 ) -> Vec<u8> {
-    let (mut next, mut bytes) = (from, Vec::new());
+    let Some(log) = shard.log_mut(partition) else {
+        return Vec::new();
+    };
+    let (mut next, mut bytes) = (from.max(log.log_start()), Vec::new());
     while next < to {
-        let plan = shard.run_on(partition, move |hosted| {
-            let (isolation, disk) = (Isolation::LogEnd, Disk::Wait);
-            hosted.log.read(next, 1 << 20, isolation, true, disk)
-        });
+        let plan = log.read(next, 1 << 20, Isolation::LogEnd, true, Disk::Wait);
         let Ok(plan) = plan else { break };
         let Some(file) = plan.file else { break };
         let begin = bytes.len();
@@ -70,6 +70,9 @@ pub(super) fn read_log(
 pub(super) fn entries(bytes: &[u8], from: i64, to: i64) -> Vec<(i64, Entry)> {
     let (mut found, mut scratch) = (Vec::new(), Vec::new());
     for batch in Batches::new(bytes).map_while(Result::ok) {
+        if batch.header.offset >= to {
+            break;
+        }
         let epoch = batch.header.leader_epoch;
         let Ok(records) = batch.records(&mut scratch, 1 << 24) else {
             break;
@@ -85,15 +88,21 @@ pub(super) fn entries(bytes: &[u8], from: i64, to: i64) -> Vec<(i64, Entry)> {
 }
 
 impl World {
-    fn log_config(&self) -> LogConfig {
+    fn log_config(&self, partition: &TopicPartition) -> LogConfig {
+        let limits = &self.plan.limits;
+        let is_data = &*partition.topic == self.plan.topic;
+        let retention_ms = self.plan.retention_ms.filter(|_| is_data);
         LogConfig {
-            segment_bytes: self.plan.segment_bytes,
-            index_interval_bytes: 512,
+            segment_bytes: limits.segment_bytes,
+            segment_ms: limits.segment_ms,
+            segment_index_bytes: limits.segment_index_bytes,
+            index_interval_bytes: limits.index_interval_bytes,
+            retention_ms: retention_ms.map_or(-1, |ms| ms as i64),
             flush_messages: match self.plan.flushes && !self.plan.syncs_first() {
                 true => 1,
                 false => i64::MAX,
             },
-            min_insync_replicas: 2,
+            min_insync_replicas: limits.min_insync_replicas.min(self.replicas_of(partition)),
             ..LogConfig::default()
         }
     }
@@ -101,7 +110,7 @@ impl World {
     fn load_options(&self, partition: &TopicPartition) -> LoadOptions {
         LoadOptions {
             name: partition.to_string(),
-            config: self.log_config(),
+            config: self.log_config(partition),
             log_start: 0,
             recovery_point: 0,
             clean: false,

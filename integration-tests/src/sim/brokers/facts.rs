@@ -6,6 +6,8 @@ use std::ops::Range;
 use broker::names::TopicPartition;
 use broker::zk::json::LeaderAndIsr;
 
+use super::leaders::Leaders;
+
 /// A record: the leader epoch that it was written in, and a number for its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
@@ -43,6 +45,8 @@ pub enum Seen<'a> {
         end: i64,
         /// the last records below what is committed
         records: &'a [(i64, Entry)],
+        /// it is registered, and nothing asks it to hand over
+        is_settled: bool,
     },
     /// a replica that is in sync has this where the last committed record is
     InSync {
@@ -63,6 +67,42 @@ pub enum Seen<'a> {
         partition: &'a TopicPartition,
         offset: i64,
         value: u64,
+    },
+    /// a leader acknowledges a record with acks=1
+    Appended {
+        broker: usize,
+        partition: &'a TopicPartition,
+        offset: i64,
+        value: u64,
+    },
+    /// a broker answers a client with success, as the leader or the coordinator of this partition
+    Serves {
+        broker: usize,
+        partition: &'a TopicPartition,
+        is_coordinator: bool,
+        now: u64,
+    },
+    /// a broker ends, or is to hand over one partition or all
+    Resigns {
+        broker: usize,
+        partition: Option<&'a TopicPartition>,
+    },
+    /// ZooKeeper has ended the session of a running broker that has the default timeout
+    DefaultSessionExpired {
+        broker: usize,
+        silent_for: u64,
+    },
+    /// a full disk is the only fault, and a producer has had no acknowledgement for this time
+    ProducesBesideFullDisk {
+        full: usize,
+        partition: &'a TopicPartition,
+        stalled_for: u64,
+    },
+    /// a full disk is the only fault, and all records on it have expired
+    RetainsOnFullDisk {
+        broker: usize,
+        partition: &'a TopicPartition,
+        bytes: u64,
     },
     /// a consumer got these
     Read {
@@ -89,6 +129,9 @@ pub enum Seen<'a> {
         partition: &'a TopicPartition,
         state: &'a LeaderAndIsr,
         session: i64,
+        /// the size of the cluster
+        brokers: usize,
+        now: u64,
     },
     /// a controller was elected
     Elected {
@@ -207,6 +250,7 @@ pub struct Facts {
     /// when each of them was written, and when brokers have last come or gone
     pub written: BTreeMap<TopicPartition, u64>,
     pub registered: BTreeMap<i32, u64>,
+    pub leaders: Leaders,
     pub controller_epoch: i32,
     pub controller_session: i64,
     /// the latest controller that each run of a broker has obeyed
@@ -321,6 +365,7 @@ impl Facts {
 
     /// Takes in what the invariants have judged.
     pub fn learn(&mut self, seen: &Seen<'_>) {
+        self.leaders.learn(seen, &self.states, &self.committed);
         match seen {
             Seen::Commits {
                 partition, records, ..

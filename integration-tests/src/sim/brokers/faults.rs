@@ -1,9 +1,12 @@
-//! Faults of brokers: processes that die, stop, stand still or lose power, networks that part.
+//! Faults of brokers: processes that die, stop, stand still or lose power, networks that part or lose packets, disks that fill.
 
 use super::broker::Node;
-use super::net::{Place, ZOOKEEPER};
+use super::clients::Client;
+use super::net::{CLIENTS, Place, ZOOKEEPER};
+use super::packets::Loss;
 use super::plan::{MS, SECOND};
 use super::world::{Event, World};
+use super::zookeeper::TICK;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
@@ -25,12 +28,26 @@ pub enum Kind {
     MuteController,
     /// a clean stop, as for an update
     Stop,
-    /// all traffic to and from a broker is blocked
+    /// a broker keeps its clients, and loses its peers and ZooKeeper
     CutOff,
-    /// the same one way
+    /// a broker keeps its clients and ZooKeeper, and loses its peers
+    CutFromPeers,
+    /// a broker keeps ZooKeeper, and loses its clients and its peers
+    KeepsZooKeeper,
+    /// a broker loses all three, and its process lives
+    Unplug,
+    /// one direction between a broker and another machine is blocked
     OneWay,
-    /// a broker has no way to ZooKeeper
+    /// a broker loses ZooKeeper alone, for less than a session
     CutFromZooKeeper,
+    /// the same for more than a session
+    LoseSession,
+    /// a firewall rejects the connections of one peer or of all to a broker, and perhaps the broker's to them
+    Reject,
+    /// the packets of one machine or of all are lost, 10 or 30 of 100
+    PacketLoss,
+    /// another program fills a broker's disk
+    FillDisk,
     /// all connections of a broker break
     Reset,
     /// messages take a hundred times as long
@@ -53,8 +70,15 @@ impl Kind {
         Self::MuteController,
         Self::Stop,
         Self::CutOff,
+        Self::CutFromPeers,
+        Self::KeepsZooKeeper,
+        Self::Unplug,
         Self::OneWay,
         Self::CutFromZooKeeper,
+        Self::LoseSession,
+        Self::Reject,
+        Self::PacketLoss,
+        Self::FillDisk,
         Self::Reset,
         Self::SlowNet,
         Self::Balance,
@@ -73,6 +97,13 @@ impl Kind {
             Self::MuteController => "controller heard after its death",
             Self::Stop => "clean stop",
             Self::CutOff => "broker cut off",
+            Self::CutFromPeers => "broker cut off from its peers",
+            Self::KeepsZooKeeper => "broker cut off from all but ZooKeeper",
+            Self::Unplug => "cable pulled",
+            Self::LoseSession => "ZooKeeper out of reach for a session",
+            Self::Reject => "firewall rejects",
+            Self::PacketLoss => "packets lost",
+            Self::FillDisk => "disk full",
             Self::OneWay => "one way cut",
             Self::CutFromZooKeeper => "ZooKeeper out of reach",
             Self::Reset => "connections reset",
@@ -108,6 +139,10 @@ impl World {
         };
         let is_up = self.nodes[node].process.is_some();
         let over = self.now + lasts;
+        let peers: Vec<Place> = (0..self.nodes.len()).filter(|at| *at != node).collect();
+        let session = self.plan.session_timeout_ms() * MS;
+        let was_whole = self.is_whole();
+        self.disturbed_at = self.now;
         match kind {
             Kind::Kill | Kind::KillController => {
                 if !is_up {
@@ -171,28 +206,59 @@ impl World {
                 }
                 self.begin_stop(node);
             }
-            Kind::CutOff => {
-                let others = self.places().filter(|other| *other != node);
-                let ways = others.flat_map(|other| [(node, other), (other, node)]);
-                self.block(ways.collect(), over);
+            Kind::CutOff => self.separate(node, &[&peers[..], &[ZOOKEEPER]].concat(), over),
+            Kind::CutFromPeers => self.separate(node, &peers, over),
+            Kind::KeepsZooKeeper => self.separate(node, &[&peers[..], &[CLIENTS]].concat(), over),
+            Kind::Unplug => {
+                self.separate(node, &[&peers[..], &[ZOOKEEPER, CLIENTS]].concat(), over);
             }
             Kind::OneWay => {
                 let others: Vec<Place> = self.places().filter(|other| *other != node).collect();
                 let other = others[(pick >> 20) as usize % others.len()];
                 self.block(vec![(node, other)], over);
             }
+            // the last ping may be a third of a session old
             Kind::CutFromZooKeeper => {
-                self.block(vec![(node, ZOOKEEPER), (ZOOKEEPER, node)], over);
+                self.separate(node, &[ZOOKEEPER], self.now + lasts.min(session * 3 / 5));
             }
-            Kind::Reset => self.reset(node),
+            Kind::LoseSession => self.separate(node, &[ZOOKEEPER], over + session + TICK),
+            Kind::Reject => {
+                let rejected = match pick >> 40 & 1 {
+                    0 => &peers[..],
+                    _ => &peers[(pick >> 20) as usize % peers.len()..][..1],
+                };
+                for peer in rejected {
+                    self.reject(*peer, node, over);
+                    if pick >> 41 & 1 == 0 {
+                        self.reject(node, *peer, over);
+                    }
+                }
+            }
+            Kind::PacketLoss => {
+                self.loss = Loss {
+                    place: (pick >> 40 & 1 == 0).then_some(node),
+                    percent: if pick >> 41 & 1 == 0 { 10 } else { 30 },
+                    until: over + 2 * SECOND,
+                };
+            }
+            Kind::FillDisk => self.fill_disk(node, over, was_whole),
+            Kind::Reset => self.reset_where(|conn| conn.end(false) == node || conn.server == node),
             Kind::SlowNet => {
                 self.slowness = 100;
                 self.schedule(self.now + lasts.min(2 * SECOND), Event::NetFast);
             }
             Kind::Balance => self.balance(),
+            // a move of the only replica would take a leader away that nobody has asked
+            Kind::Reassign if self.plan.replicas < 3 => return,
             Kind::Reassign => self.operate(pick),
         }
         self.coverage.fault(kind.name());
+    }
+
+    /// Blocks both directions between a broker and each of `others`.
+    fn separate(&mut self, node: usize, others: &[Place], until: u64) {
+        let ways = others.iter().flat_map(|at| [(node, *at), (*at, node)]);
+        self.block(ways.collect(), until);
     }
 
     /// Applies a planned `KillNextLeader` to a broker that begins to lead.
@@ -205,6 +271,7 @@ impl World {
     }
 
     pub(super) fn meet_doom(&mut self, node: usize) {
+        self.disturbed_at = self.now;
         self.kill(node);
         self.schedule(self.now + 500 * MS, Event::Start { node });
     }
@@ -218,6 +285,26 @@ impl World {
     fn may_lose_power(&self) -> bool {
         let is_here = |node: &Node| node.process.is_some() && node.paused_until <= self.now;
         let all_here = self.cuts.is_whole() && self.nodes.iter().all(is_here);
-        all_here && !self.is_one_damaged() && self.all_in_sync()
+        let has_room = !self.nodes.iter().any(|node| node.space.is_filled);
+        all_here && has_room && !self.is_one_damaged() && self.all_in_sync()
+    }
+
+    /// Whether no fault lasts, and the clients have got over the last one.
+    fn is_whole(&mut self) -> bool {
+        self.firewalls.release(self.now);
+        let is_net_whole = self.firewalls.is_whole() && self.slowness == 1;
+        let is_quiet = self.now >= self.disturbed_at.max(self.loss.until) + 2 * SECOND;
+        let serves = |client: &Client| self.now < client.progress_at + SECOND;
+        let stays = |node: &Node| node.process.as_ref().is_some_and(|one| !one.is_stopping);
+        is_net_whole
+            && is_quiet
+            && self.may_lose_power()
+            && self.controller().is_some()
+            && self.nodes.iter().all(stays)
+            && self
+                .clients
+                .iter()
+                .filter(|one| one.is_producer())
+                .all(serves)
     }
 }

@@ -10,6 +10,7 @@ use proto::kafka::ErrorCode;
 use super::asks::{Answer, Asker};
 use super::broker::Process;
 use super::coordinators::{Coordinator, Simulated, Which, at};
+use super::limits::Limits;
 use super::world::World;
 
 pub(super) const OFFSETS: &str = "__consumer_offsets";
@@ -22,14 +23,16 @@ pub(super) enum Heard {
     Commit(CommitRequest),
 }
 
-pub(super) fn machine(now: u64, id: i32, life: u64) -> GroupCoordinator {
+pub(super) fn machine(limits: &Limits, now: u64, id: i32, life: u64) -> GroupCoordinator {
     let mut members = 0;
     let random_id = move || {
         members += 1;
         format!("{id}-{life}-{members}")
     };
     let config = Config {
-        group_initial_rebalance_delay_ms: 100,
+        group_initial_rebalance_delay_ms: limits.group_initial_rebalance_delay_ms,
+        group_max_size: limits.group_max_size,
+        offset_metadata_max_bytes: limits.offset_metadata_max_bytes,
         group_min_session_timeout_ms: 1000,
         ..Config::default()
     };

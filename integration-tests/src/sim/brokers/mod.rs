@@ -7,17 +7,17 @@
 //!
 //! | file | what it is |
 //! | --- | --- |
-//! | `plan`, `faults` | what a seed makes of a run; what happens to it |
+//! | `plan`, `limits`, `faults` | what a seed makes of a run; what happens to it |
 //! | `world` | one queue of events, one source of chance |
-//! | `net` | connections between all parts |
+//! | `net`, `packets` | connections between all parts; lost and rejected packets |
 //! | `zookeeper` | a real server without files, and what is written in it |
 //! | `session` | the broker's part in the cluster, as one task |
 //! | `broker`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
-//! | `disk` | a broker's files |
+//! | `disk`, `space` | a broker's files; full disks and retention |
 //! | `clients`, `transactional` | producers, consumers, members of groups; producers of transactions |
-//! | `facts`, `invariants` | what was seen, and what must never be |
-//! | `scenarios` | the situations of Kafka's known bugs |
+//! | `facts`, `leaders`, `invariants` | what was seen, and what must never be |
+//! | `scenarios` | the situations of known bugs |
 
 mod asks;
 mod broker;
@@ -30,12 +30,16 @@ pub mod facts;
 pub mod faults;
 mod groups;
 pub mod invariants;
+mod leaders;
+pub mod limits;
 mod net;
 mod observe;
+mod packets;
 pub mod plan;
 mod replication;
 pub mod scenarios;
 mod session;
+mod space;
 mod transactional;
 mod transactions;
 mod world;

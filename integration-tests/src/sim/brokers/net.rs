@@ -15,7 +15,7 @@ use super::world::{Event, World};
 /// The index of a broker, or one of those below.
 pub(super) type Place = usize;
 pub(super) const ZOOKEEPER: Place = usize::MAX - 1;
-/// The place of the clients, which can always reach every node.
+/// The place of all clients.
 pub(super) const CLIENTS: Place = usize::MAX;
 
 /// Longest wait for an answer.
@@ -154,11 +154,14 @@ impl World {
         };
         let (from, server) = (client.place(), *server);
         let is_dark = self.nodes.get(server).is_some_and(|node| node.is_dark);
-        if is_dark || self.is_blocked(from, server) || self.is_blocked(server, from) {
+        let is_cut = self.is_blocked(from, server) || self.is_blocked(server, from);
+        // the system repeats a lost SYN after a second
+        if is_dark || is_cut || self.loses_packet(from, server) || self.loses_packet(server, from) {
             let (at, tried) = (self.now + CONNECT_WITHIN, ConnectOutcome::Failed);
             return self.schedule(at, Event::Dialled { conn, tried });
         }
         let life = match self.nodes.get(server) {
+            _ if self.is_rejected(from, server) => None,
             Some(node) => node.process.as_ref().map(|process| process.life),
             None => Some(1),
         };
@@ -216,11 +219,15 @@ impl World {
     }
 
     pub(super) fn answer(&mut self, conn: u64, number: u64, answer: Answer) {
+        self.observe_answer(conn, &answer);
         self.send(conn, false, Message::Answer(number, Box::new(answer)));
     }
 
     pub(super) fn send(&mut self, conn: u64, to_server: bool, message: Message) {
-        let at = self.now + self.delay();
+        let Some((one, other)) = self.conns.get(&conn).map(|c| (c.end(false), c.server)) else {
+            return;
+        };
+        let at = self.now + self.delay() + self.retransmission_delay(one, other);
         let Some(known) = self.conns.get_mut(&conn) else {
             return;
         };
@@ -253,6 +260,9 @@ impl World {
                     self.settle(server);
                 }
                 Message::Bytes(frames) => {
+                    if let Some(node) = self.nodes.get_mut(from) {
+                        node.heard_by_zookeeper_at = self.now;
+                    }
                     let done = self.zookeeper.frames(self.now, conn, frames);
                     self.zookeeper_did(done);
                 }
@@ -386,13 +396,12 @@ impl World {
         }
     }
 
-    /// All connections of a broker break, though both ends live.
-    pub(super) fn reset(&mut self, node: usize) {
+    /// Connections break, though both ends live.
+    pub(super) fn reset_where(&mut self, is_meant: impl Fn(&Conn) -> bool) {
         let all: Vec<u64> = self.conns.keys().copied().collect();
         for conn in all {
             let known = self.conns.get(&conn);
-            let is_its = |c: &Conn| c.client.place() == node || c.server == node;
-            if known.is_some_and(is_its) {
+            if known.is_some_and(&is_meant) {
                 if known.is_some_and(|c| c.server == ZOOKEEPER) {
                     let done = self.zookeeper.disconnected(self.now, conn);
                     self.zookeeper_did(done);

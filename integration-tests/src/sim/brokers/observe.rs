@@ -3,10 +3,12 @@
 use std::ops::Range;
 
 use broker::names::TopicPartition;
+use broker::shard::Role;
 use broker::zk::json::LeaderAndIsr;
 use broker::zk::paths;
 use proto::records::{Batches, EndTxnMarker};
 
+use super::asks::Answer;
 use super::broker::Process;
 use super::disk::{entries, read_log};
 use super::facts::{Entry, Seen};
@@ -28,14 +30,18 @@ impl World {
         self.lower_checkpoints(node);
         let Some(process) = self.at(node) else { return };
         let mut passed = Vec::new();
-        for (partition, offsets) in process.shard.offsets() {
-            let leads = process.fence.get(&partition).is_some_and(|one| one.leads);
-            let looked = process.looked.entry(partition.clone()).or_default();
-            if leads && offsets.high_watermark > *looked {
-                passed.push((partition, *looked, offsets.high_watermark));
-                *looked = offsets.high_watermark;
+        for hosted in process.shard.partitions() {
+            if !matches!(hosted.role(), Role::Leader(_)) {
+                continue;
+            }
+            let high_watermark = hosted.log.high_watermark();
+            let looked = process.looked.entry(hosted.name.clone()).or_default();
+            if high_watermark > *looked {
+                passed.push((hosted.name.clone(), *looked, high_watermark));
+                *looked = high_watermark;
             }
         }
+        passed.sort();
         for (partition, from, to) in passed {
             let Some(process) = self.at(node) else { return };
             let bytes = read_log(&mut process.shard, &partition, from, to);
@@ -69,7 +75,7 @@ impl World {
             let has_log = |process: &Process| process.shard.has_partition(partition);
             let is_here = node.process.as_ref().is_some_and(has_log);
             let is_exempt = node.damaged.contains_key(partition) || &*partition.topic == UNCLEAN;
-            if !is_here || is_exempt {
+            if !is_here || is_exempt || self.has_expired(broker, partition, offset) {
                 continue;
             }
             let there = self.records(broker, partition, offset, offset + 1);
@@ -116,6 +122,13 @@ impl World {
         }
     }
 
+    /// Whether retention has deleted a record on a broker.
+    fn has_expired(&mut self, node: usize, partition: &TopicPartition, offset: i64) -> bool {
+        let expires = self.plan.retention_ms.is_some();
+        let log = self.at(node).and_then(|one| one.shard.log_mut(partition));
+        expires && log.is_some_and(|log| offset < log.log_start())
+    }
+
     fn records(
         &mut self,
         node: usize,
@@ -138,6 +151,8 @@ impl World {
         // it may have committed more in this moment
         let looked = committed.min(offsets.high_watermark);
         process.looked.insert(partition.clone(), looked);
+        let is_stopping = process.is_stopping;
+        let is_settled = self.nodes[node].is_registered && !is_stopping;
         let records = self.records(node, partition, (committed - TAIL).max(0), committed);
         self.coverage.happened("leader elected");
         self.doom(node);
@@ -147,19 +162,69 @@ impl World {
             epoch,
             end: offsets.log_end,
             records: &records,
+            is_settled,
+        });
+    }
+
+    /// A broker's process ends, or it is to hand over all that it leads.
+    pub(super) fn see_resignation(&mut self, broker: usize) {
+        let partition = None;
+        self.see(&Seen::Resigns { broker, partition });
+    }
+
+    /// The client that waits at the other end of a connection.
+    fn client_at(&self, conn: u64) -> Option<usize> {
+        match self.conns.get(&conn).filter(|conn| !conn.is_left)?.client {
+            Party::Client(client) => Some(client),
+            _ => None,
+        }
+    }
+
+    /// A leader acknowledges a client's batch.
+    pub(super) fn observe_append(&mut self, broker: usize, conn: u64, first: i64) {
+        let Some(client) = self.client_at(conn).map(|at| &self.clients[at]) else {
+            return;
+        };
+        let (partition, values) = (
+            client.partition.clone(),
+            client.sent_with_acks_one().to_vec(),
+        );
+        for (offset, value) in (first..).zip(values) {
+            self.see(&Seen::Appended {
+                broker,
+                partition: &partition,
+                offset,
+                value,
+            });
+        }
+    }
+
+    /// A broker sends an answer, which may be one that only a leader or a coordinator can give.
+    pub(super) fn observe_answer(&mut self, conn: u64, answer: &Answer) {
+        let (Some(client), true) = (self.client_at(conn), answer.confirms()) else {
+            return;
+        };
+        let partition = self.clients[client].partition.clone();
+        self.see(&Seen::Serves {
+            broker: self.conns[&conn].server,
+            partition: &partition,
+            is_coordinator: !matches!(answer, Answer::Produced(_)),
+            now: self.now,
         });
     }
 
     /// A consumer is served: is this the log that it has read until now?
     pub(super) fn reads_on(&mut self, node: usize, conn: u64, partition: &TopicPartition) {
         // one that has asked elsewhere meanwhile is further on
-        let conn = self.conns.get(&conn).filter(|conn| !conn.is_left);
-        let Some(Party::Client(client)) = conn.map(|conn| conn.client) else {
+        let Some(client) = self.client_at(conn) else {
             return;
         };
         let Some((offset, before)) = self.clients[client].last_read() else {
             return;
         };
+        if self.has_expired(node, partition, offset - 1) {
+            return;
+        }
         let there = self.records(node, partition, offset - 1, offset);
         self.see(&Seen::ReadsOn {
             partition,
@@ -178,6 +243,7 @@ impl World {
         } = change;
         if let Some(broker) = paths::broker_of(path) {
             self.facts.registered.insert(broker, self.now);
+            self.observe_registration(broker as usize - 1, data.is_some(), *session);
             return self.see(&Seen::Registered { broker });
         }
         let Some(data) = data else { return };
@@ -220,6 +286,8 @@ impl World {
             partition: &partition,
             state: &state,
             session: *session,
+            brokers: self.nodes.len(),
+            now: self.now,
         });
         for (node, id) in self.nodes.iter_mut().zip(1..) {
             let is_in_sync = state.isr.contains(&id);
@@ -230,6 +298,27 @@ impl World {
             }
         }
         self.look_in_sync(&partition);
+    }
+
+    /// A session has registered a broker, or has ended.
+    fn observe_registration(&mut self, broker: usize, is_registered: bool, session: i64) {
+        let node = &mut self.nodes[broker];
+        node.is_registered = is_registered;
+        // a process that has started since closes the session of the last one
+        let is_own = node.process.as_ref().is_some_and(|one| one.epoch >= 0)
+            && node.former.as_ref().is_some_and(|own| own.id == session);
+        if is_own && !is_registered && self.plan.session_ms.is_none() {
+            let silent_for = self.now - node.heard_by_zookeeper_at;
+            self.see(&Seen::DefaultSessionExpired { broker, silent_for });
+        }
+    }
+
+    /// The number of replicas of a partition.
+    pub(super) fn replicas_of(&self, partition: &TopicPartition) -> usize {
+        match &*partition.topic == self.plan.topic {
+            true => self.plan.replicas,
+            false => 3,
+        }
     }
 
     /// Whether all replicas are in sync, and have been since their brokers have registered.
@@ -270,7 +359,12 @@ impl World {
         self.cuts.heal();
         self.unblock();
         self.slowness = 1;
+        self.firewalls.heal();
+        self.loss.until = now;
+        self.disturbed_at = now;
         for node in 0..self.nodes.len() {
+            self.nodes[node].space.filled_until = now;
+            self.free_disk(node);
             if self.nodes[node].paused_until > now {
                 self.nodes[node].paused_until = now;
                 self.schedule(now, Event::Resume { node });
@@ -284,9 +378,8 @@ impl World {
     pub(super) fn healed(&mut self) {
         self.look();
         self.coverage.check("Heals");
-        let all = self.plan.brokers;
         for (partition, state) in self.facts.states.clone() {
-            if state.leader < 0 || state.isr.len() < all.min(3) {
+            if state.leader < 0 || state.isr.len() < self.replicas_of(&partition) {
                 return self.fail("Heals", format!("{partition} is left with {state:?}"));
             }
             let node = state.leader as usize - 1;

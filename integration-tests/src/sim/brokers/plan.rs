@@ -3,6 +3,7 @@
 use crate::rng::Rng;
 
 use super::faults::{Fault, Kind, Planned};
+use super::limits::Limits;
 
 /// Times of the simulator are microseconds.
 pub const MS: u64 = 1000;
@@ -11,21 +12,28 @@ pub const SECOND: u64 = 1000 * MS;
 /// The topic that clients use, unless it is one that allows leaders outside the ISR.
 pub const TOPIC: &str = "t";
 
+/// The shortest session that the simulated ZooKeeper grants: two ticks.
+pub(super) const MIN_SESSION_MS: u64 = 4000;
+
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub seed: u64,
     pub brokers: usize,
     pub topic: &'static str,
     pub partitions: i32,
+    /// of each partition of the clients' topic
+    pub replicas: usize,
     /// `replica.lag.time.max.ms`
     pub max_lag_ms: u64,
     /// followers ask for the ends of epochs before they fetch, as those of Kafka before 2.7
     pub asks_epochs: bool,
     /// `flush.messages=1` or `log.flush.before.ack`: a power cut takes nothing that was acknowledged
     pub flushes: bool,
-    pub segment_bytes: u64,
-    /// `replica.fetch.max.bytes`: with few a follower catches up slowly
-    pub fetch_bytes: usize,
+    pub limits: Limits,
+    /// `zookeeper.session.timeout.ms`; `None`: the default
+    pub session_ms: Option<u64>,
+    /// `retention.ms` of the clients' topic
+    pub retention_ms: Option<u64>,
     /// a message between two machines takes up to this
     pub delay: u64,
     pub producers: usize,
@@ -49,11 +57,14 @@ impl Plan {
             brokers: 3,
             topic: TOPIC,
             partitions: 1 + rng.below(2) as i32,
+            replicas: 3,
             max_lag_ms: *rng.pick(&[800, 1500, 3000]),
             asks_epochs: rng.chance(25),
             flushes: rng.chance(20),
-            segment_bytes: *rng.pick(&[2048, 8192, 1 << 20]),
-            fetch_bytes: *rng.pick(&[1, 1 << 20, 1 << 20, 1 << 20]),
+            limits: Limits::ordinary(&mut rng),
+            // a run is shorter with a short session
+            session_ms: Some(6000),
+            retention_ms: None,
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
             producers: 3,
             pause: *rng.pick(&[60 * MS, 120 * MS]),
@@ -78,6 +89,48 @@ impl Plan {
         }
     }
 
+    /// The run is long enough for that session to end, and has as many records as others.
+    pub fn with_default_session(self) -> Self {
+        Self {
+            session_ms: None,
+            pause: 2 * self.pause,
+            heal_at: self.heal_at + 14 * SECOND,
+            end_at: self.end_at + 14 * SECOND,
+            ..self
+        }
+    }
+
+    /// Records expire during the run. Consumers of transactions could not tell what they have missed.
+    pub fn with_retention(self) -> Self {
+        Self {
+            retention_ms: Some(2000),
+            transactional: 0,
+            ..self
+        }
+    }
+
+    /// Each limit has its smallest value with a chance of `percent`.
+    pub fn with_small_limits(mut self, rng: &mut Rng, percent: u64) -> Self {
+        self.limits.shrink(rng, percent);
+        if rng.next_u64() % 100 < percent {
+            self.session_ms = Some(MIN_SESSION_MS);
+        }
+        self.members = self.members.min(self.limits.group_max_size);
+        // followers that never wait send a fetch for each round trip
+        if self.limits.replica_fetch_wait_max_ms == 0 {
+            self.delay = 20 * MS;
+        }
+        if self.limits.rolls_always() {
+            self.pause *= 3;
+        }
+        self
+    }
+
+    /// The timeout of a broker's session.
+    pub(super) fn session_timeout_ms(&self) -> u64 {
+        self.session_ms.unwrap_or(6000)
+    }
+
     /// `log.flush.before.ack`
     pub(super) fn syncs_first(&self) -> bool {
         self.flushes && self.seed % 4 != 0
@@ -87,6 +140,16 @@ impl Plan {
     pub fn random(seed: u64) -> Self {
         let mut plan = Self::calm(seed);
         let mut rng = Rng::new(seed ^ 0xFA17);
+        plan = match rng.below(20) {
+            0..4 => plan.with_default_session(),
+            4..6 => plan.with_retention(),
+            6 => plan.with_small_limits(&mut rng, 25),
+            7 => Self {
+                replicas: 1,
+                ..plan
+            },
+            _ => plan,
+        };
         // in some runs all comes at once
         let gap = *rng.pick(&[SECOND, 3 * SECOND, 6 * SECOND]);
         let mut at = 3 * SECOND;

@@ -27,8 +27,6 @@ use super::plan::MS;
 use super::session::{Input, IsrAnswer};
 use super::world::{Event, World};
 
-/// Longest time that a fetch waits for records (replica.fetch.wait.max.ms).
-const PARKED: u64 = 500 * MS;
 /// Of fetches: it names topics, not their ids.
 const FETCH_VERSION: i16 = 12;
 /// Time that a pending answer gets to arrive when there are new partitions to fetch.
@@ -76,6 +74,7 @@ impl World {
             compares_on_fetch: !self.plan.asks_epochs,
             knows_epochs: true,
         };
+        let backoff = Duration::from_millis(self.plan.limits.replica_fetch_backoff_ms);
         let Some(process) = self.at(node) else { return };
         let life = process.life;
         for (_, following) in process
@@ -93,7 +92,7 @@ impl World {
             .following
             .entry(leader)
             .or_insert_with(|| Following {
-                fetcher: SimFetcher::new(id, abilities, Duration::from_secs(1)),
+                fetcher: SimFetcher::new(id, abilities, backoff),
                 conn: None,
                 is_connected: false,
                 asked: BTreeSet::new(),
@@ -204,7 +203,7 @@ impl World {
         following.fetcher.on_disconnected();
         let pause = (10 * MS) << following.failures.min(7);
         following.failures += 1;
-        let at = self.now + pause.min(1000 * MS);
+        let at = self.now + pause.min(self.plan.limits.replica_fetch_backoff_ms.max(1) * MS);
         self.schedule(at, Event::Fetch { node, life, leader });
     }
 
@@ -266,7 +265,7 @@ impl World {
         // producers may be faster than such a follower
         let max_bytes = match self.is_healing {
             true => 1 << 20,
-            false => self.plan.fetch_bytes,
+            false => self.plan.limits.replica_fetch_max_bytes,
         };
         let item = |wanted: &Wanted| ReadItem {
             partition: TopicPartition::new(topic_of(wanted), wanted.partition),
@@ -284,7 +283,8 @@ impl World {
             near: None,
             min_one_batch: true,
         };
-        let (now_ms, until) = (self.now / MS, self.now + PARKED);
+        let wait = self.plan.limits.replica_fetch_wait_max_ms * MS;
+        let (now_ms, until) = (self.now / MS, self.now + wait);
         let Some(process) = self.at(node) else { return };
         let (image, life) = (&process.image, process.life);
         let conditions = ReadConditions::new(FETCH_VERSION, request, image);
@@ -369,6 +369,15 @@ impl World {
         isolation: Isolation,
     ) -> Result<Records, ErrorCode> {
         let process = self.at(node).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        // as with auto.offset.reset=earliest
+        let start = process
+            .shard
+            .log_mut(&partition)
+            .map_or(0, |log| log.log_start());
+        let (offset, last_epoch) = match offset <= start {
+            true => (start, -1),
+            false => (offset, last_epoch),
+        };
         let item = ReadItem {
             partition,
             offset,

@@ -1,8 +1,8 @@
-//! The situations of Kafka's known bugs, many times in each run.
+//! The situations of known bugs, Kafka's and this broker's, many times in each run.
 
 use crate::rng::Rng;
 
-use super::faults::Kind;
+use super::faults::{Fault, Kind, Planned};
 use super::plan::{MS, Plan, SECOND};
 
 /// A topic that allows leaders outside the ISR.
@@ -10,7 +10,7 @@ pub const UNCLEAN: &str = "unclean";
 
 pub struct Scenario {
     pub name: &'static str,
-    /// the issues and proposals that it is about
+    /// the issues and proposals that it is about, or a name for a bug of this broker's
     pub issues: &'static [&'static str],
     prepare: fn(&mut Plan, &mut Rng),
 }
@@ -124,6 +124,82 @@ pub const SCENARIOS: &[Scenario] = &[
             often(plan, rng, &kinds, 2 * SECOND);
         },
     },
+    Scenario {
+        name: "a broker keeps its clients and ZooKeeper, and loses its peers",
+        issues: &["replaced-leader", "two-coordinators"],
+        prepare: |plan, rng| in_turn(plan, rng, &[Kind::CutFromPeers], 7 * SECOND),
+    },
+    Scenario {
+        name: "a broker keeps its clients, and loses its session",
+        issues: &["expired-leader"],
+        prepare: |plan, rng| {
+            in_turn(plan, rng, &[Kind::CutOff], 13 * SECOND);
+        },
+    },
+    Scenario {
+        name: "the last replica in sync loses its peers",
+        issues: &["unclean-beside-live-leader"],
+        prepare: |plan, rng| {
+            plan.topic = UNCLEAN;
+            plan.transactional = 0;
+            plan.max_lag_ms = 500;
+            plan.limits.min_insync_replicas = 1;
+            let kinds = [Kind::CutFromPeers, Kind::OneWay, Kind::Reject, Kind::Pause];
+            often(plan, rng, &kinds, SECOND);
+        },
+    },
+    Scenario {
+        name: "the only replica loses its peers",
+        issues: &["only-replica"],
+        prepare: |plan, rng| {
+            plan.replicas = 1;
+            in_turn(plan, rng, &[Kind::CutFromPeers, Kind::Reject], 5 * SECOND);
+        },
+    },
+    Scenario {
+        name: "a broker with default settings loses ZooKeeper",
+        issues: &["short-session"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_default_session();
+            let kinds = [Kind::CutFromZooKeeper, Kind::LoseSession];
+            in_turn(plan, rng, &kinds, 11 * SECOND);
+        },
+    },
+    Scenario {
+        name: "packets are lost, and firewalls reject",
+        issues: &["packet-loss"],
+        prepare: |plan, rng| {
+            let kinds = [Kind::PacketLoss, Kind::PacketLoss, Kind::Reject];
+            often(plan, rng, &kinds, 3 * SECOND);
+        },
+    },
+    Scenario {
+        name: "one disk of three is full",
+        issues: &["full-disk"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_retention();
+            // the default: a full follower must not wait for it
+            plan.max_lag_ms = 30_000;
+            in_turn(plan, rng, &[Kind::FillDisk], 11 * SECOND);
+        },
+    },
+    Scenario {
+        name: "disks fill, while followers fall behind",
+        issues: &["full-leader"],
+        prepare: |plan, rng| {
+            plan.max_lag_ms = 3000;
+            let kinds = [Kind::FillDisk, Kind::OneWay, Kind::SlowNet, Kind::Kill];
+            often(plan, rng, &kinds, SECOND);
+        },
+    },
+    Scenario {
+        name: "every limit has its smallest value",
+        issues: &["smallest-limits"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_small_limits(rng, 100);
+            often(plan, rng, Kind::ALL, 3 * SECOND);
+        },
+    },
 ];
 
 impl Scenario {
@@ -137,6 +213,17 @@ impl Scenario {
         let mut rng = Rng::new(seed ^ 0x5CE9E);
         (self.prepare)(&mut plan, &mut rng);
         plan
+    }
+}
+
+/// Adds these faults one at a time, with time to recover between them.
+fn in_turn(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) {
+    let mut at = 4 * SECOND + rng.next_u64() % SECOND;
+    while at < plan.heal_at {
+        let (kind, pick) = (*rng.pick(kinds), rng.next_u64());
+        let fault = Fault { kind, pick, lasts };
+        plan.faults.push(Planned { at, fault });
+        at += lasts + 3 * SECOND;
     }
 }
 

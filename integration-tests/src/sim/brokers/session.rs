@@ -30,8 +30,6 @@ use proto::zk::client::{Config, Session};
 use service_common::pause::pause;
 use service_common::zk_client::{ByHand, Credentials, ZkClient};
 
-/// A registration that is taken is waited for this long.
-const TAKEN_MS: u64 = 9000;
 /// Delay after which a controller that had to resign is a candidate again.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 
@@ -136,7 +134,12 @@ impl Shared {
     }
 
     /// A session of its own; what came of the last one is forgotten.
-    pub(super) fn open(&self, seed: u64, session: Option<Credentials>) -> ZkClient {
+    pub(super) fn open(
+        &self,
+        seed: u64,
+        timeout_ms: u64,
+        session: Option<Credentials>,
+    ) -> ZkClient {
         let mut line = self.0.borrow_mut();
         line.sessions += 1;
         let config = Config {
@@ -145,7 +148,7 @@ impl Shared {
                 port: 2181,
             }],
             chroot: Chroot::default(),
-            timeout_ms: 6000,
+            timeout_ms: timeout_ms as _,
             session,
             read_only: false,
             expire_when_silent: false,
@@ -285,6 +288,7 @@ enum Controllership {
 pub(super) struct Member {
     pub(super) id: i32,
     pub(super) seed: u64,
+    pub(super) session_ms: u64,
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
     /// its machine has lost power, and the cluster does not know yet
@@ -296,12 +300,12 @@ impl Member {
     /// Session after session.
     pub(super) async fn run(self) {
         let mut former = self.former.clone();
-        let (mut life, mut next) = Lifecycle::new(former.is_some(), TAKEN_MS);
+        let (mut life, mut next) = Lifecycle::new(former.is_some(), self.session_ms * 3 / 2);
         let mut client = None;
         loop {
             let seen = match (next, client.as_ref()) {
                 (Next::CloseOld, _) => {
-                    let old = self.shared.open(self.seed, former.take());
+                    let old = self.shared.open(self.seed, self.session_ms, former.take());
                     // one that has expired is over
                     if old.exists("/", false).await.is_ok() {
                         old.close().await;
@@ -319,7 +323,7 @@ impl Member {
                     Seen::Ended
                 }
                 (_, _) => {
-                    client = Some(self.shared.open(self.seed, None));
+                    client = Some(self.shared.open(self.seed, self.session_ms, None));
                     Seen::Connected
                 }
             };

@@ -18,6 +18,7 @@ use proto::records::{BatchHeader, EndTxnMarker, control_batch};
 use super::asks::{Answer, Ask, Asker};
 use super::broker::{Appender, Process, to_append};
 use super::coordinators::{Coordinator, Simulated, Which, at};
+use super::limits::Limits;
 use super::net::{Party, Purpose};
 use super::world::World;
 
@@ -52,9 +53,10 @@ pub(super) struct Errands {
     asked: BTreeMap<u64, Errand>,
 }
 
-pub(super) fn machine(now: u64) -> TransactionCoordinator {
+pub(super) fn machine(limits: &Limits, now: u64) -> TransactionCoordinator {
     let config = Config {
-        transaction_abort_timed_out_transaction_cleanup_interval_ms: 500,
+        transaction_abort_timed_out_transaction_cleanup_interval_ms: limits
+            .transaction_abort_timed_out_transaction_cleanup_interval_ms,
         ..Config::default()
     };
     TransactionCoordinator::new(config, at(now))

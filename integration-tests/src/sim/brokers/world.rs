@@ -23,8 +23,10 @@ use super::facts::{Facts, Seen};
 use super::faults::Fault;
 use super::invariants::INVARIANTS;
 use super::net::{Conn, Message};
+use super::packets::Loss;
 use super::plan::{MS, Plan, SECOND};
 use super::session::{Input, Output, Shared, Task};
+use super::space::Space;
 use super::zookeeper::{Link, MORNING_MS, ZooKeeper};
 
 /// Event of the world. Those with a life are for that run of a broker alone.
@@ -142,6 +144,15 @@ pub(super) enum Event {
     Fault(Fault),
     Unblock,
     NetFast,
+    /// the program that has filled a disk removes its files
+    FreeDisk {
+        node: usize,
+    },
+    /// a full disk has been the only fault since then, unless another has come
+    JudgeFullDisk {
+        node: usize,
+        since: u64,
+    },
     Look,
     Heal,
     Healed,
@@ -197,6 +208,11 @@ pub struct World {
     pub(super) next_transaction: u64,
     /// what they hold back is on its way to one end of a connection
     pub(super) cuts: Cuts<(u64, bool), Message>,
+    /// directions in which connections are refused
+    pub(super) firewalls: Cuts<(), ()>,
+    pub(super) loss: Loss,
+    /// when the last fault began
+    pub(super) disturbed_at: u64,
     /// times that messages take longer
     pub(super) slowness: u64,
     pub(super) is_healing: bool,
@@ -230,6 +246,9 @@ impl World {
             former: None,
             paused_until: 0,
             deferred: Vec::new(),
+            space: Space::default(),
+            is_registered: false,
+            heard_by_zookeeper_at: 0,
             is_dark: false,
             damaged: BTreeMap::new(),
             synced: BTreeMap::new(),
@@ -255,6 +274,9 @@ impl World {
             next_producer: 1 << 32,
             next_transaction: 0,
             cuts: Cuts::default(),
+            firewalls: Cuts::default(),
+            loss: Loss::default(),
+            disturbed_at: 0,
             slowness: 1,
             is_healing: false,
             next_leader_dies: None,
@@ -351,6 +373,8 @@ impl World {
             Event::OperatorsPause { over } => drop(over.send(())),
             Event::Unblock => self.unblock(),
             Event::NetFast => self.slowness = 1,
+            Event::FreeDisk { node } => self.free_disk(node),
+            Event::JudgeFullDisk { node, since } => self.judge_full_disk(node, since),
             Event::Look => self.look(),
             Event::Heal => self.heal(),
             Event::Healed => self.healed(),
@@ -380,6 +404,7 @@ impl World {
                 self.schedule(self.now + every, Event::CheckFollowers { node, life });
             }
             Event::Checkpoint { .. } => {
+                self.check_space(node);
                 self.checkpoint(node);
                 self.schedule(self.now + SECOND, Event::Checkpoint { node, life });
             }

@@ -15,12 +15,15 @@ use zk_server::tree::txn::{Body, Record};
 use zk_server::tree::{Database, EphemeralTypes};
 
 use super::net::{Message, Party, Purpose, ZOOKEEPER};
-use super::plan::MS;
+use super::plan::{MIN_SESSION_MS, MS};
 use super::session;
 use super::world::World;
 
 /// The time of day when a run begins.
 pub(super) const MORNING_MS: i64 = 1_700_000_000_000;
+
+/// `tickTime`: a session ends up to this much after its timeout.
+pub(super) const TICK: u64 = 2000 * MS;
 
 /// Something that was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,8 +52,8 @@ fn at(now: u64) -> Now {
 impl ZooKeeper {
     pub(super) fn new() -> Self {
         let settings = Settings {
-            tick_time_ms: 2000,
-            min_session_timeout_ms: 4000,
+            tick_time_ms: (TICK / MS) as _,
+            min_session_timeout_ms: MIN_SESSION_MS as _,
             snap_count: u64::MAX / 4,
             digest_enabled: false,
             ..Settings::default()

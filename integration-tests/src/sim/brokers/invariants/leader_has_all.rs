@@ -9,6 +9,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
         epoch,
         end,
         records,
+        ..
     } = seen
     else {
         return Verdict::Silent;

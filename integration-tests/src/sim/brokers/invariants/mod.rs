@@ -7,15 +7,21 @@ mod commits_are_kept;
 mod decided_is_kept;
 mod epochs_grow;
 mod former_runs;
+mod full_replica_frees_room;
 mod in_sync_has_all;
 mod isr_is_alive;
+mod last_replica_keeps_leading;
 mod leader_has_all;
 mod leader_is_in_sync;
 mod live_is_not_dead;
+mod live_leader_loses_nothing;
 mod one_controller;
 mod one_history;
+mod producers_outlast_full_disk;
 mod read_is_committed;
+mod replaced_is_silent;
 mod same_epoch_same_record;
+mod session_outlasts_cut;
 mod stable_is_decided;
 mod stable_moves_on;
 mod transactions_are_whole;
@@ -50,4 +56,17 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("StableIsDecided", stable_is_decided::check),
     ("StableMovesOn", stable_moves_on::check),
     ("DecidedIsKept", decided_is_kept::check),
+    ("ReplacedLeaderIsSilent", replaced_is_silent::leader),
+    (
+        "ReplacedCoordinatorIsSilent",
+        replaced_is_silent::coordinator,
+    ),
+    ("LiveLeaderLosesNothing", live_leader_loses_nothing::check),
+    ("LastReplicaKeepsLeading", last_replica_keeps_leading::check),
+    ("SessionOutlastsCut", session_outlasts_cut::check),
+    (
+        "ProducersOutlastFullDisk",
+        producers_outlast_full_disk::check,
+    ),
+    ("FullReplicaFreesRoom", full_replica_frees_room::check),
 ];

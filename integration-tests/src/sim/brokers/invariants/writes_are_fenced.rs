@@ -10,6 +10,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
         partition,
         state,
         session,
+        ..
     } = seen
     else {
         return Verdict::Silent;

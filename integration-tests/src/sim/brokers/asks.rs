@@ -12,8 +12,9 @@ use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse};
 
+use super::groups::OFFSETS;
 use super::session::IsrAnswer;
-use super::transactions::Asked;
+use super::transactions::{Asked, TRANSACTIONS};
 
 /// Request to a broker.
 #[derive(Debug)]
@@ -33,6 +34,10 @@ pub(super) enum Ask {
         broker: i32,
         broker_epoch: i64,
     },
+    /// from a watcher
+    Ping,
+    /// from the broker with this id
+    Vouch(i32),
     /// the leader of this partition
     Leader(TopicPartition),
     Produce {
@@ -65,18 +70,36 @@ pub(super) enum Answer {
     Isr(IsrAnswer),
     /// what it still leads
     ShutDown(Result<Vec<TopicPartition>, ErrorCode>),
+    Pong,
+    Vouch(bool),
     /// broker and leader epoch
     Leader(Option<(i32, i32)>),
     Produced(Result<i64, ErrorCode>),
     Read(Result<Records, ErrorCode>),
     Group(Reply),
     Heartbeat(ErrorCode),
+    /// from a broker without a lease
+    NotCoordinator,
     Offset(Result<Option<i64>, ErrorCode>),
     Transaction(txn::effect::Reply),
     /// whether a partition is in a transaction
     Verified(ErrorCode),
     /// a transaction's end is written, or why not
     Marked(ErrorCode),
+}
+
+impl Ask {
+    /// The topic of the coordinator that a client asks.
+    pub(super) fn coordinator(&self) -> Option<&'static str> {
+        match self {
+            Self::Join(_) | Self::Sync(_) | Self::Commit(_) => Some(OFFSETS),
+            Self::Heartbeat(..) | Self::Offset(..) => Some(OFFSETS),
+            Self::Transaction(Asked::Init(_) | Asked::Add(..) | Asked::End(..)) => {
+                Some(TRANSACTIONS)
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Answer {

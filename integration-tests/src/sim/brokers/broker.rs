@@ -1,20 +1,20 @@
-//! One simulated broker: what its process has, how requests get to the parts that answer them, how it starts and ends.
+//! One simulated broker: what its process has, and how it starts and ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use broker::clock::Clock;
-use broker::controller::ConnectOutcome;
+use broker::controller::LiveBroker;
 use broker::coordinator::AppendId;
 use broker::fetch::session::FetchSessions;
 use broker::group::coordinator::GroupCoordinator;
 use broker::metadata::ClusterImage;
 use broker::names::TopicPartition;
 use broker::replication::fence::Fence;
-use broker::replication::sim::LeaderAnswer;
 use broker::shard::{AppendCondition, AppendItem, Appended, SimShard};
 use broker::txn::coordinator::TransactionCoordinator;
 use bytes::Bytes;
@@ -24,17 +24,20 @@ use service_common::pause;
 use service_common::zk_client::Credentials;
 
 use super::asks::{Answer, Ask, Asker};
-use super::channel::{Channel, Watched};
+use super::channel::Channel;
 use super::coordinators::{Coordinator, Which};
 use super::disk::Checkpoint;
 use super::facts::Seen;
-use super::groups::{self, Heard};
+use super::groups;
+use super::lease::{SharedLease, Voucher};
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::replication::{Following, IsrSender, Parked};
-use super::session::{Input, Member, Output, RETRY, Shared, Task};
-use super::space::Space;
+use super::session::{Input, Member, Output, RETRY, Shared};
+use super::space::{Space, Withdrawals};
+use super::task::Task;
 use super::transactions::{self, Errands};
+use super::watchers::Watcher;
 use super::world::{Event, World};
 use super::zookeeper::MORNING_MS;
 
@@ -55,8 +58,8 @@ pub(super) struct Node {
     pub(super) paused_until: u64,
     pub(super) deferred: Vec<Event>,
     pub(super) space: Space,
-    /// its registration is in ZooKeeper
-    pub(super) is_registered: bool,
+    /// the session that has its registration in ZooKeeper
+    pub(super) registered_by: Option<i64>,
     pub(super) heard_by_zookeeper_at: u64,
     /// without power
     pub(super) is_dark: bool,
@@ -86,16 +89,29 @@ pub(super) struct Process {
     /// controller in this epoch
     pub(super) rules: Option<i32>,
     pub(super) channels: BTreeMap<i32, Channel>,
-    pub(super) watched: Option<Watched>,
-    appended: Arc<Mutex<Vec<(Appender, Appended)>>>,
+    pub(super) lease: Rc<SharedLease>,
+    pub(super) vouchers: BTreeMap<i32, Voucher>,
+    /// by the broker that is watched
+    pub(super) watchers: BTreeMap<i32, Watcher>,
+    /// the connections over which others watch this one
+    pub(super) watched_over: BTreeSet<u64>,
+    pub(super) withdrawals: Withdrawals,
+    pub(super) started_at: u64,
+    appended: Arc<Mutex<Vec<(Appender, TopicPartition, Appended)>>>,
     /// the senders of commands that wait for the controller here
     commands: BTreeMap<u64, Commander>,
     next_command: u64,
     pub(super) is_stopping: bool,
     /// what has come before the registration
-    early: Vec<(Asker, Ask)>,
+    pub(super) early: Vec<(Asker, Ask)>,
     /// committed up to here, as far as that was looked at
     pub(super) looked: BTreeMap<TopicPartition, i64>,
+}
+
+impl Process {
+    pub(super) fn set_clock(&self, now_ms: u64) {
+        self.clock.store(now_ms, Ordering::Relaxed);
+    }
 }
 
 /// Origin of an append.
@@ -161,10 +177,14 @@ impl World {
         let (id, life) = (index as i32 + 1, node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
+        let lease = SharedLease::new(self.plan.lease_ms);
         let member = Member {
             id,
             seed: self.plan.seed ^ (id as u64) << 32 ^ life << 40,
             session_ms: self.plan.session_timeout_ms(),
+            lease_ms: self.plan.lease_ms,
+            lease: lease.clone(),
+            epoch: (-1).into(),
             former: node.former.clone(),
             may_lack_records: node.has_lost_power.into(),
             shared: shared.clone(),
@@ -188,7 +208,12 @@ impl World {
             errands: BTreeMap::new(),
             rules: None,
             channels: BTreeMap::new(),
-            watched: None,
+            lease,
+            vouchers: BTreeMap::new(),
+            watchers: BTreeMap::new(),
+            watched_over: BTreeSet::new(),
+            withdrawals: Withdrawals::default(),
+            started_at: self.now,
             appended: Arc::default(),
             commands: BTreeMap::new(),
             next_command: 0,
@@ -196,8 +221,10 @@ impl World {
             early: Vec::new(),
             looked: BTreeMap::new(),
         };
+        process.shard.tolerate_full_disk(id);
         node.process = Some(process);
         self.load_logs(index);
+        self.check_space(index);
         let every = (self.plan.max_lag_ms * MS / 8).max(MS);
         self.schedule(
             self.now + every,
@@ -215,7 +242,7 @@ impl World {
     }
 
     pub(super) fn end_process(&mut self, node: usize) {
-        self.see_resignation(node);
+        self.see(&Seen::LosesSession { broker: node });
         self.drop_sessions(node);
         let node = &mut self.nodes[node];
         if let Some(process) = node.process.take() {
@@ -240,7 +267,7 @@ impl World {
     /// The operator stops it, and starts it again a moment later.
     pub(super) fn begin_stop(&mut self, node: usize) {
         self.log(|| format!("broker {} is to stop", node + 1));
-        self.see_resignation(node);
+        self.see(&Seen::Stops { broker: node });
         let Some(process) = self.at(node) else { return };
         process.is_stopping = true;
         let life = process.life;
@@ -292,7 +319,7 @@ impl World {
         let now_ms = self.now / MS;
         loop {
             let Some(process) = self.at(node) else { return };
-            process.clock.store(now_ms, Ordering::Relaxed);
+            process.set_clock(now_ms);
             let mut is_busy = self.run_task(node);
             is_busy |= self.appends_are_done(node);
             is_busy |= self.coordinate(node);
@@ -313,6 +340,10 @@ impl World {
         };
         process.shared.set_time(wall_ms);
         let mut is_busy = process.task.run();
+        for watcher in process.watchers.values_mut() {
+            is_busy |= watcher.task.run();
+        }
+        is_busy |= process.withdrawals.task.as_mut().is_some_and(Task::run);
         let (outputs, life) = (process.shared.outputs(), process.life);
         for (time, over) in pause::take_simulated() {
             let at = self.now + time.as_micros() as u64;
@@ -340,6 +371,7 @@ impl World {
         };
         match output {
             Output::Opened(session, by_hand) => {
+                self.unwatch(node, |_, _| true);
                 let id = self.open_session(Some((node, life)), *session, by_hand);
                 if let Some(process) = self.at(node) {
                     process.session = id;
@@ -348,8 +380,11 @@ impl World {
             Output::Registered(epoch, credentials) => {
                 process.epoch = epoch;
                 let early = std::mem::take(&mut process.early);
-                // what it was assigned until now was meant for the last registration
-                self.see_resignation(node);
+                let is_stopping = process.is_stopping;
+                self.see(&Seen::GainsSession { broker: node });
+                if is_stopping {
+                    self.see(&Seen::Stops { broker: node });
+                }
                 self.nodes[node].former = Some(credentials);
                 self.nodes[node].has_lost_power = false;
                 self.log(|| format!("broker {} registered, epoch {epoch}", node + 1));
@@ -357,9 +392,16 @@ impl World {
                     self.serve(node, asker, ask);
                 }
             }
+            Output::RegisteredAgain(epoch) => {
+                process.epoch = epoch;
+                self.log(|| format!("broker {} registered again, epoch {epoch}", node + 1));
+                self.coverage.happened("replaced broker registered again");
+            }
+            Output::AskForVouches => self.ask_for_vouches(node),
+            Output::KeepsLeading(kept) => self.cancel_handovers(node, kept),
             Output::Elected(epoch) => {
                 process.rules = Some(epoch);
-                process.watched = None;
+                self.unwatch(node, |_, _| true);
                 self.log(|| format!("broker {} is the controller of epoch {epoch}", node + 1));
                 self.coverage.happened("controller elected");
             }
@@ -370,9 +412,13 @@ impl World {
                 let at = self.now + RETRY.as_micros() as u64;
                 self.schedule(at, Event::Stand { node, life });
             }
-            Output::Watch(dead) => {
+            Output::Watch(found) => {
                 process.rules = None;
-                self.watch_controller(node, dead);
+                self.unwatch(node, |_, _| true);
+                if let Some((controller, info)) = found {
+                    let (id, epoch) = (controller.id, controller.broker_epoch);
+                    self.watch(node, &LiveBroker { id, epoch, info }, Some(controller));
+                }
             }
             Output::Open(broker) => self.open_channel(node, &broker),
             Output::Close(id) => self.close_channel(node, id),
@@ -424,10 +470,14 @@ impl World {
             Appender::Client(_) => Origin::Client,
             _ => Origin::Coordinator,
         };
-        let done = process.appended.clone();
+        let (done, partition) = (process.appended.clone(), item.partition.clone());
         let when = move |appended: Vec<Appended>| {
             let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
-            done.extend(appended.into_iter().map(|one| (who, one)));
+            done.extend(
+                appended
+                    .into_iter()
+                    .map(|one| (who, partition.clone(), one)),
+            );
         };
         let shard = &mut process.shard;
         shard.append(item, origin, needs_all, Box::new(when));
@@ -444,7 +494,7 @@ impl World {
             // what is committed is looked at first
             self.observe(node);
         }
-        for (who, appended) in done {
+        for (who, partition, appended) in done {
             let result = match (appended.result, appended.uncommitted) {
                 (Ok(info), None) => Ok(info.first_offset),
                 (Ok(_), Some(why)) => Err(why),
@@ -455,6 +505,11 @@ impl World {
             };
             match who {
                 Appender::Client((conn, number)) => {
+                    let result =
+                        result.and_then(|offset| match self.may_acknowledge(node, &partition) {
+                            true => Ok(offset),
+                            false => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+                        });
                     if let Ok(offset) = result {
                         self.observe_append(node, conn, offset);
                     }
@@ -470,178 +525,5 @@ impl World {
             }
         }
         is_busy
-    }
-
-    /// A request has come.
-    pub(super) fn serve(&mut self, node: usize, asker: Asker, ask: Ask) {
-        let now_ms = self.now / MS;
-        let Some(process) = self.at(node) else { return };
-        process.clock.store(now_ms, Ordering::Relaxed);
-        let answer = match ask {
-            // which of its runs is meant shows once it has registered
-            Ask::Control(_) if process.epoch < 0 => {
-                process.early.push((asker, ask));
-                return;
-            }
-            Ask::Control(request) => Answer::Control(self.obey(node, request)),
-            Ask::Fetch(request, epoch) => return self.fetch_asked(node, asker, &request, epoch),
-            Ask::EndOfEpoch(partition, current, epoch) => {
-                let end = process.shard.run_on(&partition, move |hosted| {
-                    hosted.check_leader(Some(current))?;
-                    Ok(hosted.log.end_offset_for_epoch(epoch).unwrap_or((-1, -1)))
-                });
-                let end = end.map(|(epoch, end)| LeaderAnswer::EndOfEpoch { epoch, end });
-                Answer::ToFollower(partition, end.map_err(|e| e.code()))
-            }
-            Ask::Bounds(partition, current) => {
-                let bounds = process.shard.run_on(&partition, move |hosted| {
-                    hosted.check_leader(Some(current))?;
-                    let (start, end) = (hosted.log.log_start(), hosted.log.log_end());
-                    Ok(LeaderAnswer::Bounds { start, end })
-                });
-                Answer::ToFollower(partition, bounds.map_err(|e| e.code()))
-            }
-            Ask::Isr {
-                leader,
-                broker_epoch,
-                proposals,
-            } => {
-                return self.command(node, Commander::Asker(asker), |ask| Input::ChangeIsr {
-                    leader,
-                    broker_epoch,
-                    proposals,
-                    ask,
-                });
-            }
-            Ask::ControlledShutdown {
-                broker,
-                broker_epoch,
-            } => {
-                return self.command(node, Commander::Asker(asker), |ask| {
-                    Input::ControlledShutdown {
-                        broker,
-                        broker_epoch,
-                        ask,
-                    }
-                });
-            }
-            Ask::Leader(partition) => {
-                let known = process
-                    .image
-                    .partition(&partition.topic, partition.partition);
-                Answer::Leader(known.map(|known| (known.leader, known.leader_epoch)))
-            }
-            Ask::Produce {
-                partition,
-                records,
-                needs_all,
-                transactional_id,
-            } => {
-                let item = to_append(partition, records);
-                return match transactional_id {
-                    Some(id) => self.take_transactional(node, asker, id, item),
-                    None => self.append(node, item, needs_all, Appender::Client(asker)),
-                };
-            }
-            Ask::Read {
-                partition,
-                offset,
-                leader_epoch,
-                last_epoch,
-                isolation,
-            } => {
-                let epochs = (leader_epoch, last_epoch);
-                let read = self.read(node, partition.clone(), offset, epochs, isolation);
-                if read.as_ref().is_ok_and(|read| !read.bytes.is_empty()) {
-                    self.reads_on(node, asker.0, &partition);
-                }
-                Answer::Read(read)
-            }
-            Ask::Join(request) => return self.group_asked(node, asker, Heard::Join(request)),
-            Ask::Sync(request) => return self.group_asked(node, asker, Heard::Sync(request)),
-            Ask::Commit(request) => return self.group_asked(node, asker, Heard::Commit(request)),
-            Ask::Transaction(asked) => return self.transaction_asked(node, asker, asked),
-            Ask::Heartbeat(group, member, generation) => {
-                Answer::Heartbeat(self.heartbeat(node, &group, member, generation))
-            }
-            Ask::Offset(group, partition) => {
-                Answer::Offset(self.committed_offset(node, &group, &partition))
-            }
-        };
-        self.answer(asker.0, asker.1, answer);
-    }
-
-    /// A connection of a broker's own stands, or not.
-    pub(super) fn broker_dialled(
-        &mut self,
-        node: usize,
-        purpose: Purpose,
-        conn: u64,
-        tried: ConnectOutcome,
-    ) {
-        match purpose {
-            Purpose::Channel(id) => self.channel_dialled(node, id, conn, tried),
-            Purpose::Fetcher(leader) => self.fetcher_dialled(node, leader, tried),
-            Purpose::Isr => self.isr_dialled(node, tried),
-            Purpose::Watch => self.watch_dialled(node, conn, tried),
-            Purpose::ZooKeeper(session) => self.session_dialled(session, conn, tried),
-            Purpose::Transactions(id) => self.errands_dialled(node, id, conn, tried),
-            Purpose::Stop => {
-                let Some(process) = self.at(node) else { return };
-                let (id, epoch, life) = (node as i32 + 1, process.epoch, process.life);
-                if tried == ConnectOutcome::Connected {
-                    let ask = Ask::ControlledShutdown {
-                        broker: id,
-                        broker_epoch: epoch,
-                    };
-                    self.ask(conn, ask);
-                } else {
-                    self.schedule(self.now + 500 * MS, Event::AskToStop { node, life });
-                }
-            }
-        }
-    }
-
-    pub(super) fn broker_disconnected(&mut self, node: usize, purpose: Purpose, conn: u64) {
-        match purpose {
-            Purpose::Channel(id) => self.channel_broken(node, id, conn),
-            Purpose::Fetcher(leader) => self.fetcher_broken(node, leader, conn),
-            Purpose::Isr => self.isr_broken(node),
-            Purpose::Watch => self.watch_broken(node, conn),
-            Purpose::ZooKeeper(session) => self.session_disconnected(session, conn),
-            Purpose::Transactions(id) => self.errands_broken(node, id, conn),
-            Purpose::Stop => {
-                let life = self.at(node).map_or(0, |process| process.life);
-                self.schedule(self.now + 500 * MS, Event::AskToStop { node, life });
-            }
-        }
-    }
-
-    pub(super) fn broker_answered(
-        &mut self,
-        node: usize,
-        purpose: Purpose,
-        number: u64,
-        answer: Answer,
-    ) {
-        match (purpose, answer) {
-            (Purpose::Channel(id), Answer::Control(results)) => {
-                self.control_answered(node, id, results);
-            }
-            (Purpose::Fetcher(leader), answer) => {
-                self.fetch_answered(node, leader, number, answer);
-            }
-            (Purpose::Isr, Answer::Isr(answer)) => self.isrs_answered(node, answer),
-            (Purpose::Transactions(id), answer) => self.errand_answered(node, id, number, answer),
-            (Purpose::Stop, Answer::ShutDown(left)) => {
-                if left.is_ok_and(|left| left.is_empty()) {
-                    self.stop(node);
-                } else {
-                    let life = self.at(node).map_or(0, |process| process.life);
-                    self.schedule(self.now + 500 * MS, Event::AskToStop { node, life });
-                }
-            }
-            _ => {}
-        }
     }
 }

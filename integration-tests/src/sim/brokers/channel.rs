@@ -1,20 +1,16 @@
-//! The controller's ways to brokers, and the eye that others keep on its process: one request at a time, each repeated until
-//! it is answered. Whether a process has died is the broker's own judgement (`FailureDetector`).
+//! The controller's ways to brokers: one request at a time, each repeated until it is answered.
 
 use std::collections::{BTreeSet, VecDeque};
 
-use broker::controller::{
-    ConnectOutcome, ControlRequest, Event as Happened, FailureDetector, LiveBroker,
-};
-use broker::membership::controller_watch::DeadController;
+use broker::controller::{ControlRequest, Event as Happened, LiveBroker};
 use broker::names::TopicPartition;
 use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
 use broker::replication::replica_manager::apply_role;
 use proto::kafka::ErrorCode;
 
-use super::asks::Ask;
+use super::asks::{Answer, Ask, Asker};
 use super::facts::Seen;
-use super::net::{Party, Purpose};
+use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::session::Input;
 use super::world::{Event, World};
@@ -24,43 +20,33 @@ const BACKOFF: u64 = 100 * MS;
 
 /// The way to one broker.
 pub(super) struct Channel {
-    /// of the registration that it is for
-    epoch: i64,
     queue: VecDeque<ControlRequest>,
     conn: Option<u64>,
     is_connected: bool,
     /// the first request of the queue is on its way
     is_asked: bool,
-    detector: FailureDetector,
     connected_at: u64,
-}
-
-/// The controller's process, as another broker sees it.
-pub(super) struct Watched {
-    controller: DeadController,
-    conn: Option<u64>,
-    detector: FailureDetector,
 }
 
 impl World {
     pub(super) fn open_channel(&mut self, node: usize, broker: &LiveBroker) {
         self.close_channel(node, broker.id);
         let channel = Channel {
-            epoch: broker.epoch,
             queue: VecDeque::new(),
             conn: None,
             is_connected: false,
             is_asked: false,
-            detector: FailureDetector::default(),
             connected_at: 0,
         };
         if let Some(process) = self.at(node) {
             process.channels.insert(broker.id, channel);
         }
         self.connect_channel(node, broker.id);
+        self.watch(node, broker, None);
     }
 
     pub(super) fn close_channel(&mut self, node: usize, id: i32) {
+        self.unwatch(node, |of, watcher| of == id && !watcher.is_of_controller);
         let closed = self
             .at(node)
             .and_then(|process| process.channels.remove(&id));
@@ -106,37 +92,12 @@ impl World {
         else {
             return;
         };
-        let has_died = channel.detector.record_attempt(tried, now / MS) && id != node as i32 + 1;
-        let epoch = channel.epoch;
         if tried == ConnectOutcome::Connected {
             (channel.is_connected, channel.connected_at) = (true, now);
-            process
-                .shared
-                .push(Input::Controller(Happened::Reached(id, epoch)));
             return self.send_next(node, id);
         }
         channel.conn = None;
-        let pause = if has_died {
-            0
-        } else {
-            channel.detector.pause_ms()
-        };
-        if has_died {
-            process
-                .shared
-                .push(Input::Controller(Happened::Died(id, epoch)));
-            self.taken_for_dead(id, epoch);
-        }
-        self.schedule(now + pause * MS, Event::Channel { node, life, id });
-    }
-
-    /// A broker is taken for dead that had this epoch.
-    fn taken_for_dead(&mut self, id: i32, epoch: i64) {
-        let process = self.nodes[id as usize - 1].process.as_ref();
-        let lives = process.is_some_and(|process| process.epoch == epoch);
-        self.coverage
-            .happened("death noticed before the session ended");
-        self.see(&Seen::TakenForDead { broker: id, lives });
+        self.schedule(now + BACKOFF, Event::Channel { node, life, id });
     }
 
     pub(super) fn channel_broken(&mut self, node: usize, id: i32, conn: u64) {
@@ -209,80 +170,38 @@ impl World {
         self.send_next(node, id);
     }
 
-    // ---- the controller's process ------------------------------------------------------------------------------
-
-    pub(super) fn watch_controller(&mut self, node: usize, controller: DeadController) {
-        let watched = Watched {
-            controller,
-            conn: None,
-            detector: FailureDetector::default(),
-        };
-        let before = self
-            .at(node)
-            .and_then(|process| process.watched.replace(watched));
-        if let Some(conn) = before.and_then(|watched| watched.conn) {
-            self.hang_up(conn);
-        }
-        self.connect_watch(node);
-    }
-
-    pub(super) fn connect_watch(&mut self, node: usize) {
-        let Some(process) = self.at(node) else { return };
-        let life = process.life;
-        let Some(watched) = process.watched.as_ref().filter(|w| w.conn.is_none()) else {
-            return;
-        };
-        let (to, purpose) = (watched.controller.id as usize - 1, Purpose::Watch);
-        let client = Party::Broker {
-            node,
-            life,
-            purpose,
-        };
-        let conn = self.dial(client, to);
-        if let Some(watched) = self.at(node).and_then(|process| process.watched.as_mut()) {
-            watched.conn = Some(conn);
-        }
-    }
-
-    pub(super) fn watch_dialled(&mut self, node: usize, conn: u64, tried: ConnectOutcome) {
-        let now = self.now;
-        let Some(process) = self.at(node) else { return };
-        let life = process.life;
-        let watched = process.watched.as_mut();
-        let Some(watched) = watched.filter(|watched| watched.conn == Some(conn)) else {
-            return;
-        };
-        let has_died = watched.detector.record_attempt(tried, now / MS);
-        if tried == ConnectOutcome::Connected {
-            return;
-        }
-        watched.conn = None;
-        let (controller, pause) = (watched.controller, watched.detector.pause_ms());
-        if has_died {
-            process.watched = None;
-            process.shared.push(Input::ControllerDied(controller));
-            self.taken_for_dead(controller.id, controller.broker_epoch);
-        } else {
-            self.schedule(now + pause * MS, Event::Watch { node, life });
-        }
-    }
-
-    pub(super) fn watch_broken(&mut self, node: usize, conn: u64) {
-        let Some(process) = self.at(node) else { return };
-        let life = process.life;
-        if let Some(watched) = process.watched.as_mut().filter(|w| w.conn == Some(conn)) {
-            watched.conn = None;
-            self.schedule(self.now + BACKOFF, Event::Watch { node, life });
-        }
-    }
-
     // ---- what a broker does with the controller's requests ------------------------------------------------------
 
-    pub(super) fn obey(
-        &mut self,
-        node: usize,
-        request: ControlRequest,
-    ) -> Vec<(TopicPartition, ErrorCode)> {
+    /// A broker that is to take over from one that it has vouched for waits until the vouch has expired.
+    pub(super) fn control_asked(&mut self, node: usize, asker: Asker, request: ControlRequest) {
+        let now_ms = self.now / MS;
+        let Some(process) = self.at(node) else { return };
+        let wait_ms = match &request {
+            ControlRequest::LeaderAndIsr(request) => {
+                let mut lease = process.lease.machine.borrow_mut();
+                lease.before_leader_and_isr(node as i32 + 1, request, now_ms)
+            }
+            _ => 0,
+        };
+        if wait_ms == 0 {
+            return self.answer_control(node, asker, request);
+        }
+        let event = Event::Obey {
+            node,
+            life: process.life,
+            asker,
+            request: Box::new(request),
+        };
+        self.coverage.happened("successor waited for its vouch");
+        self.schedule(self.now + wait_ms * MS, event);
+    }
+
+    pub(super) fn answer_control(&mut self, node: usize, asker: Asker, request: ControlRequest) {
+        let results = self.obey(node, request);
+        self.answer(asker.0, asker.1, Answer::Control(results));
+    }
+
+    fn obey(&mut self, node: usize, request: ControlRequest) -> Vec<(TopicPartition, ErrorCode)> {
         let (epoch, controller_epoch) = match &request {
             ControlRequest::LeaderAndIsr(r) => (r.broker_epoch, r.controller_epoch),
             ControlRequest::UpdateMetadata(r) => (r.broker_epoch, r.controller_epoch),
@@ -309,19 +228,31 @@ impl World {
             epoch: current,
         });
         match request {
-            ControlRequest::LeaderAndIsr(request) => AssignedRole::from_request(&request)
-                .into_iter()
-                .map(|assigned| {
-                    let partition = assigned.partition.clone();
-                    let code = self.assign(node, assigned).err();
-                    (partition, code.unwrap_or(ErrorCode::NONE))
-                })
-                .collect(),
+            ControlRequest::LeaderAndIsr(request) => {
+                let results = AssignedRole::from_request(&request)
+                    .into_iter()
+                    .map(|assigned| {
+                        let partition = assigned.partition.clone();
+                        let code = self.assign(node, assigned).err();
+                        (partition, code.unwrap_or(ErrorCode::NONE))
+                    })
+                    .collect();
+                if let Some(process) = self.at(node) {
+                    process.lease.machine.borrow_mut().on_leader_and_isr(epoch);
+                }
+                results
+            }
             ControlRequest::UpdateMetadata(request) => {
                 if let Some(process) = self.at(node) {
                     process.image = process.image.with_update(&request).0;
                     let live = process.image.nodes.keys().copied().collect();
                     process.shard.set_live_brokers(live);
+                    let mut lease = process.lease.machine.borrow_mut();
+                    lease.on_update_metadata();
+                    lease.forget_proposals(|tp| {
+                        let known = process.image.partition(&tp.topic, tp.partition)?;
+                        Some(known.partition_epoch)
+                    });
                 }
                 Vec::new()
             }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::controller::ConnectOutcome;
 use broker::group::effect::{
     CommitRequest, CommittedOffset, Identity, JoinReply, JoinRequest, Reply, SyncReply, SyncRequest,
 };
@@ -23,7 +22,7 @@ use super::asks::{Answer, Ask, Records};
 use super::disk::entries;
 use super::facts::{Entry, Seen};
 use super::groups::OFFSETS;
-use super::net::Party;
+use super::net::{ConnectOutcome, Party};
 use super::plan::{MS, Plan, SECOND, TOPIC};
 use super::session::{Input, Shared};
 use super::transactional::{Transactional, committed};

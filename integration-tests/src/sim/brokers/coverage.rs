@@ -10,6 +10,7 @@ use super::scenarios::SCENARIOS;
 const REQUIRED_EVENTS: &[&str] = &[
     "ISR expanded",
     "ISR shrunk",
+    "broker vouched for another",
     "broker stopped in good order",
     "controller elected",
     "controller resigned",
@@ -19,9 +20,13 @@ const REQUIRED_EVENTS: &[&str] = &[
     "packet sent again",
     "power cut took records",
     "record outside a transaction refused",
+    "replaced broker registered again",
+    "request refused without a lease",
     "request for a former run refused",
     "request of a former controller refused",
     "retention deleted segments",
+    "successor waited for its vouch",
+    "suspected broker objected",
     "transactional producer fenced",
     "transactions loaded",
 ];

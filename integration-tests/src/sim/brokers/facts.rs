@@ -45,8 +45,11 @@ pub enum Seen<'a> {
         end: i64,
         /// the last records below what is committed
         records: &'a [(i64, Entry)],
-        /// it is registered, and nothing asks it to hand over
-        is_settled: bool,
+        /// its session has its registration
+        is_registered: bool,
+        /// the start of its process
+        started_at: u64,
+        now: u64,
     },
     /// a replica that is in sync has this where the last committed record is
     InSync {
@@ -82,16 +85,16 @@ pub enum Seen<'a> {
         is_coordinator: bool,
         now: u64,
     },
-    /// a broker ends, or is to hand over one partition or all
-    Resigns {
-        broker: usize,
-        partition: Option<&'a TopicPartition>,
-    },
+    /// a broker is to hand over all that it leads
+    Stops { broker: usize },
+    /// a broker's process or its session ends
+    LosesSession { broker: usize },
+    /// a broker has registered in a new session
+    GainsSession { broker: usize },
+    /// a broker is replaced whose lease of `failover.lease.ms` has ended
+    LeaseLapses { broker: usize },
     /// ZooKeeper has ended the session of a running broker that has the default timeout
-    DefaultSessionExpired {
-        broker: usize,
-        silent_for: u64,
-    },
+    DefaultSessionExpired { broker: usize, silent_for: u64 },
     /// a full disk is the only fault, and a producer has had no acknowledgement for this time
     ProducesBesideFullDisk {
         full: usize,
@@ -117,27 +120,19 @@ pub enum Seen<'a> {
         now: Option<Entry>,
     },
     /// a consumer was notified that its log has diverged
-    Diverges {
-        partition: &'a TopicPartition,
-    },
+    Diverges { partition: &'a TopicPartition },
     /// a producer's record was refused as out of order
-    OutOfOrder {
-        partition: &'a TopicPartition,
-    },
+    OutOfOrder { partition: &'a TopicPartition },
     /// the state of a partition was written, by this session
     Written {
         partition: &'a TopicPartition,
         state: &'a LeaderAndIsr,
         session: i64,
-        /// the size of the cluster
-        brokers: usize,
-        now: u64,
+        /// the registered broker that has that session
+        writer: Option<i32>,
     },
     /// a controller was elected
-    Elected {
-        epoch: i32,
-        session: i64,
-    },
+    Elected { epoch: i32, session: i64 },
     /// a broker does what a controller sends, for a registration of this epoch
     Obeys {
         broker: usize,
@@ -147,37 +142,19 @@ pub enum Seen<'a> {
         epoch: i64,
     },
     /// a broker has registered, or its registration is gone
-    Registered {
-        broker: i32,
-    },
+    Registered { broker: i32 },
     /// the controller has given all that this broker led to others
-    HandedOver {
-        broker: usize,
-    },
-    TakenForDead {
-        broker: i32,
-        lives: bool,
-    },
+    HandedOver { broker: usize },
+    /// a broker with the default lease is replaced before its session ends
+    TakenForDead { broker: i32, lives: bool },
     /// a commit was sent, and then perhaps answered
-    Commit {
-        offset: i64,
-        is_done: bool,
-    },
+    Commit { offset: i64, is_done: bool },
     /// the committed offset that a group has fetched
-    Offset {
-        offset: Option<i64>,
-    },
+    Offset { offset: Option<i64> },
     /// a producer begins a transaction that is to have these records
-    Begins {
-        number: u64,
-        values: &'a [u64],
-    },
+    Begins { number: u64, values: &'a [u64] },
     /// a producer is notified that its transaction is committed, or aborted
-    Decided {
-        number: u64,
-        commit: bool,
-        now: u64,
-    },
+    Decided { number: u64, commit: bool, now: u64 },
     /// records of a transaction are committed as any are: whether they count is open
     Writes {
         partition: &'a TopicPartition,
@@ -205,9 +182,7 @@ pub enum Seen<'a> {
         now: u64,
     },
     /// a cluster without faults: what has become of this transaction?
-    Rests {
-        number: u64,
-    },
+    Rests { number: u64 },
 }
 
 /// State of a record for readers of committed ones. All others are theirs.

@@ -1,7 +1,7 @@
 //! Kafka brokers in the deterministic world: the same seed is the same run.
 //!
 //! **What is real**: the controller with its election, its reads and its writes in ZooKeeper; registration; the shard with
-//! its partitions, logs and files; what followers ask and cut; the group coordinator; the failure detector; and the whole
+//! its partitions, logs and files; what followers ask and cut; the group coordinator; the lease and the failure detector; and the whole
 //! ZooKeeper server and its clients' session machine. **What is simulated**: the network, the clocks, what a power cut
 //! leaves of files, and the loops that only carry things from one of these to the next.
 //!
@@ -11,8 +11,9 @@
 //! | `world` | one queue of events, one source of chance |
 //! | `net`, `packets` | connections between all parts; lost and rejected packets |
 //! | `zookeeper` | a real server without files, and what is written in it |
-//! | `session` | the broker's part in the cluster, as one task |
-//! | `broker`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
+//! | `session`, `task` | the broker's part in the cluster, as one task |
+//! | `lease`, `watchers` | its own lease; its watch on the leases of others |
+//! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `disk`, `space` | a broker's files; full disks and retention |
 //! | `clients`, `transactional` | producers, consumers, members of groups; producers of transactions |
@@ -31,17 +32,21 @@ pub mod faults;
 mod groups;
 pub mod invariants;
 mod leaders;
+mod lease;
 pub mod limits;
 mod net;
 mod observe;
 mod packets;
 pub mod plan;
 mod replication;
+mod requests;
 pub mod scenarios;
 mod session;
 mod space;
+mod task;
 mod transactional;
 mod transactions;
+mod watchers;
 mod world;
 mod zookeeper;
 

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use broker::controller::ConnectOutcome;
 use bytes::Bytes;
 
 use crate::sim::network::Lane;
@@ -23,6 +22,15 @@ const ANSWER_WITHIN: u64 = 3 * SECOND;
 /// Longest wait for a machine that is silent.
 const CONNECT_WITHIN: u64 = SECOND;
 
+/// The result of an attempt to connect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ConnectOutcome {
+    Connected,
+    Refused,
+    /// no answer
+    Failed,
+}
+
 /// Why a broker has a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -32,8 +40,10 @@ pub(super) enum Purpose {
     Fetcher(i32),
     /// to the controller, for ISRs
     Isr,
-    /// to the controller, to notice its death
-    Watch,
+    /// to this broker, to notice its death
+    Watch(i32),
+    /// to this broker, for vouches
+    Vouch(i32),
     /// to the controller, by a broker that wants to stop
     Stop,
     /// to a leader or a coordinator, for transactions
@@ -71,6 +81,8 @@ pub(super) enum Message {
     Bytes(Bytes),
     /// the other end has closed it, or died
     Closed,
+    /// the network has ended it
+    Reset,
 }
 
 #[derive(Debug)]
@@ -272,6 +284,7 @@ impl World {
                         self.zookeeper_did(done);
                     }
                     self.conns.remove(&conn);
+                    self.server_saw_close(server, conn);
                 }
                 _ => {}
             }
@@ -286,7 +299,7 @@ impl World {
                 return;
             }
         }
-        if matches!(message, Message::Closed) {
+        if matches!(message, Message::Closed | Message::Reset) {
             self.conns.remove(&conn);
         }
         match client {
@@ -297,9 +310,10 @@ impl World {
             } if self.process(node, life).is_some() => {
                 match message {
                     Message::Answer(number, answer) => {
-                        self.broker_answered(node, purpose, number, *answer);
+                        self.broker_answered(node, purpose, (conn, number), *answer);
                     }
-                    Message::Closed => self.broker_disconnected(node, purpose, conn),
+                    Message::Closed => self.broker_disconnected(node, purpose, conn, true),
+                    Message::Reset => self.broker_disconnected(node, purpose, conn, false),
                     Message::Bytes(bytes) => {
                         if let Purpose::ZooKeeper(session) = purpose {
                             self.session_bytes(session, conn, &bytes);
@@ -338,7 +352,7 @@ impl World {
                 purpose,
             } => {
                 if self.process(node, life).is_some() {
-                    self.broker_disconnected(node, purpose, conn);
+                    self.broker_disconnected(node, purpose, conn, false);
                     self.settle(node);
                 }
             }
@@ -406,7 +420,7 @@ impl World {
                     let done = self.zookeeper.disconnected(self.now, conn);
                     self.zookeeper_did(done);
                 }
-                self.send(conn, false, Message::Closed);
+                self.send(conn, false, Message::Reset);
             }
         }
     }

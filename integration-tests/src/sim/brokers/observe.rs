@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use broker::names::TopicPartition;
 use broker::shard::Role;
-use broker::zk::json::LeaderAndIsr;
+use broker::zk::json::{BrokerInfo, LeaderAndIsr, Standing};
 use broker::zk::paths;
 use proto::records::{Batches, EndTxnMarker};
 
@@ -13,10 +13,10 @@ use super::broker::Process;
 use super::disk::{entries, read_log};
 use super::facts::{Entry, Seen};
 use super::net::Party;
-use super::plan::SECOND;
+use super::plan::{MS, SECOND};
 use super::scenarios::UNCLEAN;
 use super::world::{Event, World};
-use super::zookeeper::Change;
+use super::zookeeper::{Change, Op};
 
 /// Number of records below the committed offset that are compared when a broker begins to lead.
 const TAIL: i64 = 8;
@@ -151,8 +151,7 @@ impl World {
         // it may have committed more in this moment
         let looked = committed.min(offsets.high_watermark);
         process.looked.insert(partition.clone(), looked);
-        let is_stopping = process.is_stopping;
-        let is_settled = self.nodes[node].is_registered && !is_stopping;
+        let started_at = process.started_at;
         let records = self.records(node, partition, (committed - TAIL).max(0), committed);
         self.coverage.happened("leader elected");
         self.doom(node);
@@ -162,14 +161,10 @@ impl World {
             epoch,
             end: offsets.log_end,
             records: &records,
-            is_settled,
+            is_registered: self.is_registered(node),
+            started_at,
+            now: self.now,
         });
-    }
-
-    /// A broker's process ends, or it is to hand over all that it leads.
-    pub(super) fn see_resignation(&mut self, broker: usize) {
-        let partition = None;
-        self.see(&Seen::Resigns { broker, partition });
     }
 
     /// The client that waits at the other end of a connection.
@@ -240,11 +235,10 @@ impl World {
             session,
             path,
             data,
+            ..
         } = change;
         if let Some(broker) = paths::broker_of(path) {
-            self.facts.registered.insert(broker, self.now);
-            self.observe_registration(broker as usize - 1, data.is_some(), *session);
-            return self.see(&Seen::Registered { broker });
+            return self.observe_registration(broker, change);
         }
         let Some(data) = data else { return };
         if path == paths::CONTROLLER_EPOCH {
@@ -282,12 +276,14 @@ impl World {
             std::cmp::Ordering::Equal => "leader changed",
         };
         self.coverage.happened(what);
+        let mut brokers = self.nodes.iter().zip(1..);
+        let writer =
+            brokers.find_map(|(node, id)| (node.registered_by == Some(*session)).then_some(id));
         self.see(&Seen::Written {
             partition: &partition,
             state: &state,
             session: *session,
-            brokers: self.nodes.len(),
-            now: self.now,
+            writer,
         });
         for (node, id) in self.nodes.iter_mut().zip(1..) {
             let is_in_sync = state.isr.contains(&id);
@@ -300,16 +296,58 @@ impl World {
         self.look_in_sync(&partition);
     }
 
-    /// A session has registered a broker, or has ended.
-    fn observe_registration(&mut self, broker: usize, is_registered: bool, session: i64) {
+    /// Whether a broker runs, and its own session has its registration.
+    fn is_registered(&self, broker: usize) -> bool {
+        let node = &self.nodes[broker];
+        // a process that has just started knows the session of the last one
+        let has_registered = node.process.as_ref().is_some_and(|one| one.epoch >= 0);
+        let own = node.former.as_ref().filter(|_| has_registered);
+        own.is_some_and(|own| Some(own.id) == node.registered_by)
+    }
+
+    /// A registration was made, marked or removed.
+    fn observe_registration(&mut self, id: i32, change: &Change) {
+        let broker = id as usize - 1;
+        let lives = self.is_registered(broker);
+        if change.op == Op::Set {
+            let info = change
+                .data
+                .as_ref()
+                .and_then(|data| BrokerInfo::decode(data).ok());
+            let standing = info.map(|info| info.standing());
+            self.log(|| format!("broker {id} is marked as {standing:?}"));
+            match standing {
+                Some(Standing::Replaced) => self.observe_replacement(broker, lives),
+                Some(Standing::Held) => self.coverage.happened("suspected broker objected"),
+                _ => {}
+            }
+            return;
+        }
+        self.log(|| format!("registration of broker {id}: {:?}", change.op));
         let node = &mut self.nodes[broker];
-        node.is_registered = is_registered;
-        // a process that has started since closes the session of the last one
-        let is_own = node.process.as_ref().is_some_and(|one| one.epoch >= 0)
-            && node.former.as_ref().is_some_and(|own| own.id == session);
-        if is_own && !is_registered && self.plan.session_ms.is_none() {
-            let silent_for = self.now - node.heard_by_zookeeper_at;
-            self.see(&Seen::DefaultSessionExpired { broker, silent_for });
+        node.registered_by = (change.op == Op::Create).then_some(change.session);
+        let silent_for = self.now - node.heard_by_zookeeper_at;
+        if change.op == Op::Expire {
+            if lives && self.plan.session_ms.is_none() {
+                self.see(&Seen::DefaultSessionExpired { broker, silent_for });
+            }
+            self.see(&Seen::LosesSession { broker });
+        }
+        self.facts.registered.insert(id, self.now);
+        self.see(&Seen::Registered { broker: id });
+    }
+
+    fn observe_replacement(&mut self, broker: usize, lives: bool) {
+        self.coverage
+            .happened("death noticed before the session ended");
+        if self.plan.lease_ms == 0 {
+            let broker = broker as i32 + 1;
+            return self.see(&Seen::TakenForDead { broker, lives });
+        }
+        let now_ms = self.now / MS;
+        let has_lapsed = |one: &mut Process| one.lease.machine.borrow().valid_until_ms() <= now_ms;
+        if self.at(broker).is_some_and(has_lapsed) {
+            self.see(&Seen::LeaseLapses { broker });
         }
     }
 

@@ -1,5 +1,10 @@
 //! Plan of a run, derived from its seed: the cluster, its settings, and what happens to it when.
 
+use std::sync::LazyLock;
+
+use broker::config::{KafkaConfig, Settings};
+use proto::properties::Properties;
+
 use crate::rng::Rng;
 
 use super::faults::{Fault, Kind, Planned};
@@ -14,6 +19,19 @@ pub const TOPIC: &str = "t";
 
 /// The shortest session that the simulated ZooKeeper grants: two ticks.
 pub(super) const MIN_SESSION_MS: u64 = 4000;
+
+/// The smallest `failover.lease.ms` that replaces a silent broker.
+const MIN_LEASE_MS: u64 = 1000;
+
+/// The session timeout of a broker whose configuration names none.
+static DEFAULT_SESSION_MS: LazyLock<u64> = LazyLock::new(|| {
+    let overrides = ["zookeeper.connect=zookeeper:2181".to_owned()];
+    let settings = Settings::new(Properties::new("server.properties"), &overrides);
+    let config = settings.and_then(KafkaConfig::new);
+    config.map_or(0, |config| {
+        config.zookeeper_session_timeout().as_millis() as u64
+    })
+});
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -32,6 +50,10 @@ pub struct Plan {
     pub limits: Limits,
     /// `zookeeper.session.timeout.ms`; `None`: the default
     pub session_ms: Option<u64>,
+    /// the broker's own default, unless a test puts a bug in
+    pub default_session_ms: u64,
+    /// `failover.lease.ms`
+    pub lease_ms: u64,
     /// `retention.ms` of the clients' topic
     pub retention_ms: Option<u64>,
     /// a message between two machines takes up to this
@@ -64,6 +86,8 @@ impl Plan {
             limits: Limits::ordinary(&mut rng),
             // a run is shorter with a short session
             session_ms: Some(6000),
+            default_session_ms: *DEFAULT_SESSION_MS,
+            lease_ms: *Rng::new(seed ^ 0x1EA5E).pick(&[0, 0, 0, 3000]),
             retention_ms: None,
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
             producers: 3,
@@ -115,6 +139,9 @@ impl Plan {
         if rng.next_u64() % 100 < percent {
             self.session_ms = Some(MIN_SESSION_MS);
         }
+        if rng.next_u64() % 100 < percent {
+            self.lease_ms = MIN_LEASE_MS;
+        }
         self.members = self.members.min(self.limits.group_max_size);
         // followers that never wait send a fetch for each round trip
         if self.limits.replica_fetch_wait_max_ms == 0 {
@@ -128,7 +155,7 @@ impl Plan {
 
     /// The timeout of a broker's session.
     pub(super) fn session_timeout_ms(&self) -> u64 {
-        self.session_ms.unwrap_or(6000)
+        self.session_ms.unwrap_or(self.default_session_ms)
     }
 
     /// `log.flush.before.ack`

@@ -6,10 +6,11 @@ use std::os::unix::fs::FileExt;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
-use broker::controller::{ConnectOutcome, SubmittedIsrChange};
+use broker::controller::SubmittedIsrChange;
 use broker::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
 use broker::log::{Isolation, LogError, ReadPlan};
 use broker::names::TopicPartition;
+use broker::partition::NO_ROOM_MAX_BYTES;
 use broker::partition::follower::LeaderFeatures;
 use broker::partition::isr::{ConfirmedIsr, IsrChangeResult};
 use broker::replication::sim::{Request, SimFetcher};
@@ -22,7 +23,7 @@ use proto::kafka::messages::fetch::{
 
 use super::asks::{Answer, Ask, Asker, Records};
 use super::broker::Commander;
-use super::net::{Party, Purpose};
+use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
 use super::session::{Input, IsrAnswer};
 use super::world::{Event, World};
@@ -270,7 +271,11 @@ impl World {
         let item = |wanted: &Wanted| ReadItem {
             partition: TopicPartition::new(topic_of(wanted), wanted.partition),
             offset: wanted.fetch_offset,
-            max_bytes,
+            // a follower without room says so by the few bytes that it asks for
+            max_bytes: match wanted.max_bytes {
+                NO_ROOM_MAX_BYTES => NO_ROOM_MAX_BYTES as usize,
+                _ => max_bytes,
+            },
             isolation: Isolation::LogEnd,
             leader_epoch: Some(wanted.leader_epoch).filter(|epoch| *epoch >= 0),
             last_fetched_epoch: Some(wanted.last_fetched_epoch).filter(|epoch| *epoch >= 0),
@@ -408,6 +413,9 @@ impl World {
         let Some(process) = self.at(node) else { return };
         for event in process.shard.take_isr_events() {
             if let IsrEvent::Wanted(wanted) = event {
+                let asked = &wanted.proposal;
+                let mut lease = process.lease.machine.borrow_mut();
+                lease.on_isr_proposed(&wanted.partition, asked.partition_epoch, &asked.isr);
                 process.isr.wanted.push(wanted);
             }
         }

@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use broker::config::{EndPoint, SecurityProtocol};
@@ -22,13 +21,15 @@ use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
 use broker::names::TopicPartition;
-use broker::zk::json::{BrokerInfo, LeaderAndIsr};
+use broker::zk::json::{BrokerInfo, LeaderAndIsr, LeaseTerms, Standing};
 use broker::zk::paths;
 use proto::kafka::{ErrorCode, Uuid};
 use proto::zk::client::connect_string::{Chroot, Server};
 use proto::zk::client::{Config, Session};
 use service_common::pause::pause;
 use service_common::zk_client::{ByHand, Credentials, ZkClient};
+
+use super::lease::SharedLease;
 
 /// Delay after which a controller that had to resign is a candidate again.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
@@ -65,11 +66,16 @@ pub(super) enum Output {
     /// it has a new session, whose machine is to be driven
     Opened(Box<Session>, ByHand),
     Registered(i64, Credentials),
+    /// with this broker epoch, in the same session
+    RegisteredAgain(i64),
+    AskForVouches,
+    /// the handovers of these partitions, with their leader epochs, are off
+    KeepsLeading(Vec<(TopicPartition, i32)>),
     /// controller, in this epoch
     Elected(i32),
     Resigned,
     /// another broker is the controller: its process is to be watched
-    Watch(DeadController),
+    Watch(Option<(DeadController, BrokerInfo)>),
     /// the controller wants a way to this broker
     Open(LiveBroker),
     Close(i32),
@@ -89,6 +95,8 @@ pub(super) struct Line {
     /// of the last record in each log, when the broker has started
     last_epochs: BTreeMap<TopicPartition, i32>,
     sessions: u64,
+    /// of the last session
+    client: Option<ZkClient>,
 }
 
 #[derive(Clone, Default)]
@@ -115,7 +123,16 @@ impl Shared {
         std::mem::take(&mut self.0.borrow_mut().outputs)
     }
 
-    fn out(&self, output: Output) {
+    /// The world's time.
+    pub(super) fn uptime_ms(&self) -> u64 {
+        (self.0.borrow().wall_ms - super::zookeeper::MORNING_MS).max(0) as u64
+    }
+
+    pub(super) fn client(&self) -> Option<ZkClient> {
+        self.0.borrow().client.clone()
+    }
+
+    pub(super) fn out(&self, output: Output) {
         self.0.borrow_mut().outputs.push(output);
     }
 
@@ -160,6 +177,7 @@ impl Shared {
         let now_ms = (line.wall_ms - super::zookeeper::MORNING_MS).max(0) as u64;
         let session = Session::new(config, now_ms);
         let (client, by_hand) = ByHand::new(&session);
+        line.client = Some(client.clone());
         line.inputs.retain(|input| {
             matches!(
                 input,
@@ -169,42 +187,6 @@ impl Shared {
         line.outputs
             .push(Output::Opened(Box::new(session), by_hand));
         client
-    }
-}
-
-/// A future and whether it wants to be polled.
-pub(super) struct Task {
-    future: std::pin::Pin<Box<dyn Future<Output = ()>>>,
-    flag: Arc<Flag>,
-    is_over: bool,
-}
-
-struct Flag(AtomicBool);
-
-impl Wake for Flag {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
-impl Task {
-    pub(super) fn new(future: impl Future<Output = ()> + 'static) -> Self {
-        Self {
-            future: Box::pin(future),
-            flag: Arc::new(Flag(AtomicBool::new(true))),
-            is_over: false,
-        }
-    }
-
-    /// Whether there was anything to do.
-    pub(super) fn run(&mut self) -> bool {
-        if self.is_over || !self.flag.0.swap(false, Ordering::Relaxed) {
-            return false;
-        }
-        let waker = Waker::from(self.flag.clone());
-        let polled = self.future.as_mut().poll(&mut Context::from_waker(&waker));
-        self.is_over = polled.is_ready();
-        true
     }
 }
 
@@ -241,21 +223,6 @@ impl Drop for SimWays {
     }
 }
 
-/// Where a simulated broker listens: its number says it.
-pub(super) fn info_of(id: i32) -> BrokerInfo {
-    BrokerInfo {
-        end_points: vec![EndPoint {
-            name: "PLAINTEXT".into(),
-            host: format!("broker{id}"),
-            port: 9092,
-            protocol: SecurityProtocol::Plaintext,
-        }],
-        jmx_port: -1,
-        rack: None,
-        timestamp_ms: 0,
-    }
-}
-
 fn rules(id: i32, epoch: i32) -> Rules {
     Rules {
         id,
@@ -289,6 +256,11 @@ pub(super) struct Member {
     pub(super) id: i32,
     pub(super) seed: u64,
     pub(super) session_ms: u64,
+    /// `failover.lease.ms`
+    pub(super) lease_ms: u64,
+    pub(super) lease: Rc<SharedLease>,
+    /// of its registration
+    pub(super) epoch: Cell<i64>,
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
     /// its machine has lost power, and the cluster does not know yet
@@ -319,7 +291,12 @@ impl Member {
                     self.register(client).await
                 }
                 (Next::Serve, Some(client)) => {
-                    self.serve(client).await;
+                    tokio::select! {
+                        biased;
+                        () = self.serve(client) => {}
+                        never = self.keep_lease(client) => match never {},
+                    }
+                    self.record_loss();
                     Seen::Ended
                 }
                 (_, _) => {
@@ -327,7 +304,7 @@ impl Member {
                     Seen::Connected
                 }
             };
-            next = life.on_event(seen, self.uptime_ms());
+            next = life.on_event(seen, self.shared.uptime_ms());
         }
     }
 
@@ -335,8 +312,20 @@ impl Member {
         self.shared.0.borrow().wall_ms
     }
 
-    fn uptime_ms(&self) -> u64 {
-        (self.wall_ms() - super::zookeeper::MORNING_MS).max(0) as u64
+    pub(super) fn info(&self) -> BrokerInfo {
+        let (ms, standing) = (self.lease_ms, Standing::Held);
+        BrokerInfo {
+            end_points: vec![EndPoint {
+                name: "PLAINTEXT".into(),
+                host: format!("broker{}", self.id),
+                port: 9092,
+                protocol: SecurityProtocol::Plaintext,
+            }],
+            jmx_port: -1,
+            rack: None,
+            timestamp_ms: 0,
+            lease: Some(LeaseTerms { ms, standing }),
+        }
     }
 
     async fn register(&self, client: &ZkClient) -> Seen {
@@ -357,8 +346,11 @@ impl Member {
                 Err(_) => return Seen::Ended,
             }
         }
-        match register(client, self.id, &info_of(self.id)).await {
+        let sent_ms = self.shared.uptime_ms();
+        match register(client, self.id, &self.info()).await {
             Ok(Registration::Done(epoch)) => {
+                self.record_renewal(sent_ms);
+                self.epoch.set(epoch);
                 let registered = Output::Registered(epoch, client.session());
                 self.shared.out(registered);
                 Seen::Registered
@@ -491,9 +483,8 @@ impl Member {
             epoch_version,
         } = elected
         else {
-            if let Ok(Some((controller, _))) = look_up_controller(client).await {
-                self.shared.out(Output::Watch(controller));
-            }
+            let controller = look_up_controller(client).await;
+            self.shared.out(Output::Watch(controller.ok().flatten()));
             return Ok(Controllership::Elsewhere);
         };
         self.shared.out(Output::Elected(epoch));
@@ -506,7 +497,6 @@ impl Member {
             (rules(self.id, epoch), epoch_version),
             Arc::default(),
             ways,
-            dead.map(|dead| (dead.id, dead.broker_epoch)),
         );
         Ok(Controllership::Here(Box::new(active.await?)))
     }

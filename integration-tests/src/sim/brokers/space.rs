@@ -1,10 +1,13 @@
 //! Full disks and retention. A disk is full as the control thread's look at its free space finds it: writes still succeed.
 
+use broker::controller::full_disk::withdraw;
 use broker::names::TopicPartition;
 use broker::shard::Partition;
 
 use super::facts::Seen;
 use super::plan::{MS, SECOND};
+use super::session::Output;
+use super::task::Task;
 use super::world::{Event, World};
 use super::zookeeper::MORNING_MS;
 
@@ -12,11 +15,22 @@ use super::zookeeper::MORNING_MS;
 /// them looks once a second.
 const RETAINS_WITHIN: u64 = 6 * SECOND;
 
+/// Between two rounds of offers.
+const ROUND_INTERVAL: u64 = 250 * MS;
+
 /// The room on a machine's disk.
 #[derive(Debug, Default)]
 pub(super) struct Space {
     pub(super) is_filled: bool,
     pub(super) filled_until: u64,
+}
+
+/// A broker's offers to leave the ISRs of a full disk. Mirrors `service/full_disk.rs`.
+#[derive(Default)]
+pub(super) struct Withdrawals {
+    /// the round in progress
+    pub(super) task: Option<Task>,
+    is_planned: bool,
 }
 
 impl World {
@@ -44,10 +58,15 @@ impl World {
     pub(super) fn check_space(&mut self, node: usize) {
         let now_ms = MORNING_MS + (self.now / MS) as i64;
         let expires = self.plan.retention_ms.is_some();
+        let is_filled = self.nodes[node].space.is_filled;
         let Some(process) = self.at(node) else { return };
-        if !expires {
-            return;
+        process.shard.check_room(is_filled);
+        if is_filled {
+            self.plan_withdrawal(node);
         }
+        let Some(process) = self.at(node).filter(|_| expires) else {
+            return;
+        };
         let mut deleted = 0;
         for partition in process.shard.offsets().into_keys() {
             let retain = move |hosted: &mut Partition| hosted.log.delete_old_segments(now_ms);
@@ -55,6 +74,53 @@ impl World {
         }
         if deleted > 0 {
             self.coverage.happened("retention deleted segments");
+        }
+    }
+
+    fn plan_withdrawal(&mut self, node: usize) {
+        let Some(process) = self.at(node) else { return };
+        if !std::mem::replace(&mut process.withdrawals.is_planned, true) {
+            let life = process.life;
+            self.schedule(self.now + ROUND_INTERVAL, Event::Withdraw { node, life });
+        }
+    }
+
+    /// Begins a round of offers, once the last one is over. A leader's offer has to be settled even if there is room again.
+    pub(super) fn withdraw(&mut self, node: usize) {
+        let (id, is_filled) = (node as i32 + 1, self.nodes[node].space.is_filled);
+        let Some(process) = self.at(node) else { return };
+        process.withdrawals.is_planned = false;
+        if process
+            .withdrawals
+            .task
+            .as_ref()
+            .is_some_and(|task| !task.is_over())
+        {
+            return self.plan_withdrawal(node);
+        }
+        let offers = process.shard.withdrawals();
+        let goes_on = is_filled || !offers.is_empty();
+        let shared = process.shared.clone();
+        process.withdrawals.task = shared.client().map(|client| {
+            Task::new(async move {
+                if let Ok(kept) = withdraw(&client, id, offers).await {
+                    shared.out(Output::KeepsLeading(kept));
+                }
+            })
+        });
+        if goes_on {
+            self.plan_withdrawal(node);
+        }
+    }
+
+    pub(super) fn cancel_handovers(&mut self, node: usize, kept: Vec<(TopicPartition, i32)>) {
+        let Some(process) = self.at(node) else { return };
+        for (partition, epoch) in kept {
+            // the partition may be gone
+            let _ = process.shard.run_on(&partition, move |hosted| {
+                hosted.cancel_handover(epoch);
+                Ok(())
+            });
         }
     }
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::controller::ConnectOutcome;
 use broker::coordinator::Producer;
 use broker::log::ProducerTxnStatus;
 use broker::names::TopicPartition;
@@ -19,7 +18,7 @@ use super::asks::{Answer, Ask, Asker};
 use super::broker::{Appender, Process, to_append};
 use super::coordinators::{Coordinator, Simulated, Which, at};
 use super::limits::Limits;
-use super::net::{Party, Purpose};
+use super::net::{ConnectOutcome, Party, Purpose};
 use super::world::World;
 
 pub(super) const TRANSACTIONS: &str = "__transaction_state";

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use broker::controller::ConnectOutcome;
+use broker::controller::ControlRequest;
 use broker::log::FlushJob;
 use broker::names::TopicPartition;
 use service_common::pause;
@@ -16,18 +16,23 @@ use crate::sim::network::Cuts;
 use crate::sim::queue::Queue;
 use crate::sim::{Coverage, Failure, Verdict};
 
+use super::asks::Asker;
 use super::broker::{Node, Process};
 use super::clients::{Client, operator};
 use super::coordinators::Which;
 use super::facts::{Facts, Seen};
 use super::faults::Fault;
 use super::invariants::INVARIANTS;
-use super::net::{Conn, Message};
+use super::net::{Conn, ConnectOutcome, Message};
 use super::packets::Loss;
 use super::plan::{MS, Plan, SECOND};
-use super::session::{Input, Output, Shared, Task};
+use super::session::{Input, Output, Shared};
 use super::space::Space;
+use super::task::Task;
 use super::zookeeper::{Link, MORNING_MS, ZooKeeper};
+
+/// More events in one microsecond are a loop.
+const MAX_EVENTS_AT_ONCE: u64 = 100_000;
 
 /// Event of the world. Those with a life are for that run of a broker alone.
 #[derive(Debug)]
@@ -76,9 +81,23 @@ pub(super) enum Event {
         life: u64,
         id: i32,
     },
+    /// a controller's request has waited
+    Obey {
+        node: usize,
+        life: u64,
+        asker: Asker,
+        request: Box<ControlRequest>,
+    },
+    /// a broker's round of offers to leave ISRs
+    Withdraw {
+        node: usize,
+        life: u64,
+    },
     Watch {
         node: usize,
         life: u64,
+        id: i32,
+        conn: u64,
     },
     Fetch {
         node: usize,
@@ -165,7 +184,9 @@ impl Event {
             Self::PauseOver { node, life, .. }
             | Self::Stand { node, life }
             | Self::Channel { node, life, .. }
-            | Self::Watch { node, life }
+            | Self::Obey { node, life, .. }
+            | Self::Withdraw { node, life }
+            | Self::Watch { node, life, .. }
             | Self::Fetch { node, life, .. }
             | Self::InterruptFetch { node, life, .. }
             | Self::Parked { node, life }
@@ -188,6 +209,8 @@ pub struct World {
     pub(super) rng: Rng,
     /// simulated microseconds
     pub(super) now: u64,
+    /// events since the time has last moved
+    events_now: u64,
     queue: Queue<Event>,
     pub(super) nodes: Vec<Node>,
     pub(super) clients: Vec<Client>,
@@ -247,7 +270,7 @@ impl World {
             paused_until: 0,
             deferred: Vec::new(),
             space: Space::default(),
-            is_registered: false,
+            registered_by: None,
             heard_by_zookeeper_at: 0,
             is_dark: false,
             damaged: BTreeMap::new(),
@@ -258,6 +281,7 @@ impl World {
         let mut world = Self {
             rng: Rng::new(plan.seed),
             now: 0,
+            events_now: 0,
             queue: Queue::default(),
             nodes: (0..plan.brokers).map(node).collect(),
             clients: Client::all(&plan),
@@ -322,6 +346,17 @@ impl World {
         let Some((at, event)) = self.queue.next_until(self.plan.end_at) else {
             return false;
         };
+        self.events_now = if at > self.now {
+            0
+        } else {
+            self.events_now + 1
+        };
+        if self.events_now > MAX_EVENTS_AT_ONCE {
+            self.fail(
+                "TimePasses",
+                format!("{event:?} comes again without a pause"),
+            );
+        }
         self.now = self.now.max(at);
         self.fingerprint.number(self.now);
         self.handle(event);
@@ -342,7 +377,8 @@ impl World {
             return;
         };
         if let Some((node, life)) = event.life() {
-            if self.process(node, life).is_some() {
+            if let Some(process) = self.process(node, life) {
+                process.set_clock(self.now / MS);
                 self.handle_own(node, life, event);
                 self.settle(node);
             }
@@ -393,7 +429,9 @@ impl World {
                 }
             }
             Event::Channel { id, .. } => self.connect_channel(node, id),
-            Event::Watch { .. } => self.connect_watch(node),
+            Event::Obey { asker, request, .. } => self.answer_control(node, asker, *request),
+            Event::Withdraw { .. } => self.withdraw(node),
+            Event::Watch { id, conn, .. } => self.continue_watch(node, id, conn),
             Event::Fetch { leader, .. } => self.fetch(node, leader),
             Event::InterruptFetch { leader, .. } => self.interrupt_fetch(node, leader),
             Event::CheckFollowers { .. } => {

@@ -3,7 +3,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use broker::controller::ConnectOutcome;
+use broker::zk::paths;
 use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
 use proto::zk::client::{Event, Session, SessionState};
@@ -14,7 +14,7 @@ use zk_server::ids::{ConnId, Now};
 use zk_server::tree::txn::{Body, Record};
 use zk_server::tree::{Database, EphemeralTypes};
 
-use super::net::{Message, Party, Purpose, ZOOKEEPER};
+use super::net::{ConnectOutcome, Message, Party, Purpose, ZOOKEEPER};
 use super::plan::{MIN_SESSION_MS, MS};
 use super::session;
 use super::world::World;
@@ -25,12 +25,22 @@ pub(super) const MORNING_MS: i64 = 1_700_000_000_000;
 /// `tickTime`: a session ends up to this much after its timeout.
 pub(super) const TICK: u64 = 2000 * MS;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Op {
+    Create,
+    Set,
+    Delete,
+    /// the session of an ephemeral znode has ended
+    Expire,
+}
+
 /// Something that was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change {
     /// whose
     pub(super) session: i64,
     pub(super) path: String,
+    pub(super) op: Op,
     /// `None`: it is gone
     pub(super) data: Option<Bytes>,
 }
@@ -240,9 +250,13 @@ impl World {
         if let Some((node, life)) = owner {
             // a session that was closed by the next one's beginning is of no interest
             if let Some(process) = self.process_mut(node, life).filter(|p| p.session == id) {
-                inputs
-                    .into_iter()
-                    .for_each(|input| process.shared.push(input));
+                for input in inputs {
+                    if matches!(&input, session::Input::Changed(path) if paths::broker_of(path).is_some())
+                    {
+                        process.lease.registration_changed.notify_one();
+                    }
+                    process.shared.push(input);
+                }
             }
         }
         is_busy
@@ -308,15 +322,16 @@ fn changes_of(record: &[u8]) -> Vec<Change> {
         return Vec::new();
     };
     let session = record.header.client_id;
-    let change = |path: &str, data: Option<&[u8]>| Change {
+    let change = |op, path: &str, data: Option<&[u8]>| Change {
+        op,
         session,
         path: path.to_owned(),
         data: data.map(Bytes::copy_from_slice),
     };
     let one = |body: &Body<'_>| match body {
-        Body::Create(create) => Some(change(create.path, create.data.or(Some(&[])))),
-        Body::SetData { path, data, .. } => Some(change(path, data.or(Some(&[])))),
-        Body::Delete { path } => Some(change(path, None)),
+        Body::Create(create) => Some(change(Op::Create, create.path, create.data.or(Some(&[])))),
+        Body::SetData { path, data, .. } => Some(change(Op::Set, path, data.or(Some(&[])))),
+        Body::Delete { path } => Some(change(Op::Delete, path, None)),
         _ => None,
     };
     match &record.body {
@@ -333,7 +348,7 @@ fn changes_of(record: &[u8]) -> Vec<Change> {
         }
         Body::CloseSession(paths) => {
             let paths = paths.iter().flatten();
-            paths.map(|path| change(path, None)).collect()
+            paths.map(|path| change(Op::Expire, path, None)).collect()
         }
         body => one(body).into_iter().collect(),
     }

@@ -34,7 +34,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             partition,
             offset,
             value,
-        } if &*partition.topic != UNCLEAN && facts.leaders.is_entitled(partition, broker) => {
+        } if &*partition.topic != UNCLEAN && facts.leaders.keeps_records(partition, broker) => {
             let committed = facts.committed.get(partition);
             let there = committed.and_then(|all| all.get(offset as usize));
             there.map_or(Verdict::Silent, |there| {

@@ -1,9 +1,12 @@
-//! A leader or a coordinator that was replaced confirms nothing to its clients after a stated time.
+//! A leader or a coordinator that was taken for dead confirms nothing to its clients once its successor leads. A successor
+//! that has just started does not know for whom it has vouched, so both may serve for two seconds after its start.
+//!
+//! A leader that is asked to hand over is not judged: it learns of that from the controller alone, as Apache's does.
 
 use super::{Facts, Seen, Verdict};
 use crate::sim::brokers::plan::SECOND;
 
-const SILENT_WITHIN: u64 = 3 * SECOND;
+const VOUCH_HOLDS: u64 = 2 * SECOND;
 
 pub(super) fn leader(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     check(facts, seen, false)
@@ -26,11 +29,12 @@ fn check(facts: &Facts, seen: &Seen<'_>, of_coordinators: bool) -> Verdict {
     if is_coordinator != of_coordinators {
         return Verdict::Silent;
     }
-    match facts.leaders.replaced_at.get(&(partition.clone(), broker)) {
-        Some(at) if now > at + SILENT_WITHIN => Verdict::Broken(format!(
-            "broker {} still serves {partition}, which another has led for {} us",
+    match facts.leaders.successor(partition, broker) {
+        Some(next) if now > next.started_at + VOUCH_HOLDS => Verdict::Broken(format!(
+            "broker {} still serves {partition}, which broker {} has led for {} us",
             broker + 1,
-            now - at
+            next.broker + 1,
+            now - next.leads_since
         )),
         _ => Verdict::Holds,
     }

@@ -10,7 +10,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
         partition,
         state,
         session,
-        ..
+        writer,
     } = seen
     else {
         return Verdict::Silent;
@@ -31,7 +31,17 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             && gone.count() <= 1
             && state.controller_epoch == before.controller_epoch
     };
-    if facts.states.get(*partition).is_some_and(withdraws) {
+    // a leader whose disk is full names a successor that is in sync, and leaves the ISR
+    let hands_over = |before: &LeaderAndIsr| {
+        let others = before.isr.iter().filter(|id| **id != before.leader);
+        *writer == Some(before.leader)
+            && others.eq(&state.isr)
+            && state.isr.contains(&state.leader)
+            && state.leader_epoch > before.leader_epoch
+            && state.controller_epoch == before.controller_epoch
+    };
+    let before = facts.states.get(*partition);
+    if before.is_some_and(|before| withdraws(before) || hands_over(before)) {
         return Verdict::Holds;
     }
     Verdict::Broken(format!(

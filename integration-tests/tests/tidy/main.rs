@@ -246,6 +246,7 @@ const BROKER_LAYERS: [&str; 25] = [
     "coordinator",
     "group",
     "txn",
+    "lease",
     "controller",
     "service",
     "membership",

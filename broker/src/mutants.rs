@@ -44,6 +44,14 @@ pub enum Mutant {
     DecideAtOnce,
     /// a new coordinator of transactions does not end what the last one has decided
     ForgetDecided,
+    /// a leader on a full disk keeps its partitions
+    FullLeaderKeepsLeading,
+    /// a follower on a full disk stays in the ISR for replica.lag.time.max.ms
+    FullFollowerStaysInIsr,
+    /// a follower on a full disk learns neither the high watermark nor the start of its leader's log
+    FullFollowerLearnsNothing,
+    /// a leader on a full disk hands over to a follower that does not have all of its records
+    HandOverBeforeCaughtUp,
 }
 
 #[cfg(debug_assertions)]

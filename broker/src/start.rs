@@ -409,6 +409,7 @@ async fn prepare(mut config: KafkaConfig) -> Result<PreparedBroker, StartError> 
     let fetchers = Fetchers::new(id, broker.clone(), broker.shards().clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
     isr_sender::start(&broker);
+    crate::service::full_disk::start(&broker);
     let recovering = broker.clone();
     tokio::spawn(async move { recovering.serve_deferred().await });
     let (stop, stopped) = watch::channel(false);

@@ -208,7 +208,10 @@ impl Controller {
     pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<i32>) {
         for id in brokers {
             for tp in self.context.partitions_on_broker(*id) {
-                self.batch.add_leader_and_isr_for(*id, &tp, false);
+                // a replica that was deleted must not start again
+                if !self.deletions.contains(&tp.topic) {
+                    self.batch.add_leader_and_isr_for(*id, &tp, false);
+                }
             }
         }
     }

@@ -397,7 +397,7 @@ impl<W: BrokerTransport> ActiveController<W> {
             return Ok(());
         }
         info!(
-            "[Controller id={}] Handling log directory failure for brokers {brokers:?}",
+            "[Controller id={}] Handling log directory failure for brokers {brokers:?}, or a full disk of one of their partitions",
             self.writer.id
         );
         self.handle_event(Event::LogDirFailures(brokers)).await

@@ -532,7 +532,7 @@ impl Controller {
             let known = self.context.partition(&tp).map(|known| &known.leadership);
             let is_new = known
                 .is_some_and(|known| known.as_ref().is_none_or(|known| known.version < version));
-            if is_new {
+            if is_new && !self.deletions.contains(&tp.topic) {
                 self.apply_leadership(&tp, state, version, false, out);
             }
         }

@@ -18,6 +18,7 @@
 //! | `znodes` | what it reads in ZooKeeper |
 //! | `writes`, `writer` | what goes there in one multi, and how |
 //! | `isr_withdrawal` | a broker that may lack records leaves the ISRs before it registers |
+//! | `full_disk` | a broker whose disk is full leaves the ISRs, and names its successors |
 //! | `request` | requests to the controller, and its answers |
 //! | `transport` | requests to all brokers; `channel` to one, `remote` to another one |
 //! | `failure_detector` | whether a broker's process has died |
@@ -35,6 +36,7 @@ mod election;
 mod elections;
 mod event;
 mod failure_detector;
+pub mod full_disk;
 mod isr;
 pub mod isr_withdrawal;
 mod machine;

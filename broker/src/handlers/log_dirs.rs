@@ -75,13 +75,17 @@ fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> Describe
         }
     });
     let (total, usable) = dir.space.unzip();
-    DescribeLogDirsResult {
+    let mut result = DescribeLogDirsResult {
         log_dir,
         topics: topics.collect(),
         total_bytes: total.map_or(-1, saturating_i64),
         usable_bytes: usable.map_or(-1, saturating_i64),
         ..DescribeLogDirsResult::default()
+    };
+    if let Some(shortage) = dir.shortage {
+        shortage.add_to(&mut result);
     }
+    result
 }
 
 fn saturating_i64(bytes: u64) -> i64 {

@@ -164,6 +164,7 @@ impl Log {
         let written = self.active_segment().write_buffered();
         self.check_append_result(written, now_ms)?;
         self.room.written_end = self.log_end;
+        self.assert_offsets();
         self.flush_if_due(now_ms)
     }
 

@@ -294,7 +294,19 @@ impl Log {
     pub fn set_high_watermark(&mut self, offset: i64) -> i64 {
         self.high_watermark = offset.clamp(self.log_start, self.log_end);
         self.producers.on_high_watermark(self.high_watermark);
+        self.assert_offsets();
         self.high_watermark
+    }
+
+    /// Checks the order of the log's offsets, under debug assertions.
+    pub(super) fn assert_offsets(&self) {
+        debug_assert!(
+            self.log_start <= self.high_watermark && self.high_watermark <= self.log_end,
+            "{}: {:?}",
+            self.name,
+            self.offsets()
+        );
+        debug_assert!(!self.segments.is_empty(), "{}: no segment", self.name);
     }
 
     /// Adjusts to a wall clock that was set forward by `by_ms`.
@@ -407,16 +419,12 @@ impl Log {
                 );
             }
         }
-        let mut next = Segment::open(&self.dir, base, now_ms)?;
-        next.create_files()?;
-        self.active_segment().seal()?;
-        // After a crash there are older ones that were not flushed either.
-        let first = self.segment_index_of(self.flush_asked).unwrap_or(0);
-        let mut files = Vec::new();
-        for segment in self.segments.range_mut(first..) {
-            files.extend(segment.files_to_sync()?);
-            segment.close_handles();
-        }
+        let next = Segment::create(&self.dir, base, now_ms)?;
+        let files = match self.seal_segments() {
+            Ok(files) => files,
+            // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
+            Err(error) => return next.remove().and(Err(error)),
+        };
         self.flush_asked = base;
         self.segments.push_back(next);
         self.producers.set_map_end_offset(base);
@@ -434,6 +442,19 @@ impl Log {
         self.dir_changed = true;
         tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
         Ok(())
+    }
+
+    /// Seals the active segment. Returns the files that no flush has been asked for.
+    fn seal_segments(&mut self) -> io::Result<Vec<Arc<File>>> {
+        self.active_segment().seal()?;
+        // After a crash there are older ones that were not flushed either.
+        let first = self.segment_index_of(self.flush_asked).unwrap_or(0);
+        let mut files = Vec::new();
+        for segment in self.segments.range_mut(first..) {
+            files.extend(segment.files_to_sync()?);
+            segment.close_handles();
+        }
+        Ok(files)
     }
 
     /// Returns the flush jobs of rolled segments.

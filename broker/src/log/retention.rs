@@ -56,6 +56,7 @@ impl Log {
         self.log_start = offset;
         self.epochs.truncate_from_start(offset);
         self.producers.on_log_start_offset(offset);
+        self.assert_offsets();
         Ok(true)
     }
 
@@ -63,6 +64,16 @@ impl Log {
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize, LogError> {
         let limits = self.retention_limits().into_iter();
         limits.map(|limit| self.delete_beyond(limit, now_ms)).sum()
+    }
+
+    /// Deletes all segments of a log whose records are all below its start. Java keeps the active one, which a full disk
+    /// cannot afford.
+    pub fn delete_emptied_segments(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.check_usable()?;
+        if self.log_start == self.log_end && self.active_segment().size() > 0 {
+            self.delete_first(self.segments.len(), now_ms, "log start offset")?;
+        }
+        Ok(())
     }
 
     /// Limits in force, in the order in which they are applied.
@@ -159,9 +170,9 @@ impl Log {
         if count == 0 {
             return Ok(0);
         }
+        debug_assert!(self.is_replicated(count - 1), "{}: uncommitted", self.name);
         if count == self.segments.len() {
-            let rolled = self.roll(self.log_end, now_ms);
-            self.check_append_result(rolled, now_ms)?;
+            self.roll_for_deletion(now_ms)?;
         }
         let count = count.min(self.segments.len() - 1);
         let Some(next) = self.segments.get(count) else {
@@ -185,6 +196,23 @@ impl Log {
             self.poison_on_error(done)?;
         }
         Ok(count)
+    }
+
+    /// Starts a new segment, so that the active one can be deleted. On a full disk that one is not sealed, which would write
+    /// its indexes. It stays if even empty files find no room.
+    fn roll_for_deletion(&mut self, now_ms: i64) -> Result<(), LogError> {
+        let rolled = self.roll(self.log_end, now_ms);
+        if !self.is_out_of_room(&rolled) {
+            return self.poison_on_error(rolled);
+        }
+        let created = Segment::create(&self.dir, self.log_end, now_ms);
+        if !self.is_out_of_room(&created) {
+            let next = self.poison_on_error(created)?;
+            self.segments.push_back(next);
+            self.producers.set_map_end_offset(self.log_end);
+            self.dir_changed = true;
+        }
+        Ok(())
     }
 
     /// Marks a segment's files, to be removed later.

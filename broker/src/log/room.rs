@@ -13,6 +13,8 @@ pub(super) struct Room {
     pub(super) broker: Option<i32>,
     /// no appends are taken for now
     pub(super) is_lacking: bool,
+    /// the file of leader epochs may name records that were cut off
+    is_epoch_file_stale: bool,
     /// the log's end without what is not written yet
     pub(super) written_end: i64,
 }
@@ -30,6 +32,27 @@ impl Log {
     /// There may be room again.
     pub fn try_room(&mut self) {
         self.room.is_lacking = false;
+        if self.room.is_epoch_file_stale {
+            // the log itself remembers a failure
+            let _ = self.write_epochs_after_cut();
+        }
+    }
+
+    /// Writes the file of leader epochs after a truncation. Without room no append is taken until that has succeeded: a
+    /// start drops entries beyond the log's end, but would apply them to new records.
+    pub(super) fn write_epochs_after_cut(&mut self) -> Result<(), LogError> {
+        let written = self.epoch_file.write(&self.epochs);
+        self.room.is_epoch_file_stale = self.is_out_of_room(&written);
+        if self.room.is_epoch_file_stale {
+            self.room.is_lacking = true;
+            return Ok(());
+        }
+        self.poison_on_error(written)
+    }
+
+    /// Whether an operation has failed for want of room, and that is no failure of the disk.
+    pub(super) fn is_out_of_room<T>(&self, result: &io::Result<T>) -> bool {
+        self.room.broker.is_some() && result.as_ref().is_err_and(file::is_full)
     }
 
     pub(super) fn check_room(&self) -> Result<(), LogError> {

@@ -127,6 +127,15 @@ impl Segment {
         Ok(())
     }
 
+    /// Creates an empty segment with its files, or leaves none of them.
+    pub(super) fn create(dir: &Path, base_offset: i64, now_ms: i64) -> io::Result<Self> {
+        let mut segment = Self::open(dir, base_offset, now_ms)?;
+        match segment.create_files() {
+            Ok(()) => Ok(segment),
+            Err(error) => segment.remove().and(Err(error)),
+        }
+    }
+
     pub(super) fn size(&self) -> u64 {
         self.log.len()
     }

@@ -2,7 +2,6 @@
 //! Java's `UnifiedLog`.
 
 use super::error::LogError;
-use super::file;
 use super::partition_log::Log;
 use super::segment::{Segment, to_io_error};
 
@@ -50,10 +49,7 @@ impl Log {
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.epochs.truncate_from_end(offset);
         // Records of an earlier epoch may follow: by the file they must not belong to the one that is cut off.
-        let done = self.epoch_file.write(&self.epochs);
-        // what lacked room has come to no file
-        let is_needless = self.room.is_lacking && done.as_ref().is_err_and(file::is_full);
-        self.poison_on_error(if is_needless { Ok(()) } else { done })?;
+        self.write_epochs_after_cut()?;
         self.room.written_end = offset;
         self.rebuild_producers(self.log_start, offset, false, now_ms)?;
         // transactions that ended below it are over, and are known again by their records only
@@ -76,9 +72,15 @@ impl Log {
         for segment in old {
             result = result.and_then(|()| self.schedule_deletion(segment));
         }
-        let opened = result
-            .and_then(|()| Segment::open(&self.dir, offset, now_ms))
-            .and_then(|mut segment| segment.create_files().map(|()| segment));
+        let opened = result.and_then(|()| {
+            let created = Segment::create(&self.dir, offset, now_ms);
+            if !self.is_out_of_room(&created) {
+                return created;
+            }
+            // the old files have the inodes that the new ones need
+            self.doomed.drain(..).for_each(|old| old.remove());
+            Segment::create(&self.dir, offset, now_ms)
+        });
         let segment = match opened {
             Ok(segment) => segment,
             Err(e) => {
@@ -98,10 +100,9 @@ impl Log {
         self.flush_asked = self.flush_asked.min(offset);
         self.high_watermark = offset;
         self.epochs.clear();
-        let done = self
-            .epoch_file
-            .write(&self.epochs)
-            .and_then(|()| self.producers.truncate_fully(offset));
+        self.assert_offsets();
+        self.write_epochs_after_cut()?;
+        let done = self.producers.truncate_fully(offset);
         self.poison_on_error(done)
     }
 }

@@ -61,6 +61,7 @@ pub struct Follower {
 
 impl Follower {
     pub fn new(leader_epoch: i32, log: OwnLog) -> Self {
+        debug_assert!(log.start <= log.end, "{log:?}");
         Self {
             leader_epoch,
             log,

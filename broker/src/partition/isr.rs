@@ -15,6 +15,8 @@ pub struct ReplicaLag {
     pub behind_ms: i64,
     /// since its last fetch
     pub silent_ms: i64,
+    /// its last fetch reported a full disk
+    pub is_full: bool,
 }
 
 /// A change of the ISR.
@@ -123,13 +125,25 @@ impl Isr {
         self.is_settled() && !self.committed.contains(&replica) && now_ms >= self.closed_until_ms
     }
 
+    /// Whether a change that each fetch asks for may be proposed: a refused one waits.
+    pub fn may_shrink(&self, now_ms: i64) -> bool {
+        self.is_settled() && now_ms >= self.closed_until_ms
+    }
+
     /// Begins a change. No other change may be pending.
     pub fn propose(&mut self, change: ChangeKind, leader: i32, leader_epoch: i32) -> IsrChange {
+        debug_assert!(self.is_settled(), "two pending changes of the ISR");
         let mut isr = self.committed.clone();
         match &change {
             ChangeKind::Join(replica) => isr.push(*replica),
             ChangeKind::Leave(gone) => isr.retain(|id| gone.iter().all(|one| one.replica != *id)),
         }
+        debug_assert_eq!(
+            isr.contains(&leader),
+            self.committed.contains(&leader),
+            "the leader stays in its ISR"
+        );
+        debug_assert_ne!(isr, self.committed, "a change of the ISR changes nothing");
         let proposal = IsrChange {
             leader,
             leader_epoch,
@@ -206,6 +220,7 @@ mod tests {
             records: None,
             behind_ms: 0,
             silent_ms: 0,
+            is_full: false,
         }])
     }
 

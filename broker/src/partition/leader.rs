@@ -38,6 +38,18 @@ pub struct Position {
     /// its log ends here
     pub offset: i64,
     pub log_start: i64,
+    /// its disk takes further records
+    pub has_room: bool,
+}
+
+/// Inputs of the leader's decisions about followers on full disks.
+#[derive(Debug, Clone, Copy)]
+pub struct RoomInputs {
+    /// of the leader's own disk
+    pub has_room: bool,
+    /// min.insync.replicas, or all there are
+    pub min_isr: usize,
+    pub log_end: i64,
 }
 
 /// A fetch that is not of one of the replicas.
@@ -60,6 +72,7 @@ struct Follower {
     fetched_ms: i64,
     /// the latest time of which is known that the follower had everything that was there then
     caught_up_ms: i64,
+    has_room: bool,
 }
 
 impl Follower {
@@ -72,6 +85,7 @@ impl Follower {
             leaders_end: UNKNOWN,
             fetched_ms: LONG_AGO_MS,
             caught_up_ms,
+            has_room: true,
         }
     }
 
@@ -81,6 +95,7 @@ impl Follower {
             records: (self.log_end >= 0).then_some(log_end - self.log_end),
             behind_ms: now_ms - self.caught_up_ms,
             silent_ms: now_ms - self.fetched_ms,
+            is_full: !self.has_room,
         }
     }
 
@@ -132,6 +147,7 @@ impl Leader {
         if !newer {
             return Vec::new();
         }
+        debug_assert_eq!(assigned.leader, self.id);
         let Assignment { replicas, isr, .. } = assigned;
         let gone = |f: &&Follower| {
             let was_in = self.isr.committed().contains(&f.id);
@@ -160,6 +176,7 @@ impl Leader {
                 (follower.fetched_ms, follower.caught_up_ms) = (since, since);
             }
         }
+        debug_assert!(self.since <= self.epoch, "leader epochs never fall");
         gone
     }
 
@@ -231,6 +248,7 @@ impl Leader {
         follower.log_start = at.log_start;
         follower.leaders_end = follower.leaders_end.max(log_end);
         follower.fetched_ms = now_ms;
+        follower.has_room = at.has_room;
         Ok(())
     }
 
@@ -259,7 +277,7 @@ impl Leader {
     pub fn high_watermark(&self, log_end: i64, moment: &LagInputs<'_>) -> i64 {
         let counts = |f: &&Follower| {
             self.isr.maximal_contains(f.id)
-                || f.is_caught_up(log_end, moment) && moment.is_alive(f.id)
+                || f.has_room && f.is_caught_up(log_end, moment) && moment.is_alive(f.id)
         };
         let behind = self.followers.iter().filter(|f| f.log_end < log_end);
         behind
@@ -308,6 +326,51 @@ impl Leader {
             self.isr
                 .propose(ChangeKind::Join(replica), self.id, self.epoch)
         })
+    }
+
+    /// Whether a follower without room belongs outside the ISR. It does if it is behind, since it cannot catch up, and if
+    /// the partition takes writes without it. Otherwise it is a complete copy, and may have to lead.
+    pub fn is_barred(&self, replica: i32, room: &RoomInputs) -> bool {
+        let is_full = |f: &&Follower| f.id == replica && !f.has_room;
+        let Some(follower) = self.followers.iter().find(is_full) else {
+            return false;
+        };
+        let is_writable = |f: &&Follower| f.has_room && self.isr.committed().contains(&f.id);
+        let writable = 1 + self.followers.iter().filter(is_writable).count();
+        let is_barred =
+            follower.log_end < room.log_end || room.has_room && writable >= room.min_isr;
+        is_barred && !mutants::is_active(Mutant::FullFollowerStaysInIsr)
+    }
+
+    /// Proposes to remove the followers from the ISR that are barred for their full disks.
+    pub fn propose_full_shrink(&mut self, room: &RoomInputs, now_ms: i64) -> Option<IsrChange> {
+        if !self.isr.may_shrink(now_ms) {
+            return None;
+        }
+        let leaves = |f: &&Follower| {
+            !f.has_room && self.isr.committed().contains(&f.id) && self.is_barred(f.id, room)
+        };
+        let full = self.followers.iter().filter(leaves);
+        let full: Vec<_> = full.map(|f| f.lag(room.log_end, now_ms)).collect();
+        (!full.is_empty()).then(|| {
+            self.isr
+                .propose(ChangeKind::Leave(full), self.id, self.epoch)
+        })
+    }
+
+    /// Returns the followers that can lead without a loss, even of records with acks=1: they are in the ISR, have room,
+    /// and have the whole log.
+    pub fn successors(&self, log_end: i64) -> Vec<i32> {
+        let has_all = |f: &Follower| {
+            f.log_end == log_end || mutants::is_active(Mutant::HandOverBeforeCaughtUp)
+        };
+        let is_able =
+            |f: &&Follower| f.has_room && has_all(f) && self.isr.committed().contains(&f.id);
+        self.followers
+            .iter()
+            .filter(is_able)
+            .map(|f| f.id)
+            .collect()
     }
 
     /// Discounts a pause of this broker (a stopped process, a stalled disk) in which it saw no fetch. That time does not
@@ -380,7 +443,57 @@ mod tests {
             broker_epoch: 7,
             offset,
             log_start: 0,
+            has_room: true,
         }
+    }
+
+    fn full_at(replica: i32, offset: i64) -> Position {
+        Position {
+            has_room: false,
+            ..position(replica, offset)
+        }
+    }
+
+    fn room(has_room: bool, min_isr: usize, log_end: i64) -> RoomInputs {
+        RoomInputs {
+            has_room,
+            min_isr,
+            log_end,
+        }
+    }
+
+    #[test]
+    fn full_follower_leaves_isr_if_it_is_behind_or_not_needed() {
+        for (room, isr) in [
+            (room(true, 2, 5), Some(vec![1, 3])),
+            (room(true, 3, 5), None),
+            (room(false, 2, 5), None),
+            (room(true, 3, 6), Some(vec![1, 3])),
+            (room(false, 2, 6), Some(vec![1, 3])),
+        ] {
+            let mut leader = Leader::new(&assigned(1, &LIVE), 5, 0);
+            leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
+            assert_eq!(leader.is_barred(2, &room), isr.is_some(), "{room:?}");
+            let proposal = leader.propose_full_shrink(&room, 1);
+            assert_eq!(proposal.map(|proposal| proposal.isr), isr, "{room:?}");
+        }
+    }
+
+    #[test]
+    fn full_follower_outside_isr_does_not_hold_the_high_watermark() {
+        let mut leader = Leader::new(&assigned(1, &[1]), 5, 0);
+        leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
+        assert_eq!(leader.high_watermark(9, &at(2)), 9);
+    }
+
+    #[test]
+    fn successors_have_room_and_the_whole_log() {
+        let mut leader = Leader::new(&assigned(1, &LIVE), 5, 0);
+        leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
+        leader.record_fetch(&position(3, 4), 5, 1).unwrap();
+        assert!(leader.successors(5).is_empty());
+        leader.record_fetch(&position(3, 5), 5, 2).unwrap();
+        assert_eq!(leader.successors(5), [3]);
     }
 
     #[test]
@@ -457,6 +570,7 @@ mod tests {
             records: Some(8),
             behind_ms: 210,
             silent_ms: 100,
+            is_full: false,
         };
         assert_eq!(
             (gone.change, gone.isr),

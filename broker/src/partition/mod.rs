@@ -5,6 +5,34 @@ pub mod follower;
 pub mod isr;
 pub mod leader;
 
+/// `partition_max_bytes` in the fetch of a follower that has no room for records. Java's leader takes it for a small limit.
+/// It is neither 0 nor 1, which operators may set.
+pub const NO_ROOM_MAX_BYTES: i32 = 7;
+
+/// Offer of a replica without room to leave the ISR. It holds for the leader epoch that it names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Withdrawal {
+    Leader {
+        epoch: i32,
+        /// followers with room that have the leader's whole log
+        successors: Vec<i32>,
+        /// number of them that have to be in the ISR
+        min_isr: usize,
+    },
+    /// a follower that has dropped records
+    Follower { epoch: i32 },
+    /// a replica whose log could not be created
+    WithoutLog { epoch: i32 },
+}
+
+impl Withdrawal {
+    pub fn epoch(&self) -> i32 {
+        let (Self::Leader { epoch, .. } | Self::Follower { epoch } | Self::WithoutLog { epoch }) =
+            self;
+        *epoch
+    }
+}
+
 /// The state of one partition as the controller sends it to a broker that has a replica of it (LeaderAndIsr).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {

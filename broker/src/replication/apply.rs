@@ -12,6 +12,8 @@ use crate::shard::{Partition, Role};
 #[derive(Debug)]
 pub(super) enum Work {
     Look,
+    /// changes nothing: the disk may have filled, or have room again
+    CheckRoom,
     /// what the leader sent from this offset on, with the bounds of its own log
     Append {
         from: i64,
@@ -34,6 +36,7 @@ pub(super) struct Done {
     pub(super) log: OwnLog,
     /// after a cut: what is left is the leader's too
     pub(super) compared: bool,
+    pub(super) has_room: bool,
 }
 
 pub(super) fn apply(
@@ -57,15 +60,12 @@ pub(super) fn apply(
             current,
         });
     }
-    if matches!(work, Work::Look | Work::Append { .. }) {
-        partition.check_room_to_follow()?;
-    }
     let mut compared = true;
     let log = &mut partition.log;
     match work {
         // the log was truncated or recreated meanwhile: the next fetch begins at its end
         Work::Append { from, .. } if log.log_end() != from => {}
-        Work::Look => {}
+        Work::Look | Work::CheckRoom => {}
         Work::Append {
             from: _,
             records,
@@ -110,6 +110,7 @@ pub(super) fn apply(
             last_epoch: log.latest_epoch(),
         },
         compared,
+        has_room: partition.has_room(),
     })
 }
 
@@ -122,6 +123,8 @@ fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
             log.name()
         );
     }
+    let end = log.log_end();
     log.truncate_to(offset, now_ms)?;
+    debug_assert!(log.log_end() <= end, "{}: a cut adds nothing", log.name());
     Ok(())
 }

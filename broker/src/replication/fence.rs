@@ -131,6 +131,8 @@ pub struct Fence {
     reassigned: Arc<Reassigned>,
     /// assigned, and without a role until their logs are ready
     waiting: HashMap<TopicPartition, AssignedRole>,
+    /// leader epochs of those whose logs a full disk has refused
+    refused_logs: HashMap<TopicPartition, i32>,
     /// leader epochs of those that were stopped and keep their logs: an older assignment may still be on its way
     stopped: HashMap<TopicPartition, i32>,
     /// of the last controller that was obeyed
@@ -144,6 +146,7 @@ impl Fence {
             hosted: HashMap::new(),
             reassigned: Arc::default(),
             waiting: HashMap::new(),
+            refused_logs: HashMap::new(),
             stopped: HashMap::new(),
             controller_epoch: 0,
         }
@@ -226,6 +229,7 @@ impl Fence {
             leads: assigned.state.leader == self.id,
         };
         self.stopped.remove(&assigned.partition);
+        self.refused_logs.remove(&assigned.partition);
         self.hosted.insert(assigned.partition.clone(), hosted);
         let Assignment {
             adding, removing, ..
@@ -251,6 +255,18 @@ impl Fence {
     /// A partition takes its role once its log is ready.
     pub fn defer(&mut self, assigned: AssignedRole) {
         self.waiting.insert(assigned.partition.clone(), assigned);
+    }
+
+    /// Notes that a full disk has refused the log of a partition without a role.
+    pub fn record_refused_log(&mut self, assigned: &AssignedRole) {
+        if !self.hosted.contains_key(&assigned.partition) {
+            let (partition, epoch) = (assigned.partition.clone(), assigned.state.leader_epoch);
+            self.refused_logs.insert(partition, epoch);
+        }
+    }
+
+    pub fn refused_logs(&self) -> &HashMap<TopicPartition, i32> {
+        &self.refused_logs
     }
 
     /// Returns the deferred assignments that are due.
@@ -287,6 +303,7 @@ impl Fence {
         self.forget_reassignment(partition);
         let known = self.hosted.remove(partition).map(|one| one.leader_epoch);
         let waiting = self.waiting.remove(partition);
+        self.refused_logs.remove(partition);
         let last = known.or_else(|| Some(waiting?.state.leader_epoch));
         if stopped.delete {
             self.stopped.remove(partition);

@@ -299,6 +299,7 @@ impl Fetcher {
             return Ok(false);
         }
         let leader = self.connect().await?;
+        self.followers.watch_room(self.shards.room_generation());
         self.followers.begin_session();
         while let Some(mut todo) = self.followers.next_work(leader) {
             self.query_offsets(todo.asked, &mut todo.works).await?;

@@ -18,6 +18,7 @@ use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
 use crate::log::{LogError, valid_batch_prefix};
 use crate::names::TopicPartition;
+use crate::partition::NO_ROOM_MAX_BYTES;
 use crate::partition::follower::{EpochEnd, Follower, LeaderFeatures, Next};
 use crate::shard::Throttle;
 
@@ -27,7 +28,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// Delay until a partition that the replication quota holds back is checked again.
 const HELD_BACK: Duration = Duration::from_millis(200);
 
-/// Backoff of a partition whose disk is full.
+/// Interval of the fetches of a partition that is behind and has no room.
 const NO_ROOM: Duration = Duration::from_secs(1);
 
 /// Number of consecutive failures that the spread of an election's result no longer explains.
@@ -51,6 +52,10 @@ struct FollowedPartition {
     seen: (i64, i64),
     failures: u32,
     paused: bool,
+    has_room: bool,
+    is_room_check_due: bool,
+    /// the leader has sent records that are not in the log
+    is_missing_records: bool,
 }
 
 impl FollowedPartition {
@@ -65,6 +70,7 @@ impl FollowedPartition {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     Look,
+    CheckRoom,
     Append,
     Cut,
 }
@@ -73,6 +79,7 @@ impl Step {
     pub(super) fn from_work(work: &Work) -> Self {
         match work {
             Work::Look => Self::Look,
+            Work::CheckRoom => Self::CheckRoom,
             Work::Append { .. } => Self::Append,
             Work::CutByEpoch(_) | Work::CutToHighWatermark | Work::CutToBounds { .. } => Self::Cut,
         }
@@ -106,6 +113,10 @@ pub(super) struct Followers {
     forgotten: Vec<(TopicPartition, Uuid)>,
     /// by their ids
     topics: HashMap<Uuid, Arc<str>>,
+    /// of the last call of [`Self::watch_room`]
+    room_generation: u64,
+    /// next fetch of all partitions that are behind and have no room: each fetch may bring a batch that is dropped
+    next_full_fetch: Option<Instant>,
 }
 
 impl Followers {
@@ -121,6 +132,8 @@ impl Followers {
             in_session: 0,
             forgotten: Vec::new(),
             topics: HashMap::new(),
+            room_generation: 0,
+            next_full_fetch: None,
         }
     }
 
@@ -138,6 +151,9 @@ impl Followers {
             seen: (-1, -1),
             failures: 0,
             paused: false,
+            has_room: true,
+            is_room_check_due: false,
+            is_missing_records: false,
         };
         self.partitions.insert(partition.clone(), followed);
         self.due.push(partition);
@@ -215,6 +231,24 @@ impl Followers {
         self.paused.insert((until, partition.clone()));
     }
 
+    /// Has the room of all logs checked if `generation` has changed. An idle partition would not notice a full disk.
+    pub(super) fn watch_room(&mut self, generation: u64) {
+        if std::mem::replace(&mut self.room_generation, generation) == generation {
+            return;
+        }
+        for (partition, followed) in &mut self.partitions {
+            if !std::mem::replace(&mut followed.is_room_check_due, true) {
+                self.due.push(partition.clone());
+            }
+        }
+    }
+
+    fn delay_for_room(&mut self, partition: &TopicPartition, now: Instant) {
+        let next = self.next_full_fetch.filter(|next| *next > now);
+        let next = *self.next_full_fetch.insert(next.unwrap_or(now + NO_ROOM));
+        self.delay_until(partition, next);
+    }
+
     /// When the next pause is over.
     pub(super) fn next_resumes(&self) -> Option<Instant> {
         self.paused.first().map(|(until, _)| *until)
@@ -251,6 +285,9 @@ impl Followers {
             return None;
         }
         let mut todo = Todo::default();
+        // a partition may be due for several reasons
+        self.due.sort_unstable();
+        self.due.dedup();
         for partition in std::mem::take(&mut self.due) {
             let Some(followed) = self.partitions.get(&partition).filter(|f| !f.paused) else {
                 continue;
@@ -258,6 +295,10 @@ impl Followers {
             let question = match followed.follower.as_ref().map(|f| f.next_action(leader)) {
                 None => {
                     todo.works.push((partition, Work::Look));
+                    continue;
+                }
+                Some(Next::Fetch { .. }) if followed.is_room_check_due => {
+                    todo.works.push((partition, Work::CheckRoom));
                     continue;
                 }
                 Some(Next::Fetch { .. }) => {
@@ -297,6 +338,7 @@ impl Followers {
                 self.add_to_fetch(&partition, leader, max_bytes, &mut changes);
             }
         }
+        debug_assert!(self.in_session <= self.partitions.len());
         if self.in_session == 0 {
             return None;
         }
@@ -330,6 +372,11 @@ impl Followers {
         }) = next
         else {
             return;
+        };
+        let partition_max_bytes = match (followed.has_room, partition_max_bytes) {
+            (false, _) => NO_ROOM_MAX_BYTES,
+            (true, NO_ROOM_MAX_BYTES) => NO_ROOM_MAX_BYTES + 1,
+            (true, configured) => configured,
         };
         let request = FetchPartition {
             partition: partition.partition,
@@ -388,7 +435,7 @@ impl Followers {
         }
         let fetched = data.records.bytes().cloned().unwrap_or_default();
         let records = match valid_batch_prefix(&fetched) {
-            Ok(records) if records.is_empty() && !fetched.is_empty() => {
+            Ok(records) if records.is_empty() && !fetched.is_empty() && followed.has_room => {
                 let why = "a batch is larger than replica.fetch.max.bytes, and the leader sends a part of it only";
                 self.pause(partition, &why, now);
                 return None;
@@ -400,7 +447,8 @@ impl Followers {
             }
         };
         let seen = (data.high_watermark, data.log_start_offset);
-        if records.is_empty() && followed.seen == seen {
+        followed.is_missing_records |= !fetched.is_empty();
+        if followed.has_room && records.is_empty() && followed.seen == seen {
             followed.failures = 0;
             return None;
         }
@@ -429,7 +477,7 @@ impl Followers {
             Err(LogError::DiskFull { .. }) => {
                 // its log is looked at before anything is fetched for it again
                 followed.follower = None;
-                return self.delay_until(&partition, now + NO_ROOM);
+                return self.delay_for_room(&partition, now);
             }
             Err(error) if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
                 warn!(
@@ -447,13 +495,23 @@ impl Followers {
                 return self.pause(&partition, &error, now);
             }
         };
+        (followed.has_room, followed.is_room_check_due) = (done.has_room, false);
+        followed.is_missing_records &= !done.has_room;
         match (step, &mut followed.follower) {
+            (Step::CheckRoom, Some(_)) => {}
             (Step::Append, Some(follower)) => {
                 follower.on_fetched(done.log);
                 followed.failures = 0;
             }
             (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
             (_, follower) => *follower = Some(Follower::new(followed.leader_epoch, done.log)),
+        }
+        // The leader would answer at once, with records that are dropped. It first has to learn that there is no room.
+        let is_behind = followed.is_missing_records || followed.lag().is_some_and(|lag| lag > 0);
+        let requested = followed.requested.as_ref();
+        let is_reported = requested.is_some_and(|one| one.partition_max_bytes == NO_ROOM_MAX_BYTES);
+        if matches!(step, Step::Append) && !done.has_room && is_behind && is_reported {
+            return self.delay_for_room(&partition, now);
         }
         self.due.push(partition);
     }
@@ -470,7 +528,8 @@ impl Followers {
     /// Partitions that lack committed records; `None`: there are none.
     pub(super) fn lag_summary(&self, throttle: &Throttle) -> Option<LagSummary> {
         let all = self.partitions.iter().filter_map(|(partition, followed)| {
-            let records = followed.lag().filter(|records| *records > 0)?;
+            // a full disk has a line of its own
+            let records = followed.lag().filter(|lag| *lag > 0 && followed.has_room)?;
             Some((partition.clone(), records))
         });
         let mut lacking: Option<LagSummary> = None;
@@ -518,8 +577,11 @@ mod tests {
             end,
             ..OwnLog::default()
         };
-        let compared = true;
-        Ok(Done { log, compared })
+        Ok(Done {
+            log,
+            compared: true,
+            has_room: true,
+        })
     }
 
     #[test]

@@ -15,3 +15,4 @@ pub mod sim;
 #[cfg(test)]
 mod tests;
 pub(crate) mod versions;
+mod withdrawals;

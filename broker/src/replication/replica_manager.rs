@@ -359,6 +359,7 @@ impl ReplicaManager {
                 if !is_retry {
                     warn!("The log of {partition} is created when its disk has room again: {e}");
                 }
+                self.lock().record_refused_log(assigned);
                 self.out_of_space.notify_one();
                 Ok(false)
             }
@@ -495,6 +496,11 @@ pub fn apply_role(
     }
     if state.leader == id {
         partition.become_leader(state)?;
+        debug_assert!(
+            matches!(partition.role(), Role::Leader(leader) if leader.epoch() >= state.leader_epoch),
+            "{}: leader epochs never fall",
+            partition.name
+        );
         // if an epoch was skipped, the coordinators reload the partition
         let Role::Leader(leader) = partition.role() else {
             return Ok(led);

@@ -104,6 +104,7 @@ impl SimFetcher {
         if self.followers.is_empty() {
             return Vec::new();
         }
+        self.followers.watch_room(shard.room_generation());
         self.followers.begin_session();
         while let Some(todo) = self.followers.next_work(self.leader) {
             self.apply(todo.works, shard, now_ms);

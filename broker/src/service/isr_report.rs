@@ -122,6 +122,9 @@ fn is_silent(lagging: &ReplicaLag) -> bool {
 }
 
 fn removal_reason(worst: &ReplicaLag) -> String {
+    if worst.is_full {
+        return "its disk is full.".into();
+    }
     let time = |ms: i64| match seconds(ms) {
         Some(_) => format!("for {}", text::format_duration(ms.unsigned_abs())),
         None => "since this broker became the leader".to_owned(),
@@ -152,6 +155,11 @@ fn shrink_line(broker: i32, all: &[(TopicPartition, ReplicaLag)]) -> String {
         1 => (partition.to_string(), "goes"),
         count => (partition_count_text(count), "go"),
     };
+    if worst.is_full {
+        return format!(
+            "the disk of broker {broker} is full: {what} {whom} on without it until it has room"
+        );
+    }
     let lacks = worst.records.filter(|records| *records > 0);
     let lacks = lacks.map_or_else(String::new, |records| {
         let most = if all.len() > 1 {
@@ -191,6 +199,7 @@ mod tests {
 
     fn lagging(records: Option<i64>, silent_ms: i64) -> ReplicaLag {
         ReplicaLag {
+            is_full: false,
             replica: 3,
             records,
             behind_ms: 30_000,

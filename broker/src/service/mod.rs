@@ -8,6 +8,7 @@
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
+//! | `full_disk` | replicas on a full disk leave their ISRs |
 //! | `lost_logs` | partitions whose logs are on no disk here |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
@@ -19,6 +20,7 @@ mod broker;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
+pub(crate) mod full_disk;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;

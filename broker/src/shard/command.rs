@@ -16,6 +16,7 @@ use crate::log::{
     ProducerTxnStatus, ReadPlan, TimestampAndOffset,
 };
 use crate::names::TopicPartition;
+use crate::partition::NO_ROOM_MAX_BYTES;
 use crate::partition::leader::Position;
 use crate::threads::ThreadSlot;
 
@@ -143,12 +144,13 @@ impl FollowerFetch {
         }
     }
 
-    pub(super) fn position(&self, offset: i64) -> Position {
+    pub(super) fn position(&self, offset: i64, max_bytes: usize) -> Position {
         Position {
             replica: self.broker,
             broker_epoch: self.broker_epoch,
             offset,
             log_start: self.log_start,
+            has_room: max_bytes != NO_ROOM_MAX_BYTES as usize,
         }
     }
 }

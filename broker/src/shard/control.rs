@@ -188,7 +188,7 @@ pub(super) fn run_control_loop(
     let mut producers = again(settings.producer_expiration_check_interval);
     let mut crowd = again(Duration::from_secs(30));
     let mut room = match space.is_enabled() {
-        true => Timer::new(Duration::ZERO, space::LOOK_EVERY),
+        true => Timer::new(Duration::ZERO, space::MAX_CHECK_INTERVAL),
         false => again(Duration::MAX),
     };
     let mut trim = again(Duration::MAX);
@@ -210,7 +210,7 @@ pub(super) fn run_control_loop(
         let now = Instant::now();
         let mut names = Vec::new();
         let mut waits = None;
-        let mut has_filled = false;
+        let full_before = space.full_count();
         match event {
             Ok(Event::CheckpointRecoveryPoints) => {
                 names.extend([checkpoint::RECOVERY_POINT, checkpoint::CLEANED]);
@@ -247,15 +247,21 @@ pub(super) fn run_control_loop(
                 }
             }
             Ok(Event::DirFailed(dir)) => fail_dir(&dir, dirs, shards),
-            Ok(Event::NoRoom(dir)) => has_filled |= space.mark_full(&dir),
+            Ok(Event::NoRoom(dir)) => space.mark_full(&dir, now),
             Ok(Event::Stop) | Err(mpsc::RecvTimeoutError::Disconnected) => return,
             Err(mpsc::RecvTimeoutError::Timeout) => {}
         }
-        if room.is_due(now) {
-            has_filled |= space.check_dirs(dirs, now);
-            if space.is_any_full() {
-                send_to_all(shards, || Command::TryRoom);
-            }
+        let is_check_due = room.is_due(now);
+        if is_check_due {
+            room.due = Some(now + space.check_dirs(dirs, now));
+        }
+        let has_filled = space.full_count() > full_before;
+        let is_retry_due = is_check_due && (full_before > 0 || has_filled);
+        if is_retry_due {
+            send_to_all(shards, || Command::TryRoom);
+        }
+        if is_retry_due || has_filled {
+            dirs.full.next_generation();
         }
         if has_filled {
             removals.make_all_due();
@@ -306,7 +312,7 @@ pub(super) fn run_control_loop(
                     Ok(more) => bytes += more,
                     // what is older is found again in the logs
                     Err(e) if space.is_enabled() && file::is_full(&e) => {
-                        space.mark_full(dir);
+                        space.mark_full(dir, now);
                         shards.context().note_commit();
                     }
                     Err(e) => {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 
+use service_common::disk_space::Shortage;
 use service_common::metrics::Latency;
 use tokio::sync::{oneshot, watch};
 
@@ -50,6 +51,8 @@ pub struct LogDir {
     pub has_failed: bool,
     /// bytes of its volume, and those that are free
     pub space: Option<(u64, u64)>,
+    /// `None`: it is not full
+    pub shortage: Option<Shortage>,
     pub logs: Vec<LogInDir>,
 }
 
@@ -546,6 +549,7 @@ impl Dirs {
                 name: self.log_dirs.configured_path(dir),
                 has_failed,
                 space: file::volume_space(dir).ok(),
+                shortage: self.full.shortage(dir),
                 logs: match has_failed {
                     true => Vec::new(),
                     false => here.chain(coming).collect(),

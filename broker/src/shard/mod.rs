@@ -15,7 +15,7 @@
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
 //! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
 //! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
-//! full, `cleaner` compaction, `sim` a shard for simulators.
+//! full, `room` a partition on one, `cleaner` compaction, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"
@@ -38,6 +38,7 @@ mod moves;
 mod partition;
 mod recovery;
 mod removal;
+mod room;
 mod settings;
 mod shards;
 mod sim;
@@ -63,6 +64,5 @@ pub use recovery::Recovery;
 pub use settings::LogManagerSettings;
 pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
 pub use sim::SimShard;
-pub(crate) use space::min_free_bytes;
 pub use subscription::{Found, Round, Slot, Subscription};
 pub use throttle::{Throttle, Throttles, Window};

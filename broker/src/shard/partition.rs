@@ -13,14 +13,14 @@ use super::command::{AppendCondition, AppendItem, OffsetQuery, OffsetsFound, Rea
 use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
 use super::fetch_wait::StandingReads;
+use super::room::ReplicaRoom;
 use super::subscription::StandingRead;
 use crate::log::{AppendInfo, Disk, Isolation, Log, LogError, ProducerTxnStatus, ReadPlan};
-use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
 use crate::partition::Assignment;
 use crate::partition::isr::{ConfirmedIsr, IsrChange, IsrChangeResult};
-use crate::partition::leader::{LagInputs, Leader, RejectedFetch};
+use crate::partition::leader::{LagInputs, Leader, RejectedFetch, RoomInputs};
 
 /// Minimum interval between log lines about refused appends, for each partition.
 const SHORTAGE_LOGGED_MS: i64 = 60_000;
@@ -65,6 +65,7 @@ pub struct Partition {
     pub(super) failure_reported: bool,
     /// the same of its directory's lack of room
     pub(super) lack_reported: bool,
+    pub(super) room: ReplicaRoom,
     shortage_logged_ms: Option<i64>,
 }
 
@@ -83,6 +84,7 @@ impl Partition {
             is_syncing: false,
             failure_reported: false,
             lack_reported: false,
+            room: ReplicaRoom::default(),
             shortage_logged_ms: None,
         }
     }
@@ -100,6 +102,7 @@ impl Partition {
             Role::Leader(leader) => {
                 if epoch > leader.epoch() {
                     self.log.start_epoch(epoch)?;
+                    self.room.on_new_epoch();
                 }
                 let gone = leader.update_assignment(assigned, end, now_ms);
                 self.context.report_left_isr(&self.name, gone);
@@ -107,6 +110,7 @@ impl Partition {
             role => {
                 // recorded without any record in the log: followers may know later epochs than this log has
                 self.log.start_epoch(epoch)?;
+                self.room.on_new_epoch();
                 *role = Role::Leader(Leader::new(assigned, end, now_ms));
             }
         }
@@ -130,6 +134,7 @@ impl Partition {
     pub fn become_follower(&mut self, assigned: &Assignment) {
         let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
         self.role = Role::Follower { leader, epoch };
+        self.room.on_new_epoch();
         self.mark_changed(); // waiting requests must go elsewhere
     }
 
@@ -172,6 +177,7 @@ impl Partition {
             let live = self.context.live.load();
             to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
         }
+        debug_assert!(to <= self.log.log_end(), "{}: {to}", self.name);
         if to > self.log.high_watermark() {
             self.context.note_commit();
             self.log.set_high_watermark(to);
@@ -207,7 +213,7 @@ impl Partition {
             AppendCondition::LedSince(_) | AppendCondition::Nothing => {}
         }
         if origin == Origin::Client {
-            self.context.full.check(self.log.dir())?;
+            self.check_room_for_producers()?;
         }
         if needs_all {
             self.check_in_sync()?;
@@ -272,8 +278,22 @@ impl Partition {
         Some(InSync {
             replicas,
             in_sync: leader.isr().committed().len(),
-            least: self.log.config().min_insync_replicas.min(replicas),
+            least: self.min_isr(),
         })
+    }
+
+    /// min.insync.replicas of a partition that is led here, or all of its replicas.
+    pub(super) fn min_isr(&self) -> usize {
+        let replicas = self.leader().map_or(1, Leader::replica_count);
+        self.log.config().min_insync_replicas.min(replicas)
+    }
+
+    fn room_inputs(&self) -> RoomInputs {
+        RoomInputs {
+            has_room: self.has_room(),
+            min_isr: self.min_isr(),
+            log_end: self.log.log_end(),
+        }
     }
 
     /// Whether a request waits for what has changed.
@@ -312,7 +332,7 @@ impl Partition {
     }
 
     /// Takes what the leader of this epoch has sent, with its high watermark and the start of its log. Gives the
-    /// log's new end.
+    /// log's new end. A replica without room takes only the two offsets.
     pub fn append_as_follower(
         &mut self,
         records: &Bytes,
@@ -325,7 +345,11 @@ impl Partition {
             return Err(self.not_here_error());
         };
         self.check_epoch(leader_epoch, epoch)?;
-        let end = self.log.append_as_follower(records, now_ms)?;
+        self.append_or_drop(records, now_ms)?;
+        let end = self.log.log_end();
+        if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
+            return Ok(end);
+        }
         self.grown = true;
         if high_watermark > self.log.high_watermark() {
             self.context.note_commit();
@@ -335,14 +359,6 @@ impl Partition {
         self.log
             .advance_log_start(log_start.min(self.log.high_watermark()))?;
         Ok(end)
-    }
-
-    /// On a full disk a follower has the coordinators' records alone.
-    pub fn check_room_to_follow(&self) -> Result<(), LogError> {
-        match is_internal(&self.name.topic) {
-            true => Ok(()),
-            false => self.context.full.check(self.log.dir()),
-        }
     }
 
     fn check_epoch(&self, epoch: i32, current: i32) -> Result<(), LogError> {
@@ -446,7 +462,8 @@ impl Partition {
             return Ok(()); // the read gives the error
         }
         fetch.is_recorded = true;
-        let position = fetch.position(item.offset);
+        let position = fetch.position(item.offset, item.max_bytes);
+        let room = (!position.has_room).then(|| self.room_inputs());
         let Role::Leader(leader) = &mut self.role else {
             return Ok(());
         };
@@ -460,8 +477,11 @@ impl Partition {
                 is_ahead: stranger == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
             });
         }
-        let joins = leader.propose_expand(position.replica, self.log.high_watermark(), &moment);
-        self.context.send_isr_change(&self.name, joins);
+        let change = match room.filter(|room| leader.is_barred(position.replica, room)) {
+            Some(room) => leader.propose_full_shrink(&room, moment.now_ms),
+            None => leader.propose_expand(position.replica, self.log.high_watermark(), &moment),
+        };
+        self.context.send_isr_change(&self.name, change);
         self.raise_high_watermark();
         Ok(())
     }
@@ -469,6 +489,7 @@ impl Partition {
     /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
     /// are followers at all.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
+        let room = self.room_inputs();
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };
@@ -479,6 +500,7 @@ impl Partition {
         let moment = lag_inputs(&self.context, &live);
         leader.discount_pause(pause_ms, moment.now_ms);
         let leave = leader.propose_shrink(self.log.log_end(), &moment);
+        let leave = leave.or_else(|| leader.propose_full_shrink(&room, moment.now_ms));
         self.context.send_isr_change(&self.name, leave);
         // one that was about to join may have held it back
         self.raise_high_watermark();

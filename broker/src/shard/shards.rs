@@ -205,6 +205,15 @@ impl Shards {
         self.context.full.broker().is_some()
     }
 
+    pub(crate) fn has_full_dir(&self) -> bool {
+        !self.context.full.is_empty()
+    }
+
+    /// A number that changes whenever a replica may have lost or regained its room.
+    pub(crate) fn room_generation(&self) -> u64 {
+        self.context.full.generation()
+    }
+
     /// The logs that are not ready yet.
     pub fn recovery(&self) -> &Recovery {
         &self.context.recovery

@@ -6,6 +6,7 @@ use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
 use proto::records::Origin;
+use service_common::disk_space::Shortage;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 
@@ -22,6 +23,7 @@ use super::worker::{Worker, not_here_error};
 use crate::clock::Clock;
 use crate::log::{Disk, FlushJob, FlushTicket, Log, LogError, Offsets};
 use crate::names::TopicPartition;
+use crate::partition::Withdrawal;
 
 /// An append never times out by itself: the caller gives up instead.
 const FOR_EVER: Duration = Duration::from_secs(1 << 30);
@@ -34,6 +36,7 @@ pub struct SimShard {
     flushes: std_mpsc::Receiver<DiskTask>,
     events: std_mpsc::Receiver<Event>,
     was_cut: bool,
+    found_no_room: bool,
 }
 
 impl SimShard {
@@ -54,6 +57,7 @@ impl SimShard {
             flushes,
             events,
             was_cut: false,
+            found_no_room: false,
         }
     }
 
@@ -87,6 +91,40 @@ impl SimShard {
     /// Whether a recovery point has fallen since this was last asked: checkpoints are to be written.
     pub fn take_was_truncated(&mut self) -> bool {
         std::mem::take(&mut self.was_cut)
+    }
+
+    /// Treats a disk without room as full, and not as failed. To be called before partitions are added.
+    pub fn tolerate_full_disk(&self, broker: i32) {
+        self.context.full.enable(broker);
+    }
+
+    /// Takes a check of the free space, for all logs. To be called at each change, and each second while the disk is full.
+    pub fn check_room(&mut self, is_full: bool) {
+        let logs = self.worker.partitions.values().filter(|_| is_full);
+        let dirs = logs.filter_map(|hosted| hosted.log.dir().parent());
+        let full = dirs.map(|dir| (dir.to_owned(), Shortage::Bytes(1)));
+        self.context.full.set(full.collect());
+        self.handle(Command::TryRoom);
+        self.context.full.next_generation();
+    }
+
+    /// Whether a write has found no room since this was last asked.
+    pub fn take_found_no_room(&mut self) -> bool {
+        std::mem::take(&mut self.found_no_room)
+    }
+
+    pub(crate) fn room_generation(&self) -> u64 {
+        self.context.full.generation()
+    }
+
+    /// Returns the offers of replicas without room to leave their ISRs, in the order of the partitions.
+    pub fn withdrawals(&mut self) -> Vec<(TopicPartition, Withdrawal)> {
+        let all = self.worker.partitions.iter_mut();
+        let offers =
+            all.filter_map(|(name, hosted)| Some((name.clone(), hosted.offer_withdrawal()?)));
+        let mut offers: Vec<_> = offers.collect();
+        offers.sort_by(|a, b| a.0.cmp(&b.0));
+        offers
     }
 
     /// Appends as leader. `done` may be called at any later moment; with `needs_all` once all that are in sync have it.
@@ -205,6 +243,7 @@ impl SimShard {
                     files.iter().for_each(crate::log::FileToDelete::remove)
                 }
                 Event::CheckpointRecoveryPoints => self.was_cut = true,
+                Event::NoRoom(_) => self.found_no_room = true,
                 _ => {}
             }
         }

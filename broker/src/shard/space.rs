@@ -1,41 +1,34 @@
-//! Log directories that run out of room. One is full before a write fails: producers are refused, followers here fetch
-//! internal topics alone, and all that makes room continues. It ends by itself. Java gives the directory up, and its
-//! retention with it.
+//! Log directories that run out of room. One is full before a write fails: its replicas take no further records
+//! (`room.rs`), and all that makes room continues. It ends by itself. Java gives the directory up, and its retention
+//! with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use service_common::disk_space::{DiskState, Shortage, Volume};
 
 use super::manager::Dirs;
-use crate::log::{LogError, file};
+use crate::log::LogError;
 
-/// Default of `log.dir.min.free.bytes`. A smaller volume keeps one part in `LEAST_FREE_PART` free instead.
-const LEAST_FREE_BYTES: u64 = 512 << 20;
-const LEAST_FREE_PART: u64 = 50;
-
-/// Time for which a full directory must have twice the minimum free space before it no longer counts as full.
-const SETTLED: Duration = Duration::from_secs(10);
-
-/// Between two looks at the free space.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Longest time between two checks of the free space.
+pub(super) const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval of retention while a directory is full.
 pub(super) const RETAIN_EVERY: Duration = Duration::from_secs(10);
-
-/// Free bytes below which a volume of `total` bytes is full. `configured` is `log.dir.min.free.bytes`.
-pub(crate) fn min_free_bytes(configured: Option<u64>, total: u64) -> u64 {
-    configured.unwrap_or(LEAST_FREE_BYTES.min(total / LEAST_FREE_PART))
-}
 
 /// The directories that are full.
 #[derive(Debug, Default)]
 pub(super) struct FullDirs {
     /// none: a full disk is one that has failed, as for Java
     broker: OnceLock<i32>,
-    dirs: ArcSwap<BTreeSet<PathBuf>>,
+    dirs: ArcSwap<BTreeMap<PathBuf, Shortage>>,
+    /// rises whenever a replica may have lost or regained its room
+    generation: AtomicU64,
 }
 
 impl FullDirs {
@@ -49,59 +42,63 @@ impl FullDirs {
         self.broker.get().copied()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.dirs.load().is_empty()
+    }
+
+    pub(super) fn shortage(&self, dir: &Path) -> Option<Shortage> {
+        self.dirs.load().get(dir).copied()
+    }
+
     pub(super) fn contains(&self, dir: &Path) -> bool {
-        let dirs = self.dirs.load();
-        !dirs.is_empty() && dirs.contains(dir)
+        self.shortage(dir).is_some()
     }
 
-    /// Refuses what would fill the directory of this log further.
-    pub(super) fn check(&self, log: &Path) -> Result<(), LogError> {
-        match self.broker() {
-            Some(broker) if log.parent().is_some_and(|dir| self.contains(dir)) => {
-                Err(LogError::DiskFull { broker })
-            }
-            _ => Ok(()),
-        }
+    /// Whether the folder of a log is in a full directory.
+    pub(super) fn contains_log(&self, log: &Path) -> bool {
+        !self.is_empty() && log.parent().is_some_and(|dir| self.contains(dir))
+    }
+
+    pub(super) fn error(&self) -> LogError {
+        let broker = self.broker().unwrap_or(-1);
+        LogError::DiskFull { broker }
+    }
+
+    pub(super) fn set(&self, dirs: BTreeMap<PathBuf, Shortage>) {
+        self.dirs.store(Arc::new(dirs));
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Has the fetchers check the room of their replicas.
+    pub(super) fn next_generation(&self) {
+        self.generation.fetch_add(1, Ordering::Release);
     }
 }
 
-/// Free space of one directory.
 #[derive(Debug, Default)]
-struct Room {
-    is_full: bool,
-    enough_since: Option<Instant>,
+struct WatchedDir {
+    state: DiskState,
+    /// time and free bytes of the last check
+    last_check: Option<(Instant, u64)>,
 }
 
-impl Room {
-    fn update(&mut self, free: u64, least: u64, now: Instant) {
-        if free < least {
-            *self = Self {
-                is_full: true,
-                enough_since: None,
-            };
-        } else if self.is_full && free >= least.saturating_mul(2) {
-            let since = *self.enough_since.get_or_insert(now);
-            self.is_full = now.duration_since(since) < SETTLED;
-        } else {
-            self.enough_since = None;
-        }
-    }
-}
-
-/// Looks at the free space, on the control thread.
+/// Checks the free space, on the control thread.
 pub(super) struct SpaceWatch {
     /// `log.dir.min.free.bytes`
-    least: Option<u64>,
+    min_free: Option<u64>,
     full: Arc<FullDirs>,
-    rooms: BTreeMap<PathBuf, Room>,
+    dirs: BTreeMap<PathBuf, WatchedDir>,
 }
 
 impl SpaceWatch {
-    pub(super) fn new(least: Option<u64>, full: Arc<FullDirs>) -> Self {
+    pub(super) fn new(min_free: Option<u64>, full: Arc<FullDirs>) -> Self {
         Self {
-            least,
+            min_free,
             full,
-            rooms: BTreeMap::new(),
+            dirs: BTreeMap::new(),
         }
     }
 
@@ -111,7 +108,11 @@ impl SpaceWatch {
     }
 
     pub(super) fn is_any_full(&self) -> bool {
-        !self.full.dirs.load().is_empty()
+        !self.full.is_empty()
+    }
+
+    pub(super) fn full_count(&self) -> usize {
+        self.full.dirs.load().len()
     }
 
     pub(super) fn is_full(&self, file: &Path) -> bool {
@@ -119,71 +120,87 @@ impl SpaceWatch {
         self.is_any_full() && parents.any(|dir| self.full.contains(dir))
     }
 
-    /// A write in this directory has failed for want of room. True if it was not full before.
-    pub(super) fn mark_full(&mut self, dir: &Path) -> bool {
-        let room = self.rooms.entry(dir.to_owned()).or_default();
-        let is_new = !std::mem::replace(&mut room.is_full, true);
-        room.enough_since = None;
-        if is_new {
-            self.publish();
-            tracing::error!("{}", disk_full_message(dir, None));
-        }
-        is_new
+    /// A write in this directory has failed for want of room.
+    pub(super) fn mark_full(&mut self, dir: &Path, now: Instant) {
+        let Ok(volume) = Volume::read(dir) else {
+            return;
+        };
+        // a quota, or a write that is larger than the free space
+        let unexplained = Shortage::Bytes(volume.min_free_bytes(self.min_free));
+        let found = volume.shortage(self.min_free).or(self.full.shortage(dir));
+        self.update(dir, &volume, found.or(Some(unexplained)), now);
     }
 
-    /// True if a directory is full that was not before.
-    pub(super) fn check_dirs(&mut self, dirs: &Dirs, now: Instant) -> bool {
-        let (mut is_new, mut has_changed) = (false, false);
+    /// Returns the time until the next check.
+    pub(super) fn check_dirs(&mut self, dirs: &Dirs, now: Instant) -> Duration {
+        let mut interval = MAX_CHECK_INTERVAL;
         for dir in dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir)) {
             // a disk that does not answer this fails elsewhere
-            let Ok((total, free)) = file::volume_space(dir) else {
+            let Ok(volume) = Volume::read(dir) else {
                 continue;
             };
-            let least = min_free_bytes(self.least, total);
-            let room = self.rooms.entry(dir.to_owned()).or_default();
-            let was_full = room.is_full;
-            room.update(free, least, now);
-            match (was_full, room.is_full) {
-                (false, true) => {
-                    tracing::error!("{}", disk_full_message(dir, Some((free, total, least))))
-                }
-                (true, false) => tracing::info!(
-                    "{} has room again ({} MB): producers are served",
-                    dir.display(),
-                    free >> 20
-                ),
-                _ => continue,
+            self.update(dir, &volume, volume.shortage(self.min_free), now);
+            let watched = self.dirs.entry(dir.to_owned()).or_default();
+            let last = watched.last_check.replace((now, volume.free_bytes));
+            if let (Some((then, free)), None) = (last, watched.state.shortage()) {
+                let min_free = volume.min_free_bytes(self.min_free);
+                let spare = volume.free_bytes.saturating_sub(min_free);
+                let used = free.saturating_sub(volume.free_bytes);
+                interval = interval.min(check_interval(spare, used, now - then));
             }
-            has_changed = true;
-            is_new |= room.is_full;
         }
-        if has_changed {
-            self.publish();
-        }
-        is_new
+        interval
     }
 
-    fn publish(&self) {
-        let full = self.rooms.iter().filter(|(_, room)| room.is_full);
-        let full = full.map(|(dir, _)| dir.clone()).collect();
-        self.full.dirs.store(Arc::new(full));
+    fn update(&mut self, dir: &Path, volume: &Volume, found: Option<Shortage>, now: Instant) {
+        let state = &mut self.dirs.entry(dir.to_owned()).or_default().state;
+        if !state.update(found, now) {
+            return;
+        }
+        match state.shortage() {
+            Some(shortage) => {
+                let message = disk_full_message(dir, volume, shortage, self.min_free);
+                tracing::error!("{message}");
+            }
+            None => tracing::info!(
+                "{} has room again ({} MB): producers are served",
+                dir.display(),
+                volume.free_bytes >> 20
+            ),
+        }
+        let all = self.dirs.iter();
+        let full = all.filter_map(|(dir, watched)| Some((dir.clone(), watched.state.shortage()?)));
+        self.full.set(full.collect());
     }
 }
 
-fn disk_full_message(dir: &Path, space: Option<(u64, u64, u64)>) -> String {
-    let found = match space {
-        Some((free, total, least)) => format!(
-            "{} of {} MB are free, and log.dir.min.free.bytes asks for {} MB",
-            free >> 20,
-            total >> 20,
-            least >> 20
-        ),
-        None => "a write found no room".into(),
+/// Half the time in which the `spare` bytes are gone, if `used` bytes went in `elapsed`. Fast producers would otherwise use
+/// up the reserve between two checks.
+fn check_interval(spare: u64, used: u64, elapsed: Duration) -> Duration {
+    let seconds = elapsed.as_secs_f64() * spare as f64 / used as f64 / 2.0;
+    let interval = Duration::try_from_secs_f64(seconds).unwrap_or(MAX_CHECK_INTERVAL);
+    interval.clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL)
+}
+
+fn disk_full_message(
+    dir: &Path,
+    volume: &Volume,
+    shortage: Shortage,
+    min_free: Option<u64>,
+) -> String {
+    let (free, total) = (volume.free_bytes >> 20, volume.total_bytes >> 20);
+    let space = format!("{free} MB of {total} are free");
+    let inodes = volume.free_inodes.unwrap_or(0);
+    let found = match volume.shortage(min_free) {
+        Some(Shortage::Bytes(_)) => format!("{space}, and {shortage}: log.dir.min.free.bytes"),
+        Some(Shortage::Inodes) => format!("{inodes} inodes are free, and {shortage}: df -i"),
+        Some(Shortage::BytesAndInodes(_)) => format!("{space} and {inodes} inodes, and {shortage}"),
+        None => format!("a write found no room although {space}; within any quota, {shortage}"),
     };
     format!(
-        "The disk of {} is full ({found}): producers are refused (NOT_ENOUGH_REPLICAS) until there is room, while consumers, \
-         offset commits and retention continue. Remove other files from that disk, or have topics keep less \
-         (kafka-configs.sh, retention.ms and retention.bytes); remove nothing below log.dirs by hand",
+        "The disk of {} is full ({found}): other replicas take over where enough of them have room. Producers of the other \
+         partitions are refused (NOT_ENOUGH_REPLICAS), while consumers and retention continue. Remove other files from that \
+         disk, or have topics keep less (kafka-configs.sh, retention.ms and retention.bytes); remove nothing below log.dirs by hand",
         dir.display()
     )
 }
@@ -193,20 +210,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_until_twice_the_least_is_free_for_a_while() {
-        let (mut room, start) = (Room::default(), Instant::now());
-        let mut look = |free, seconds| {
-            room.update(free, 100, start + Duration::from_secs(seconds));
-            room.is_full
-        };
-        assert!(!look(100, 0));
-        assert!(look(99, 1));
-        assert!(look(199, 20));
-        assert!(look(200, 21));
-        assert!(look(150, 25), "it was less again");
-        assert!(look(200, 30));
-        assert!(look(300, 39));
-        assert!(!look(300, 40));
-        assert!(!look(150, 41));
+    fn disk_that_fills_quickly_is_checked_before_its_reserve_is_used() {
+        let second = Duration::from_secs(1);
+        assert_eq!(check_interval(0, 0, second), MAX_CHECK_INTERVAL);
+        assert_eq!(check_interval(1000, 0, second), MAX_CHECK_INTERVAL);
+        assert_eq!(check_interval(1000, 100, second), MAX_CHECK_INTERVAL);
+        assert_eq!(check_interval(100, 100, second), second / 2);
+        assert_eq!(check_interval(0, 100, second), MIN_CHECK_INTERVAL);
     }
 }

@@ -236,13 +236,10 @@ impl Worker {
                 }
             }
             Command::TryRoom => {
-                for hosted in self
-                    .partitions
-                    .values_mut()
-                    .filter(|h| h.log.is_disk_full())
-                {
-                    hosted.log.try_room();
-                    hosted.lack_reported = false;
+                for hosted in self.partitions.values_mut() {
+                    if !hosted.try_room() {
+                        continue;
+                    }
                     finish_operation(
                         hosted,
                         &self.flusher,
@@ -255,7 +252,13 @@ impl Worker {
             Command::CheckFollowers => self.check_followers(),
             Command::Retain => {
                 let report = crate::log::RetentionReport::default();
-                self.for_each_log("retention", |log, now| report.apply(log, now));
+                let full = self.context.full.clone();
+                self.for_each_log("retention", |log, now| {
+                    if full.contains_log(log.dir()) {
+                        log.delete_emptied_segments(now)?;
+                    }
+                    report.apply(log, now)
+                });
                 report.record();
             }
             Command::FlushDue => self.for_each_log("flush", Log::queue_due_flush),
@@ -528,6 +531,7 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
     }
     if hosted.log.is_disk_full() && !hosted.lack_reported {
         hosted.lack_reported = true;
+        hosted.room.on_failed_write();
         if let Some(dir) = hosted.log.dir().parent() {
             let _ = events.send(Event::NoRoom(dir.to_owned()));
         }

@@ -2,6 +2,7 @@
 pub mod allocator;
 pub mod complaints;
 pub mod console;
+pub mod disk_space;
 pub mod folders;
 pub mod history;
 pub mod http;

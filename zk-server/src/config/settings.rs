@@ -152,7 +152,7 @@ pub struct Files {
     /// `gz`, `snappy` or empty
     pub compression: String,
     pub last_processed_zxid: bool,
-    /// `diskMinFreeBytes`; `None`: by the size of the disk and of the last snapshot
+    /// `diskMinFreeBytes`; `None`: by the size of the disk
     pub disk_min_free: Option<u64>,
     pub retain: u32,
     /// 0: no purge

@@ -99,18 +99,16 @@ impl Jobs {
         let Some(change) = self.space.check_disks() else {
             return;
         };
-        self.core.set_disk_full(change.is_full);
+        self.core.set_disk_full(change.shortage.is_some());
         let (folder, free) = (change.folder.display(), change.free >> 20);
-        let (min, enough) = (change.min_free >> 20, change.min_free >> 19);
-        if !change.is_full {
+        let Some(shortage) = change.shortage else {
             tracing::info!("The disk of {folder} has room again: {free} MB are free");
             return;
-        }
+        };
         tracing::error!(
-            "The disk of {folder} is nearly full: {free} MB are free, and this server keeps {min} MB (diskMinFreeBytes). \
+            "The disk of {folder} is nearly full: {free} MB are free, and {shortage} (diskMinFreeBytes). \
              Writes that need more room get SystemError, in an ensemble once no quorum has room. All else goes on. Make \
-             room there: zkCleanup.sh -n 3 removes snapshots and logs that no start needs. No restart is needed, {enough} \
-             MB are enough"
+             room there: zkCleanup.sh -n 3 removes snapshots and logs that no start needs. No restart is needed"
         );
         if self.purges.is_on {
             self.queue.purge();
@@ -267,7 +265,7 @@ fn send_snapshot(
 fn note_snapshot(written: &Written, begun: Instant, jobs: &Jobs) {
     jobs.space.set_snapshot_size(written.bytes);
     // It makes older ones superfluous.
-    if jobs.purges.is_on && jobs.space.free_and_full().1 {
+    if jobs.purges.is_on && jobs.space.free_and_shortage().1.is_some() {
         jobs.queue.purge();
     }
     {

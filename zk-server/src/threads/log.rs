@@ -150,10 +150,10 @@ impl LogQueue {
         self.push(Order::Disk(order));
     }
 
-    /// Free bytes on the disk of the data folders, and whether that is too little.
-    pub fn disk_space(&self) -> (u64, bool) {
+    /// Free bytes on the disk of the data folders, and the shortage of a full disk.
+    pub fn disk_space(&self) -> (u64, Option<service_common::disk_space::Shortage>) {
         self.jobs()
-            .map_or((0, false), |jobs| jobs.space.free_and_full())
+            .map_or((0, None), |jobs| jobs.space.free_and_shortage())
     }
 
     pub(super) fn jobs(&self) -> Option<Arc<Jobs>> {

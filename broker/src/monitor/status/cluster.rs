@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use service_common::disk_space::Shortage;
 use service_common::kafka_client::Connection;
 use service_common::page::kafka::{self, BrokerState, Cluster, Health, LogDir, Partition, Topic};
 use tokio::task::JoinSet;
@@ -21,7 +22,6 @@ use crate::metadata::ClusterImage;
 use crate::monitor::lag;
 use crate::names::TopicPartition;
 use crate::service::{Broker, Connections};
-use crate::shard::min_free_bytes;
 use crate::zk::paths;
 
 /// Time for a broker, or for ZooKeeper, to answer.
@@ -132,13 +132,10 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
         add_change_times(&asker.broker, &mut cluster),
     )
     .await;
-    let min_free = asker.broker.config().log_dir_min_free_bytes;
     for (id, answer) in answers.join_all().await {
         let answer = answer.ok().flatten();
         let dirs = answer.iter().flatten();
-        let dirs: Vec<LogDir> = dirs
-            .map(|dir| add_log_dir(&mut cluster, id, dir, min_free))
-            .collect();
+        let dirs: Vec<LogDir> = dirs.map(|dir| add_log_dir(&mut cluster, id, dir)).collect();
         let broker = cluster.brokers.entry(id).or_default();
         broker.log_dirs = dirs;
         if answer.is_none() {
@@ -198,13 +195,8 @@ async fn log_dirs(asker: &Asker, id: i32) -> Option<Vec<DescribeLogDirsResult>> 
     Some(connection.call(&request).await.ok()?.results)
 }
 
-/// Adds the sizes of a directory's logs to their partitions. `min_free` is this broker's `log.dir.min.free.bytes`.
-fn add_log_dir(
-    cluster: &mut Cluster,
-    id: i32,
-    dir: &DescribeLogDirsResult,
-    min_free: Option<u64>,
-) -> LogDir {
+/// Adds the sizes of a directory's logs to their partitions.
+fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> LogDir {
     let mut bytes: u64 = 0;
     for topic in &dir.topics {
         let known = cluster.topics.get_mut(topic.name.as_str());
@@ -224,7 +216,7 @@ fn add_log_dir(
     LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
-        is_full: space.is_some_and(|(free, total)| free < min_free_bytes(min_free, total)),
+        shortage: Shortage::reported_in(dir),
         space,
         bytes,
     }

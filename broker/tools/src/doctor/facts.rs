@@ -163,6 +163,8 @@ pub(super) struct Folder {
     pub(super) path: String,
     pub(super) total_bytes: u64,
     pub(super) free_bytes: u64,
+    /// `None`: the file system has no limit
+    pub(super) free_inodes: Option<u64>,
     /// in memory
     pub(super) is_volatile: bool,
     /// files of other users than the folder's, and one of them
@@ -329,6 +331,8 @@ pub(super) struct LogDir {
     pub(super) has_failed: bool,
     /// all and free bytes; brokers before 3.3 do not say
     pub(super) space: Option<(u64, u64)>,
+    /// the amount that ends the state of a full disk, as its broker names it
+    pub(super) shortage: Option<String>,
     /// bytes of each replica, by topic and partition
     pub(super) partitions: BTreeMap<(String, i32), u64>,
 }

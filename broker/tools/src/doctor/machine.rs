@@ -412,12 +412,12 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
 fn inspect_folder(path: &str) -> Option<Folder> {
     let folder = Path::new(path);
     let existing = folder.ancestors().find(|parent| parent.exists())?;
-    let volume = rustix::fs::statvfs(existing).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
+    let volume = service_common::disk_space::Volume::read(existing).ok()?;
     Some(Folder {
         path: path.to_owned(),
-        total_bytes: bytes(volume.f_blocks),
-        free_bytes: bytes(volume.f_bavail),
+        total_bytes: volume.total_bytes,
+        free_bytes: volume.free_bytes,
+        free_inodes: volume.free_inodes,
         is_volatile: service_common::folders::is_tmpfs(folder) || folder.starts_with("/tmp"),
         foreign: foreign_files(folder),
         card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),

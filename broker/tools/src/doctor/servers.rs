@@ -12,6 +12,7 @@ use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, Describe
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use proto::kafka::{ErrorCode, Str};
+use service_common::disk_space::Shortage;
 use service_common::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
@@ -207,6 +208,7 @@ fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
         space: Some(space).filter(|(total, _)| *total > 0),
+        shortage: Shortage::reported_in(dir),
         partitions: sizes.collect(),
     }
 }

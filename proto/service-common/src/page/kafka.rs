@@ -8,6 +8,7 @@ use super::ensemble::Server;
 use super::model::{Cell, Finding, Level, Page, Table};
 use super::query::{Query, Subject};
 use super::text::{format_count, on_host, ping_command, size};
+use crate::disk_space::Shortage;
 use crate::history::Question;
 
 /// Partitions that a finding names.
@@ -40,8 +41,8 @@ pub struct Broker {
 pub struct LogDir {
     pub path: String,
     pub has_failed: bool,
-    /// producers are refused
-    pub is_full: bool,
+    /// the amount that ends the state of a full disk, as its broker names it
+    pub shortage: Option<String>,
     /// free and total bytes of its disk
     pub space: Option<(u64, u64)>,
     pub bytes: u64,
@@ -353,7 +354,7 @@ impl Cluster {
         ];
         let row = |at: usize| {
             let dir = &broker.log_dirs[at];
-            let state = match (dir.has_failed, dir.is_full) {
+            let state = match (dir.has_failed, dir.shortage.is_some()) {
                 (true, _) => Cell::State(Level::Error, "failed"),
                 (false, true) => Cell::State(Level::Error, "full"),
                 (false, false) => Cell::State(Level::Ok, "online"),
@@ -523,10 +524,10 @@ fn broker_findings(
                 sentence,
                 on_host(host, "sudo dmesg"),
             );
-        } else if dir.is_full {
-            let sentence =
-                format!("The disk of broker {name} is full: producers are refused for {path}.");
-            add(Level::Error, "disk-full", sentence, on_host(host, "df -h"));
+        } else if let Some(shortage) = &dir.shortage {
+            let sentence = format!("The disk of broker {name} is full: {shortage} for {path}.");
+            let command = on_host(host, Shortage::command(shortage));
+            add(Level::Error, "disk-full", sentence, command);
         } else if free < total / LOW_DISK_PART {
             let (free, total) = (size(free), size(total));
             let sentence = format!("Broker {name} has only {free} of {total} free for {path}.");

@@ -148,8 +148,8 @@ pub(super) const KEYS: &[Key] = &[
         Long,
         "-1",
         "none",
-        "bytes on the disk of a data folder below which writes that need more room are refused; -1: 128 MB and the last \
-         snapshot, but at most 5 % of the disk; 0: none are, and a full disk ends the server, as Apache's",
+        "bytes on the disk of a data folder below which writes that need more room are refused; -1: 32 MB, \
+         but at most 2 % of the disk; 0: none are, and a full disk ends the server, as Apache's",
     )
     .tested_by("nearly_full_disk_refuses_only_what_needs_more_room"),
     Key::cfg(

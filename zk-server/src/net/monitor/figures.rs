@@ -95,7 +95,7 @@ pub struct Figures {
     core: CoreMetrics,
     log: LogMetrics,
     /// free bytes, and whether they are too few
-    disk_space: (u64, bool),
+    disk_space: (u64, Option<service_common::disk_space::Shortage>),
     rejected: u64,
     sessionless_expired: u64,
     dropped: u64,
@@ -267,7 +267,7 @@ impl Figures {
             "outstanding_tls_handshake" => int(self.handshakes[0]),
             "uptime" => int(server.uptime_ms),
             "disk_free_bytes" => int(self.disk_space.0),
-            "disk_full" => int(u64::from(self.disk_space.1)),
+            "disk_full" => int(u64::from(self.disk_space.1.is_some())),
             "max_latency" => int(server.max_latency),
             "min_client_response_size" => Value::Int(server.min_response),
             _ => Value::Int(0),

@@ -37,7 +37,7 @@ pub(super) const KEYS: &[Key] = &[
     key("log.dir.failure.timeout.ms", Long, Some("30000"), AtLeast(1), Low, ReadOnly, Since28, KRaft,
         "Time after which a broker stops whose failed log directory could not be reported."),
     key("log.dir.min.free.bytes", Long, None, AtLeast(0), Medium, ReadOnly, Ours, Effective,
-        "Free space of a log directory below which producers are refused. Unset: 512 MB, or 2 % of a smaller disk. 0: a disk without room has failed. A key of this broker alone.").internal(),
+        "Free space of a log directory below which it takes no records of producers. Unset: 32 MB, or 2 % of a smaller disk. 0: a disk without room has failed. A key of this broker alone.").internal(),
     key("log.flush.before.ack", Bool, Some("false"), Any, Medium, ReadOnly, Ours, Effective,
         "With acks=all, records are on this broker's disk before it counts as having them. A key of this broker alone.").internal(),
     key("log.flush.interval.messages", Long, Some("9223372036854775807"), AtLeast(1), High, ClusterWide, Both, Effective,

@@ -1,5 +1,7 @@
 //! Checks of each machine: disks, memory, power, ports, names, and files that no server starts with.
 
+use service_common::disk_space::{Shortage, Volume};
+
 use super::brokers::is_local;
 use super::format_size;
 use crate::doctor::facts::{
@@ -11,9 +13,6 @@ use crate::doctor::finding::Finding;
 const CLOCK_LIMIT_MS: i64 = 1000;
 /// One part in `FREE_PART` has to be free.
 const FREE_PART: u64 = 10;
-/// Defaults of the servers' minimum of free space: bytes, and the part of the disk that limits them.
-const BROKER_RESERVE: (u64, u64) = (512 << 20, 50);
-const ZOOKEEPER_RESERVE: (u64, u64) = (128 << 20, 20);
 /// Less in swap is what the system has put aside unused.
 const SWAP_LIMIT_KB: u64 = 16 << 10;
 /// Files that a broker needs: for each partition, and for connections.
@@ -143,18 +142,23 @@ pub(super) fn findings_per_folder(
     findings_per_item(facts, all, |_, folder| finding(&folder))
 }
 
-/// Returns the free bytes below which a server refuses writes. `file` is its configuration, if that is known.
-fn min_free_bytes(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> u64 {
-    let (key, (bytes, part)) = match kind {
-        Kind::ZooKeeper => (ZOOKEEPER_MIN_FREE, ZOOKEEPER_RESERVE),
-        _ => (BROKER_MIN_FREE, BROKER_RESERVE),
+/// Returns the amount that ends the state of a full disk. `file` is the configuration of its server, if that is known.
+fn local_shortage(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Option<String> {
+    let key = match kind {
+        Kind::ZooKeeper => ZOOKEEPER_MIN_FREE,
+        _ => BROKER_MIN_FREE,
     };
-    let bytes = bytes.saturating_add(folder.snapshot_bytes.unwrap_or(0));
+    let volume = Volume {
+        total_bytes: folder.total_bytes,
+        free_bytes: folder.free_bytes,
+        free_inodes: folder.free_inodes,
+    };
     let configured = file.and_then(|file| u64::try_from(file.number(key)?).ok());
-    configured.unwrap_or(bytes.min(folder.total_bytes / part))
+    let shortage = volume.shortage(configured.map(|bytes| bytes.max(1)));
+    shortage.map(|shortage| shortage.to_string())
 }
 
-fn low_space_finding(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Option<Finding> {
+fn low_space_finding(kind: Kind, shortage: Option<String>, folder: &Folder) -> Option<Finding> {
     let (free, total) = (folder.free_bytes, folder.total_bytes);
     let sentence = format!(
         "{} of {} are free for {}",
@@ -168,8 +172,12 @@ fn low_space_finding(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> 
         }
         _ => "kafka-log-dirs.sh --describe shows the largest topics, du -x -d 1 / all others",
     };
-    if total > 0 && free < min_free_bytes(kind, file, folder).max(1) {
-        let sentence = format!("{sentence}: the disk is full, and the server refuses writes");
+    if let Some(shortage) = shortage.filter(|_| total > 0) {
+        let sentence = format!("{sentence}: the disk is full, and {shortage} for writes");
+        let command = match Shortage::command(&shortage) {
+            "df -i" => "du -x -d 1 --inodes / shows the folders with the most files",
+            _ => command,
+        };
         return Some(Finding::error(sentence, command));
     }
     (free < total / FREE_PART).then(|| Finding::warning(sentence, command))
@@ -186,7 +194,8 @@ pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
                     .any(|(_, path)| *path == folder.path)
             };
             let file = machine.files.iter().find(has_folder);
-            low_space_finding(file.map_or(Kind::Broker, |file| file.kind), file, folder)
+            let kind = file.map_or(Kind::Broker, |file| file.kind);
+            low_space_finding(kind, local_shortage(kind, file, folder), folder)
         },
     );
     // those of other machines
@@ -203,7 +212,11 @@ pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
             free_bytes,
             ..Folder::default()
         };
-        found.extend(low_space_finding(Kind::Broker, None, &folder));
+        found.extend(low_space_finding(
+            Kind::Broker,
+            dir.shortage.clone(),
+            &folder,
+        ));
     }
     found
 }

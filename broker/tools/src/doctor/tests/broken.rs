@@ -66,6 +66,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 path: "/opt/kafka_data".into(),
                 has_failed: false,
                 space: Some((32 << 30, 1 << 30)),
+                shortage: None,
                 partitions: BTreeMap::new(),
             })
         },

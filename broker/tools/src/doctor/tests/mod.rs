@@ -81,6 +81,7 @@ fn machine(id: i32) -> Machine {
         path: path.into(),
         total_bytes: 32 << 30,
         free_bytes: 20 << 30,
+        free_inodes: Some(1 << 20),
         is_volatile: false,
         foreign: None,
         sync_ms: Some(20),
@@ -132,6 +133,7 @@ fn topic(name: &str) -> Topic {
 fn sound() -> Facts {
     let partitions = || (0..60).map(|index| (("test".to_owned(), index), 5 << 30));
     let log_dir = |broker| LogDir {
+        shortage: None,
         broker,
         path: "/opt/kafka_data".into(),
         has_failed: false,
@@ -249,15 +251,25 @@ fn harmless_differences_are_no_findings() {
 #[test]
 fn full_disk_is_an_error_with_the_command_of_its_server() {
     for (folder, megabytes, start, command) in [
-        (0, 300, "error   pi1: 300 MB of 32 GB", "zkCleanup.sh"),
+        (0, 30, "error   pi1: 30 MB of 32 GB", "zkCleanup.sh"),
         (0, 400, "warning pi1: 400 MB of 32 GB", "zkCleanup.sh"),
-        (1, 400, "error   pi1: 400 MB of 32 GB", "kafka-log-dirs.sh"),
+        (1, 30, "error   pi1: 30 MB of 32 GB", "32 MB must be free"),
+        (1, 400, "warning pi1: 400 MB of 32 GB", "kafka-log-dirs.sh"),
     ] {
         let mut facts = sound();
         facts.machines[0].folders[folder].free_bytes = megabytes << 20;
         let text = run(&facts)[0].text();
         assert!(text.starts_with(start) && text.contains(command), "{text}");
     }
+}
+
+#[test]
+fn disk_without_inodes_is_an_error_that_names_them() {
+    let mut facts = sound();
+    facts.machines[0].folders[1].free_inodes = Some(3);
+    let text = run(&facts)[0].text();
+    assert!(text.starts_with("error"), "{text}");
+    assert!(text.contains("16 inodes must be free"), "{text}");
 }
 
 #[test]

@@ -195,14 +195,16 @@ fn add_own_state(net: &Net, page: &mut Page) {
         page.facts
             .push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
     }
-    let (free, is_full) = net.log.disk_space();
-    if free > 0 || is_full {
+    let (free, shortage) = net.log.disk_space();
+    if free > 0 || shortage.is_some() {
         page.facts.push(("Disk free", Cell::Bytes(free)));
     }
-    if is_full {
-        let sentence = format!("The disk of this server is full: {} are free.", size(free));
+    if let Some(shortage) = shortage {
+        let free = size(free);
+        let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
+        let command = service_common::disk_space::Shortage::command(&sentence);
         let finding = Finding::new(Level::Error, "disk-full", "", sentence);
-        page.findings.push(finding.with_command("df -h".to_owned()));
+        page.findings.push(finding.with_command(command.to_owned()));
     }
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
     if let Some(days) = days.filter(|days| *days < CERTIFICATE_WARNING_DAYS) {

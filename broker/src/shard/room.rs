@@ -1,0 +1,119 @@
+//! A partition on a full disk: it takes no further records, and offers its place in the ISR to replicas that have room.
+
+use bytes::Bytes;
+
+use super::partition::{Partition, Role};
+use crate::log::LogError;
+use crate::metadata::is_internal;
+use crate::mutants::{self, Mutant};
+use crate::partition::Withdrawal;
+
+/// A follower leaves the ISR only this soon after an answer of its leader. Without a leader it may have to lead.
+const MAX_LEADER_SILENCE_MS: i64 = 2500;
+
+/// State of one replica that concerns a full disk.
+#[derive(Debug, Default)]
+pub(super) struct ReplicaRoom {
+    /// a write has found no room since the directory last had some
+    has_failed_write: bool,
+    /// as leader: ZooKeeper may name a successor already, and that one would not get further records
+    is_handing_over: bool,
+    /// as follower that has dropped records: the time of its leader's last answer
+    behind_at_ms: Option<i64>,
+}
+
+impl ReplicaRoom {
+    pub(super) fn on_new_epoch(&mut self) {
+        (self.is_handing_over, self.behind_at_ms) = (false, None);
+    }
+
+    pub(super) fn on_failed_write(&mut self) {
+        self.has_failed_write = true;
+    }
+}
+
+impl Partition {
+    /// Whether this replica takes records. Internal topics use the reserve of a full directory until a write fails.
+    pub fn has_room(&self) -> bool {
+        let uses_reserve = || is_internal(&self.name.topic) && !self.room.has_failed_write;
+        let is_dir_full = self.context.full.contains_log(self.log.dir());
+        !self.log.is_disk_full() && (!is_dir_full || uses_reserve())
+    }
+
+    pub(super) fn check_room_for_producers(&self) -> Result<(), LogError> {
+        let full = &self.context.full;
+        match self.room.is_handing_over || full.contains_log(self.log.dir()) {
+            true => Err(full.error()),
+            false => Ok(()),
+        }
+    }
+
+    /// Allows appends again after a check of the free space. Returns whether they were stopped.
+    pub(super) fn try_room(&mut self) -> bool {
+        self.room.has_failed_write &= self.context.full.contains_log(self.log.dir());
+        let was_stopped = self.log.is_disk_full();
+        if was_stopped {
+            self.log.try_room();
+            self.lack_reported = false;
+        }
+        was_stopped
+    }
+
+    /// Appends what a leader has sent. Without room the records are dropped, and fetched again later.
+    pub(super) fn append_or_drop(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
+        if self.has_room() {
+            match self.log.append_as_follower(records, now_ms) {
+                Err(LogError::DiskFull { .. }) => {}
+                appended => {
+                    self.room.behind_at_ms = None;
+                    return appended.map(drop);
+                }
+            }
+        }
+        if !records.is_empty() || self.room.behind_at_ms.is_some() {
+            self.room.behind_at_ms = Some(self.context.now_ms());
+        }
+        Ok(())
+    }
+
+    /// Returns the offer of a replica without room to leave the ISR. After its offer a leader takes no producer's records
+    /// until the next epoch, or until [`Self::cancel_handover`].
+    pub fn offer_withdrawal(&mut self) -> Option<Withdrawal> {
+        let has_room = self.has_room();
+        let offer = match self.role() {
+            Role::Leader(_) if mutants::is_active(Mutant::FullLeaderKeepsLeading) => return None,
+            Role::Leader(leader) => {
+                let min_isr = self.min_isr();
+                let mut successors = leader.successors(self.log.log_end());
+                if has_room || successors.len() < min_isr {
+                    successors.clear();
+                }
+                // an offer without successors finds out whether the last one was written
+                if successors.is_empty() && !self.room.is_handing_over {
+                    return None;
+                }
+                Withdrawal::Leader {
+                    epoch: leader.epoch(),
+                    successors,
+                    min_isr,
+                }
+            }
+            Role::Follower { epoch, .. } => {
+                let behind_at_ms = self.room.behind_at_ms.filter(|_| !has_room)?;
+                let is_led = self.context.now_ms() - behind_at_ms <= MAX_LEADER_SILENCE_MS;
+                let leaves = is_led && !mutants::is_active(Mutant::FullFollowerStaysInIsr);
+                return leaves.then_some(Withdrawal::Follower { epoch: *epoch });
+            }
+            Role::Unknown => return None,
+        };
+        self.room.is_handing_over = true;
+        Some(offer)
+    }
+
+    /// Ends the offer of a leader, when ZooKeeper is known to have its epoch still.
+    pub fn cancel_handover(&mut self, epoch: i32) {
+        if self.leader().is_ok_and(|leader| leader.epoch() == epoch) {
+            self.room.is_handing_over = false;
+        }
+    }
+}

@@ -9,6 +9,7 @@
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
+//! | `full_disk` | replicas on a full disk leave their ISRs |
 //! | `lost_logs` | partitions whose logs are on no disk here |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
@@ -21,6 +22,7 @@ pub(crate) mod broker_watch;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
+pub(crate) mod full_disk;
 mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;

@@ -1,5 +1,5 @@
-//! Known bugs of Kafka's, put into our broker one at a time: the simulator of brokers is to find each within a few seeds, by the
-//! property that it breaks first. A release build has none of them.
+//! Known bugs, Kafka's and this broker's, put in one at a time: the simulator of brokers is to find each within a few seeds, by
+//! the property that it breaks first. A release build has none of them.
 #![cfg(debug_assertions)]
 #![allow(clippy::print_stdout, reason = "tells what found each bug")]
 
@@ -11,18 +11,25 @@ use integration_tests::sim::brokers::{Plan, Scenario, World};
 const SEEDS: u64 = 100;
 
 /// The first seed that fails with this bug in.
-fn found(mutant: Mutant, plan: impl Fn(u64) -> Plan) -> Option<Failure> {
-    mutants::set(Some(mutant));
+fn found(mutant: Option<Mutant>, plan: impl Fn(u64) -> Plan) -> Option<Failure> {
+    mutants::set(mutant);
     let failure = (0..SEEDS).find_map(|seed| World::new(plan(seed)).run().err());
     mutants::set(None);
     failure
 }
 
-/// In the situation of one of Kafka's issues, or of all of them in turn.
+/// In the scenario of an issue.
 fn is_found(mutant: Mutant, issue: &str, properties: &[&str]) {
-    let plan = |seed| match Scenario::find(issue) {
-        Some(scenario) => scenario.plan(seed),
-        None => Plan::random(seed),
+    is_found_with(Some(mutant), issue, |_| {}, properties);
+}
+
+/// The same with a change of each plan.
+fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), properties: &[&str]) {
+    let scenario = Scenario::find(issue).unwrap_or_else(|| panic!("{issue} has no scenario"));
+    let plan = |seed| {
+        let mut plan = scenario.plan(seed);
+        change(&mut plan);
+        plan
     };
     match found(mutant, plan) {
         Some(failure) => {
@@ -190,4 +197,141 @@ fn a_transaction_whose_decision_is_acknowledged_too_early() {
 #[test]
 fn a_transaction_that_dies_with_its_coordinator() {
     is_found(Mutant::ForgetDecided, "KIP-98", &["StableMovesOn"]);
+}
+
+#[test]
+fn replaced_leader_acknowledges() {
+    is_found_with(
+        Some(Mutant::ServeWithoutLease),
+        "replaced-leader",
+        |plan| (plan.members, plan.transactional, plan.lease_ms) = (0, 0, 0),
+        &["ReplacedLeaderIsSilent"],
+    );
+}
+
+#[test]
+fn replaced_coordinator_answers() {
+    is_found_with(
+        Some(Mutant::ServeWithoutLease),
+        "two-coordinators",
+        |plan| (plan.producers, plan.transactional) = (0, 0),
+        &["ReplacedCoordinatorIsSilent"],
+    );
+}
+
+#[test]
+fn leader_resumes_before_it_knows_its_partitions() {
+    is_found(
+        Mutant::ResumeBeforeLeaderAndIsr,
+        "replaced-leader",
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent"],
+    );
+}
+
+#[test]
+fn successor_ignores_its_vouch() {
+    is_found(
+        Mutant::IgnoreOwnVouch,
+        "vouched-leader",
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent"],
+    );
+}
+
+#[test]
+fn leader_without_peers_is_replaced() {
+    is_found_with(
+        Some(Mutant::ReplaceWithoutChallenge),
+        "cut-from-peers",
+        |plan| (plan.lease_ms, plan.members) = (3000, 0),
+        &["LiveLeaderLosesNothing"],
+    );
+}
+
+#[test]
+fn lost_packets_are_taken_for_death() {
+    is_found_with(
+        Some(Mutant::SilenceIsDeath),
+        "packet-loss",
+        |plan| plan.lease_ms = 3000,
+        &[
+            "ReplacedLeaderIsSilent",
+            "ReplacedCoordinatorIsSilent",
+            "LiveLeaderLosesNothing",
+        ],
+    );
+}
+
+#[test]
+fn firewall_is_taken_for_death() {
+    is_found_with(
+        Some(Mutant::RefusalIsDeath),
+        "firewall",
+        |plan| plan.lease_ms = 0,
+        &["LiveIsNotDead"],
+    );
+}
+
+#[test]
+fn unclean_election_beside_live_leader() {
+    is_found(
+        Mutant::ElectUncleanEarly,
+        "unclean-beside-live-leader",
+        &["LastReplicaKeepsLeading"],
+    );
+}
+
+#[test]
+fn only_replica_goes_offline() {
+    is_found(
+        Mutant::DropLeaderEarly,
+        "only-replica",
+        &["LastReplicaKeepsLeading"],
+    );
+}
+
+#[test]
+fn default_session_is_shorter_than_apaches() {
+    is_found_with(
+        None,
+        "short-session",
+        |plan| plan.default_session_ms = 6000,
+        &["SessionOutlastsCut"],
+    );
+}
+
+#[test]
+fn full_leader_keeps_leading() {
+    is_found(
+        Mutant::FullLeaderKeepsLeading,
+        "full-disk",
+        &["ProducersOutlastFullDisk"],
+    );
+}
+
+#[test]
+fn full_follower_stays_in_isr() {
+    is_found(
+        Mutant::FullFollowerStaysInIsr,
+        "full-disk",
+        &["ProducersOutlastFullDisk"],
+    );
+}
+
+#[test]
+fn full_follower_frees_no_room() {
+    is_found_with(
+        Some(Mutant::FullFollowerLearnsNothing),
+        "full-disk",
+        |plan| plan.max_lag_ms = 1500,
+        &["FullReplicaFreesRoom"],
+    );
+}
+
+#[test]
+fn full_leader_hands_over_too_early() {
+    is_found(
+        Mutant::HandOverBeforeCaughtUp,
+        "full-leader",
+        &["LiveLeaderLosesNothing"],
+    );
 }

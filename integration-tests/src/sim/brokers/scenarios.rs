@@ -126,15 +126,28 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "a broker keeps its clients and ZooKeeper, and loses its peers",
-        issues: &["replaced-leader", "two-coordinators"],
-        prepare: |plan, rng| in_turn(plan, rng, &[Kind::CutFromPeers], 7 * SECOND),
+        issues: &["cut-from-peers"],
+        prepare: |plan, rng| {
+            plan.lease_ms = *rng.pick(&[0, 1000, 3000]);
+            in_turn(plan, rng, &[Kind::CutFromPeers], 7 * SECOND);
+        },
     },
     Scenario {
         name: "a broker keeps its clients, and loses its session",
-        issues: &["expired-leader"],
+        issues: &["replaced-leader", "two-coordinators"],
         prepare: |plan, rng| {
-            in_turn(plan, rng, &[Kind::CutOff], 13 * SECOND);
+            in_turn(plan, rng, &[Kind::CutOff], 10 * SECOND);
+            // ZooKeeper is back before the peers
+            for mut planned in plan.faults.clone() {
+                (planned.fault.kind, planned.fault.lasts) = (Kind::CutFromPeers, 12 * SECOND);
+                plan.faults.push(planned);
+            }
         },
+    },
+    Scenario {
+        name: "a broker keeps its clients and its peers, and loses its session",
+        issues: &["vouched-leader"],
+        prepare: |plan, rng| in_turn(plan, rng, &[Kind::LoseSession], 4 * SECOND),
     },
     Scenario {
         name: "the last replica in sync loses its peers",
@@ -144,7 +157,8 @@ pub const SCENARIOS: &[Scenario] = &[
             plan.transactional = 0;
             plan.max_lag_ms = 500;
             plan.limits.min_insync_replicas = 1;
-            let kinds = [Kind::CutFromPeers, Kind::OneWay, Kind::Reject, Kind::Pause];
+            plan.lease_ms = *rng.pick(&[0, 1000]);
+            let kinds = [Kind::CutFromPeers, Kind::CutOff, Kind::Reject, Kind::Pause];
             often(plan, rng, &kinds, SECOND);
         },
     },
@@ -153,7 +167,9 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &["only-replica"],
         prepare: |plan, rng| {
             plan.replicas = 1;
-            in_turn(plan, rng, &[Kind::CutFromPeers, Kind::Reject], 5 * SECOND);
+            plan.lease_ms = *rng.pick(&[0, 1000]);
+            let kinds = [Kind::CutFromPeers, Kind::CutOff, Kind::Reject];
+            in_turn(plan, rng, &kinds, 3 * SECOND);
         },
     },
     Scenario {
@@ -166,11 +182,24 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
-        name: "packets are lost, and firewalls reject",
+        name: "packets are lost",
         issues: &["packet-loss"],
         prepare: |plan, rng| {
-            let kinds = [Kind::PacketLoss, Kind::PacketLoss, Kind::Reject];
-            often(plan, rng, &kinds, 3 * SECOND);
+            plan.lease_ms = *rng.pick(&[0, 1000, 3000]);
+            often(plan, rng, &[Kind::PacketLoss], 3 * SECOND);
+        },
+    },
+    Scenario {
+        name: "firewalls reject",
+        issues: &["firewall"],
+        prepare: |plan, rng| {
+            let kinds = [
+                Kind::Reject,
+                Kind::Reject,
+                Kind::CutFromZooKeeper,
+                Kind::Pause,
+            ];
+            often(plan, rng, &kinds, SECOND);
         },
     },
     Scenario {

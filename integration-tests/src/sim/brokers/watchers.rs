@@ -151,7 +151,10 @@ impl World {
         };
         match tried {
             // the connection counts once the first request is answered
-            ConnectOutcome::Connected => return drop(self.ask(conn, Ask::Ping)),
+            ConnectOutcome::Connected => {
+                self.ask(conn, Ask::Ping);
+                return;
+            }
             ConnectOutcome::Refused => watcher.detector.send_modify(FailureDetector::on_refused),
             ConnectOutcome::Failed => {}
         }

@@ -229,3 +229,21 @@ fn a_start_serves_what_is_ready_while_a_large_log_is_checked() {
     });
     process.stop();
 }
+
+#[test]
+fn read_without_waiting_that_returns_0_is_not_the_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = server.connect_string();
+    let settings = ["log.retention.ms=-1"];
+    let config = BrokerConfig::new(&dir.path().join("kafka"), 1, &connect, &settings);
+    let library = shim("spurious_end", dir.path());
+    let _process = config.start_with(&[("LD_PRELOAD", library.as_path())]);
+    let mut client = RawKafka::connect(config.addr()).unwrap();
+    client.await_leaders(TOPIC);
+    for number in 0..200 {
+        assert_eq!(append(&mut client, number), number);
+    }
+    // the places of only the last batches are in memory
+    assert_eq!(client.read_to_end(TOPIC, 50).len(), 150);
+}

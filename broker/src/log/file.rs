@@ -313,7 +313,9 @@ impl DataFile {
             let at = position + done as u64;
             let left = &mut [IoSliceMut::new(&mut out[done..])];
             match preadv2(&*file, left, at, ReadWriteFlags::NOWAIT) {
-                Ok(0) => break,
+                Ok(0) if at >= self.len => break,
+                // Linux 5.9 and 5.10 return 0 before the end of a file (readv(2), BUGS)
+                Ok(0) => return Err(io::ErrorKind::Unsupported.into()),
                 Ok(n) => done += n,
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return Err(self.not_cached_error(at, out.len() - done)),

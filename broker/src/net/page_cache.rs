@@ -52,7 +52,8 @@ fn is_cold(file: &File, position: u64) -> bool {
         position,
         ReadWriteFlags::NOWAIT,
     );
-    asked == Err(Errno::AGAIN)
+    // the byte exists, so 0 is the way of Linux 5.9 and 5.10 to say that it is not in memory
+    matches!(asked, Err(Errno::AGAIN) | Ok(0))
 }
 
 /// Reading under way; it ends when the bytes are in memory, or cannot be read.

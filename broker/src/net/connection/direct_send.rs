@@ -99,11 +99,12 @@ impl Connection {
     /// Lends the only request in progress, if it allows that and its answer is the next thing to be written.
     pub(super) fn lend_request(&mut self, cx: &Context<'_>) {
         let is_alone = self.in_progress.len() == 1 && self.entering.is_none();
-        let stays_open = !self.read_closed && self.ending.is_none();
+        // after an answer from another thread, only the peer's next request wakes this task
+        let is_listening = self.wants_read();
         let is_free = self.outbox.is_empty() && self.outbox.tls().is_none();
         let request = self.in_progress.front_mut();
         let request = request.filter(|request| request.is_direct && request.reserved.is_none());
-        let Some(request) = request.filter(|_| is_alone && stays_open && is_free) else {
+        let Some(request) = request.filter(|_| is_alone && is_listening && is_free) else {
             return;
         };
         match std::mem::replace(&mut request.work, Work::Answered(Answer::Nothing)) {

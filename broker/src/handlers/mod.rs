@@ -334,6 +334,17 @@ fn find(key: ApiKey) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key == key)
 }
 
+/// Whether a request may begin while the one before it, of the API `previous`, is in progress. Kafka promises that a
+/// connection's requests take effect in their order: an OffsetFetch sees the commit before it, and a member's LeaveGroup
+/// follows its last commit. Reads of logs have no effect, and appends keep their order in the log's queue.
+pub(crate) fn may_overlap(previous: i16, next: i16) -> bool {
+    match ApiKey::try_from(previous) {
+        Ok(ApiKey::Fetch | ApiKey::ListOffsets) => true,
+        Ok(ApiKey::Produce) => next == previous,
+        _ => false,
+    }
+}
+
 /// Bytes of memory that the array elements of one request may take: hundreds of thousands of partitions,
 /// which no client names at once, and less than a small machine has. The answer takes as much again, or more.
 const MAX_DECODED_BYTES: usize = 64 << 20;

@@ -1,5 +1,5 @@
 //! One connection: reads requests, hands each to its handler in order, and writes the answers in
-//! the same order, while later requests may already be in progress. One task; a request whose
+//! the same order. Only requests that keep their order by themselves are in progress together. One task; a request whose
 //! answer is ready at once costs no hop. Mirrors kafka.network.Processor for one channel.
 
 mod direct_send;
@@ -30,7 +30,7 @@ use super::page_cache::Readers;
 use super::session::Session;
 use super::signals::Signals;
 use crate::handlers::Peer;
-use crate::handlers::{Answer, Handled, dispatch};
+use crate::handlers::{Answer, Handled, dispatch, may_overlap};
 use crate::metrics::{Account, RequestTimer};
 use crate::service::Broker;
 use direct_send::Loan;
@@ -85,6 +85,8 @@ pub(super) struct Connection {
     signals: Signals,
     /// room for the numbers of those that can continue
     rung: Vec<u64>,
+    /// API key of the request that was begun last
+    last_key: i16,
     /// behind those in progress
     entering: Option<PendingBarrier>,
     outbox: Outbox,
@@ -130,6 +132,7 @@ impl Connection {
             oldest: 0,
             signals: Signals::default(),
             rung: Vec::new(),
+            last_key: -1,
             entering: None,
             outbox,
             reserved: None,
@@ -306,6 +309,14 @@ impl Connection {
             && !self.peer.is_muted()
             && self.outbox.len() + self.answered < MAX_UNSENT_BYTES
             && self.in_progress.len() < self.rules.max_in_progress
+            && self.is_next_in_turn()
+    }
+
+    /// Whether the request at the start of the buffer need not wait for the answers to those before it.
+    fn is_next_in_turn(&self) -> bool {
+        self.in_progress.is_empty()
+            || frames::peek_api_key(&self.buf.bytes)
+                .is_none_or(|next| may_overlap(self.last_key, next))
     }
 
     fn wants_read(&self) -> bool {
@@ -335,6 +346,7 @@ impl Connection {
             if let Some(session) = &mut self.session {
                 session.check_request(&self.buf.bytes, self.read_at)?;
             }
+            self.last_key = frames::peek_api_key(&self.buf.bytes).unwrap_or(-1);
             let frame = frames::take_frame(&mut self.buf.bytes, size);
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);

@@ -55,6 +55,12 @@ pub(super) fn peek_size(buf: &[u8], max: usize) -> Result<Next, FrameError> {
     Ok(Next::Request(size))
 }
 
+/// Returns the API key of the request at the start of `buf`, once it has arrived.
+pub(super) fn peek_api_key(buf: &[u8]) -> Option<i16> {
+    let key = buf.get(PREFIX..)?.first_chunk()?;
+    Some(i16::from_be_bytes(*key))
+}
+
 /// Whether the request that [`peek_size`] found is complete.
 pub(super) fn is_complete(buf: &[u8], size: usize) -> bool {
     buf.len() >= PREFIX + size

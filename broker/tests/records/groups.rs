@@ -18,8 +18,8 @@ use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchReques
 
 use super::support::{Client, Server, TEST_TIMEOUT, minutes_ago, start, start_with, wait_until};
 
-async fn commit(client: &mut Client, offset: i64) -> ErrorCode {
-    let request = OffsetCommitRequest {
+fn commit_request(offset: i64) -> OffsetCommitRequest {
+    OffsetCommitRequest {
         group_id: "g".into(),
         generation_id_or_member_epoch: -1,
         topics: vec![OffsetCommitRequestTopic {
@@ -31,8 +31,11 @@ async fn commit(client: &mut Client, offset: i64) -> ErrorCode {
             ..Default::default()
         }],
         ..Default::default()
-    };
-    client.call(8, &request).await.topics[0].partitions[0].error_code
+    }
+}
+
+async fn commit(client: &mut Client, offset: i64) -> ErrorCode {
+    client.call(8, &commit_request(offset)).await.topics[0].partitions[0].error_code
 }
 
 async fn fetch(client: &mut Client) -> (ErrorCode, i64) {
@@ -109,6 +112,31 @@ async fn commits_outlive_the_coordinator() {
     assert_eq!(fetch(&mut client).await.0, ErrorCode::NOT_COORDINATOR);
     lead(&server, &groups, 4).await;
     assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
+}
+
+/// A consumer commits asynchronously, and asks for its offsets on the same connection.
+#[tokio::test]
+async fn offset_fetch_sees_the_commit_sent_before_it() {
+    let server = start();
+    let groups = coordinator(&server, true).await;
+    lead(&server, &groups, 3).await;
+    let mut client = server.client().await;
+    let all = OffsetFetchRequest {
+        group_id: "g".into(),
+        topics: None,
+        ..Default::default()
+    };
+    for offset in 0..200 {
+        client.send(8, &commit_request(offset)).await;
+        client.send(5, &all).await;
+        client.receive::<OffsetCommitRequest>(8).await;
+        let (_, fetched) = client.receive::<OffsetFetchRequest>(5).await;
+        let found = fetched
+            .topics
+            .first()
+            .map(|t| t.partitions[0].committed_offset);
+        assert_eq!(found, Some(offset));
+    }
 }
 
 /// A batch that is damaged on the disk takes no commits with it but its own.

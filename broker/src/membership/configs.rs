@@ -249,7 +249,7 @@ fn update_logs(broker: &Arc<Broker>, topic: Option<&str>) {
         tokio::spawn(async move {
             let (latest, topic) = (broker.clone(), partition.topic.clone());
             let set = broker.replicas.shards().run_on(partition, move |hosted| {
-                hosted.log.set_config(latest.log_config(&topic));
+                hosted.set_config(latest.log_config(&topic));
                 Ok(())
             });
             let _ = set.await;

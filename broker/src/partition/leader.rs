@@ -253,9 +253,6 @@ impl Leader {
 
     /// Up to where records are committed: all that may be in sync have them. A replica that is about to join
     /// holds it back too, or it would run after the high watermark for ever.
-    ///
-    /// Different from Java 3.9 on purpose: fewer in sync than min.insync.replicas hold nothing back, as in 2.7.
-    /// Producers that want them have their error, and consumers of the others' records continue.
     pub fn high_watermark(&self, log_end: i64, moment: &LagInputs<'_>) -> i64 {
         let counts = |f: &&Follower| {
             self.isr.maximal_contains(f.id)

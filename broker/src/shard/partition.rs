@@ -14,7 +14,9 @@ use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
 use super::fetch_wait::StandingReads;
 use super::subscription::StandingRead;
-use crate::log::{AppendInfo, Disk, Isolation, Log, LogError, ProducerTxnStatus, ReadPlan};
+use crate::log::{
+    AppendInfo, Disk, Isolation, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
+};
 use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
@@ -162,13 +164,23 @@ impl Partition {
         }
     }
 
-    /// Commits what all have that may be in sync.
+    /// Applies a changed configuration. A lower min.insync.replicas may commit records.
+    pub fn set_config(&mut self, config: LogConfig) {
+        self.log.set_config(config);
+        self.raise_high_watermark();
+    }
+
+    /// Commits what all have that may be in sync, if they are as many as min.insync.replicas asks for. So no consumer
+    /// reads a record that fewer replicas have, as since Kafka 3.7.
     pub(super) fn raise_high_watermark(&mut self) {
         let Role::Leader(leader) = &self.role else {
             return;
         };
         let mut to = self.local_end_offset();
         if leader.has_followers() {
+            if self.isr_status().is_some_and(|isr| isr.in_sync < isr.least) {
+                return;
+            }
             let live = self.context.live.load();
             to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
         }

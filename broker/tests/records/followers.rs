@@ -20,7 +20,9 @@ use proto::kafka::messages::update_metadata::{
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::fetch::{fetch, texts};
-use super::support::{Client, Server, TEST_TIMEOUT, produce, start, start_with, values};
+use super::support::{
+    Client, Server, TEST_TIMEOUT, produce, start, start_with, values, wait_until,
+};
 
 /// Broker 2 asks for what comes after what it has.
 pub(crate) fn replicate(topic: &str, offset: i64) -> FetchRequest {
@@ -151,29 +153,29 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     assert!(matches!(&leave.proposal.change, ChangeKind::Leave(gone) if gone[0].replica == 2));
     assert_eq!(leave.proposal.isr, [1]);
     confirm(&server, leave).await;
-    // it was taken when there were enough
-    let (_, done) = client.receive::<ProduceRequest>(9).await;
     let code = |done: &proto::kafka::messages::produce::ProduceResponse| {
         done.responses[0].partition_responses[0].error_code
     };
-    assert_eq!(code(&done), ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND);
-    let refused = client.call(9, &request).await;
+    let mut other = server.client().await;
+    let refused = other.call(9, &request).await;
     assert_eq!(code(&refused), ErrorCode::NOT_ENOUGH_REPLICAS);
     let why = &refused.responses[0].partition_responses[0].error_message;
     let numbers = "1 of 2 replicas of t-0 in sync, and min.insync.replicas asks for 2";
     assert_eq!(why.as_deref(), Some(numbers));
-    let consumed = client.call(11, &fetch("t", 0)).await;
-    assert_eq!(texts(&consumed), ["a"]);
+    let consumed = other.call(11, &fetch("t", 0)).await;
+    assert!(texts(&consumed).is_empty(), "only one replica has it");
     let counts = with(&server, |p| p.isr_status()).await.unwrap();
     assert_eq!((counts.in_sync, counts.replicas, counts.least), (1, 2, 2));
 
-    answer(&mut client, 11, &replicate("t", 1)).await;
+    answer(&mut other, 11, &replicate("t", 1)).await;
     let join = next(&mut wanted).await;
     assert_eq!(
         (&join.proposal.change, &join.proposal.isr[..]),
         (&ChangeKind::Join(2), &[1, 2][..])
     );
     confirm(&server, join).await;
+    let (_, done) = client.receive::<ProduceRequest>(9).await;
+    assert_eq!(code(&done), ErrorCode::NONE, "two replicas have it now");
     client.send(9, &request).await;
     let mut follower = server.client().await;
     for offset in [1, 2] {
@@ -183,6 +185,44 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     }
     let (_, done) = client.receive::<ProduceRequest>(9).await;
     assert_eq!(code(&done), ErrorCode::NONE);
+}
+
+#[tokio::test]
+async fn consumers_read_nothing_that_fewer_than_min_isr_have() {
+    let server = start();
+    let topic = LogConfig {
+        min_insync_replicas: 2,
+        ..LogConfig::default()
+    };
+    server.topic("t", 1, topic, false).await;
+    let alone = broker::partition::Assignment {
+        leader: 1,
+        leader_epoch: 4,
+        replicas: vec![1, 2],
+        isr: vec![1],
+        ..Default::default()
+    };
+    with(&server, move |p| p.become_leader(&alone).unwrap()).await;
+    let mut client = server.client().await;
+    client.call(9, &produce("t", 0, values(&["a"]), 1)).await;
+    assert!(texts(&client.call(11, &fetch("t", 0)).await).is_empty());
+    with(&server, |p| p.set_config(LogConfig::default())).await;
+    assert_eq!(texts(&client.call(11, &fetch("t", 0)).await), ["a"]);
+}
+
+#[tokio::test]
+async fn follower_is_read_again_after_direct_answer_at_request_limit() {
+    let server = start_with("queued.max.requests=1");
+    server.topic("t", 1, LogConfig::default(), false).await;
+    let (mut follower, mut producer) = (server.client().await, server.client().await);
+    for offset in 0..20 {
+        let mut request = replicate("t", offset);
+        (request.max_wait_ms, request.min_bytes) = (60_000, 1);
+        follower.send(11, &request).await;
+        wait_until(async || with(&server, |p| p.log.high_watermark()).await == offset).await;
+        producer.call(9, &produce("t", 0, values(&["a"]), 1)).await;
+        follower.receive::<FetchRequest>(11).await;
+    }
 }
 
 #[tokio::test]

@@ -323,10 +323,10 @@ const AUTO_CREATE_MS: i32 = 5000;
 
 /// Replication factor of an internal topic at its creation: as many as brokers live, if that is more than half of what
 /// is wanted. So groups and transactions work with one of three machines away, and the controller adds the rest when it
-/// is back. (Java waits until all are there.)
-fn initial_replication_factor(wanted: i32, live: usize) -> i32 {
+/// is back. (Java waits until all are there.) A factor below `min_in_sync` would lower that limit too.
+fn initial_replication_factor(wanted: i32, min_in_sync: i32, live: usize) -> i32 {
     match i32::try_from(live) {
-        Ok(live) if live < wanted && live > wanted / 2 => live,
+        Ok(live) if live < wanted && live > wanted / 2 && live >= min_in_sync => live,
         _ => wanted,
     }
 }
@@ -345,6 +345,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
             config.offsets_topic_num_partitions,
             initial_replication_factor(
                 config.offsets_topic_replication_factor.into(),
+                config.topic_defaults.min_insync_replicas,
                 image.nodes.len(),
             ),
             overrides(&[
@@ -360,6 +361,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
             config.transaction_state_log_num_partitions,
             initial_replication_factor(
                 config.transaction_state_log_replication_factor.into(),
+                config.transaction_state_log_min_isr,
                 image.nodes.len(),
             ),
             overrides(&[
@@ -425,10 +427,11 @@ mod tests {
 
     #[test]
     fn the_offsets_topic_waits_for_more_than_half_of_its_replicas() {
-        let factors = [1, 2, 3, 4].map(|live| initial_replication_factor(3, live));
+        let factors = [1, 2, 3, 4].map(|live| initial_replication_factor(3, 2, live));
         assert_eq!(factors, [3, 2, 3, 3]);
-        assert_eq!(initial_replication_factor(1, 0), 1);
-        assert_eq!(initial_replication_factor(2, 1), 2);
+        assert_eq!(initial_replication_factor(1, 1, 0), 1);
+        assert_eq!(initial_replication_factor(2, 1, 1), 2);
+        assert_eq!(initial_replication_factor(3, 3, 2), 3);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use crate::metrics::Metrics;
+use crate::shard::boot_id;
 
 /// Kafka looks at directories only, so it never sees this one.
 const FILE: &str = ".zookeeper-session";
@@ -155,13 +156,16 @@ fn session_file(log_dir: &Path) -> PathBuf {
 }
 
 /// The session that a former run has left, if it left one. A copy of the file is ignored: its session may belong to a live
-/// broker.
+/// broker. The copy in a disk's image has the same inode, but is read in another boot.
 pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
     let path = session_file(log_dir);
     let text = fs::read_to_string(&path).ok()?;
     let mut parts = text.split_whitespace();
     let (id, password, inode) = (parts.next()?, parts.next()?, parts.next()?);
     if inode.parse() != Ok(fs::metadata(path).ok()?.ino()) {
+        return None;
+    }
+    if parts.next().is_some_and(|boot| boot != boot_id()) {
         return None;
     }
     let id = u64::from_str_radix(id, 16).ok()? as i64;
@@ -193,7 +197,8 @@ pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()>
         .truncate(true)
         .mode(0o600)
         .open(&new)?;
-    writeln!(out, "{:x} {hex} {}", credentials.id, out.metadata()?.ino())?;
+    let inode = out.metadata()?.ino();
+    writeln!(out, "{:x} {hex} {inode} {}", credentials.id, boot_id())?;
     fs::rename(new, file)
 }
 
@@ -225,6 +230,10 @@ mod tests {
         let copy = tempfile::tempdir().unwrap();
         fs::copy(session_file(dir.path()), session_file(copy.path())).unwrap();
         assert_eq!(load(copy.path()), None, "of a broker that may live");
+        let file = session_file(dir.path());
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(&file, text.replace(&boot_id(), "another-boot")).unwrap();
+        assert_eq!(load(dir.path()), None, "a cloned disk has the same inode");
         remove_session_file(dir.path());
         assert!(load(dir.path()).is_none());
     }

@@ -50,6 +50,7 @@ mod throttle;
 mod worker;
 
 pub use boot::BootNotes;
+pub(crate) use boot::boot_id;
 pub use cleaner::{CleanerMetrics, CleanerSettings};
 pub use command::{
     AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,

@@ -332,9 +332,8 @@ fn a_full_disk_loses_nothing_and_a_failed_snapshot_leaves_nothing() {
 }
 
 #[test]
-fn a_flipped_bit_in_what_was_synced_is_never_passed_over_in_silence() {
+fn flipped_bit_in_synced_record_drops_no_transaction() {
     let log = Path::new("/data/version-2/log.1");
-    let mut doubted = 0;
     for seed in 0..200 {
         let mut rng = Rng::new(seed);
         let disk = SimDisk::new(seed);
@@ -347,18 +346,11 @@ fn a_flipped_bit_in_what_was_synced_is_never_passed_over_in_silence() {
         let size = store_size(&disk, log);
         disk.flip_bit(log, rng.below(size), rng.below(8) as u8);
         match open(&disk) {
-            Ok((_, state, found)) if state.zxid < 12 => {
-                assert!(!found.notes.is_empty());
-                let doubt = |note: &String| note.contains("check the disk");
-                doubted += usize::from(found.notes.iter().any(doubt));
-            }
-            Ok(_) => {}
+            Ok((_, state, _)) => assert_eq!(state.zxid, 12, "seed {seed}"),
             Err(StoreError::DamagedLog { path, .. }) => assert_eq!(path, log),
             Err(e) => panic!("seed {seed}: {e}"),
         }
     }
-    // In the last record it looks like a torn write, and a note names what else it may be.
-    assert!(doubted > 0);
 }
 
 fn store_size(disk: &SimDisk, path: &Path) -> usize {

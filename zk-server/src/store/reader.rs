@@ -202,14 +202,14 @@ impl LogReader {
         let from = damage.offset;
         let used = self.end_of_nonzero(from)?;
         let mut records_after = 0;
-        let mut behind = used;
+        let (mut end, mut behind) = (used, used);
         let mut at = from + 1;
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
             match self.record_len_at(at, last_good)? {
                 Some(len) => {
                     if records_after == 0 {
                         // The zeros that it begins with may be those of a sector before it.
-                        behind = at + ZEROS;
+                        (end, behind) = (at, at + ZEROS);
                     }
                     records_after += 1;
                     at += (PREFIX_LEN + len + 1) as u64;
@@ -220,7 +220,7 @@ impl LogReader {
         Ok(Tail {
             used,
             records_after,
-            hole: self.has_hole(from, behind)?,
+            hole: self.has_hole(from, behind)? && !self.has_flipped_bit(from, end)?,
         })
     }
 
@@ -280,6 +280,32 @@ impl LogReader {
         Ok(false)
     }
 
+    /// Whether the bytes between the two places are one record but for one bit. Its sectors of zeros are data then.
+    fn has_flipped_bit(&mut self, from: u64, to: u64) -> Result<bool, StoreError> {
+        let len = usize::try_from(to - from).unwrap_or(0);
+        if len <= PREFIX_LEN + HEADER_LEN {
+            return Ok(false);
+        }
+        let record = self.bytes_at(from, len)?;
+        let (checksum, claimed) = read_prefix(record);
+        let (body, mark) = (&record[PREFIX_LEN..len - 1], record[len - 1]);
+        let in_frame =
+            (claimed as u32 ^ body.len() as u32).count_ones() + (mark ^ END_MARK).count_ones();
+        let actual = adler32(&body);
+        if in_frame + (checksum ^ u64::from(actual)).count_ones() == 1 {
+            return Ok(true);
+        }
+        let written = u32::try_from(checksum).ok().filter(|_| in_frame == 0);
+        let found = written.and_then(|written| find_flipped_bit(body, written, actual));
+        // a sector that was never written may have had a single bit set
+        Ok(found.is_some_and(|at| {
+            let at = PREFIX_LEN + at;
+            let in_sector = ((from + at as u64) % SECTOR) as usize;
+            let sector = at.saturating_sub(in_sector)..len.min(at + SECTOR as usize - in_sector);
+            record[sector].iter().any(|byte| *byte != 0)
+        }))
+    }
+
     /// The end of the last non-zero byte after `from`, or `from` if all are zero.
     fn end_of_nonzero(&mut self, from: u64) -> Result<u64, StoreError> {
         let mut used = from;
@@ -318,6 +344,23 @@ impl LogReader {
         let start = (offset - self.buf_at) as usize;
         Ok(&self.buf[start..start + n])
     }
+}
+
+/// Finds a byte in which one flipped bit changes the Adler-32 of `body` from `written` to `actual`. The checksum's low half
+/// is the sum of all bytes, and its high half weighs each byte by its distance from the end.
+fn find_flipped_bit(body: &[u8], written: u32, actual: u32) -> Option<usize> {
+    const MODULUS: i64 = 65_521;
+    let change = |shift: u32| {
+        let half = |sum: u32| i64::from((sum >> shift) & 0xffff);
+        (half(actual) - half(written)).rem_euclid(MODULUS)
+    };
+    let (sum, weighted) = (change(0), change(16));
+    let is_set = sum < MODULUS / 2;
+    let bit = u8::try_from(if is_set { sum } else { MODULUS - sum }).ok();
+    let bit = bit.filter(|bit| bit.is_power_of_two())?;
+    (0..body.len()).find(|&at| {
+        (body[at] & bit != 0) == is_set && (body.len() - at) as i64 * sum % MODULUS == weighted
+    })
 }
 
 /// Checksum and length before a record.

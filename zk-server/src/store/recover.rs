@@ -311,7 +311,7 @@ impl Recovery<'_> {
     fn repair(&mut self, damaged: DamagedFile) -> Result<(), StoreError> {
         let (path, offset) = (&damaged.file.path, damaged.damage.offset);
         let tail = self.inspect_tail(&damaged)?;
-        let torn = tail.records_after == 0 || tail.hole;
+        let torn = tail.hole || tail.records_after == 0 && !self.has_changed(&damaged, &tail)?;
         if !damaged.newest || !torn {
             return Err(damaged_log_error(&damaged));
         }
@@ -323,7 +323,7 @@ impl Recovery<'_> {
             0 => String::new(),
             n => format!(" and {n} transactions after a place that was never written"),
         };
-        // A write that was never acknowledged, or one that was and has been damaged since.
+        // A sector of zeros may also be data of a record that was acknowledged, and has been damaged since.
         let doubt = if damaged.damage.why == CHECKSUM {
             ". If no power was lost, its last record was damaged on the disk afterwards: check the disk"
         } else {
@@ -337,6 +337,14 @@ impl Recovery<'_> {
             damaged.last_good.0
         ));
         Ok(())
+    }
+
+    /// Whether the record was written whole, and has changed since. It may have been acknowledged.
+    fn has_changed(&self, damaged: &DamagedFile, tail: &Tail) -> Result<bool, StoreError> {
+        match LogReader::open(self.disk, &damaged.file.path)? {
+            Ok(mut reader) => reader.was_record_complete(damaged.damage, tail),
+            Err(_) => Ok(false),
+        }
     }
 
     fn inspect_tail(&self, damaged: &DamagedFile) -> Result<Tail, StoreError> {

@@ -154,6 +154,22 @@ fn a_flipped_bit_before_good_records_stops_the_start_until_given_up() {
 }
 
 #[test]
+fn flipped_bit_in_last_record_stops_the_start_until_given_up() {
+    let dir = filled(2);
+    let path = file(&dir, "log.1");
+    let sound = fs::read(&path).unwrap();
+    for at in 16 + RECORD..16 + 2 * RECORD {
+        let mut bytes = sound[..16 + 2 * RECORD].to_vec();
+        bytes[at] ^= 4;
+        fs::write(&path, &bytes).unwrap();
+        let error = start(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("--cut"), "byte {at}: {error}");
+    }
+    cut::discard_from_damage(&RealDisk, &path).unwrap();
+    assert_eq!(start(dir.path()).unwrap().1.applied, [1]);
+}
+
+#[test]
 fn a_batch_whose_middle_was_never_written_is_a_torn_end() {
     let dir = filled(40);
     let path = file(&dir, "log.1");

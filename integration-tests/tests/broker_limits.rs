@@ -1,13 +1,15 @@
 //! Effects of many or large requests on a broker and its other clients: large groups, thousands of topics that do not
-//! exist, memory that comes back. And what is on the disk when it is acknowledged.
+//! exist, memory that comes back. And what is on the disk when it is acknowledged, and the smallest limits.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::path::Path;
 
+use broker::config::def::{Status, ValueRule};
+use broker::config::keys::broker_keys;
 use bytes::Bytes;
-use integration_tests::broker::{BrokerConfig, RawKafka, create_on, produce};
+use integration_tests::broker::{BrokerConfig, Cluster, Load, RawKafka, create_on, produce};
 use integration_tests::proc::wait_until;
-use integration_tests::zk::ZkConfig;
+use integration_tests::zk::{Kind, ZkConfig};
 use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
@@ -188,4 +190,63 @@ fn flush_before_ack_syncs_all_replicas() {
         wait_until("the checkpoint", || synced(&config.log_dir(), "t") == 20);
     }
     assert_eq!(client.read_to_end("t", 0).len(), 20);
+}
+
+/// Keys whose smallest legal value asks Apache's broker too to refuse all clients, or to drop what they wrote.
+const REFUSING_KEYS: [&str; 17] = [
+    "log.message.timestamp.after.max.ms",
+    "log.message.timestamp.before.max.ms",
+    "log.message.timestamp.difference.max.ms",
+    "log.segment.bytes",
+    "max.connection.creation.rate",
+    "max.connections",
+    "max.connections.per.ip",
+    "message.max.bytes",
+    "group.max.size",
+    "offsets.commit.timeout.ms",
+    "offsets.topic.segment.bytes",
+    "producer.id.expiration.ms",
+    "quota.consumer.default",
+    "quota.producer.default",
+    "reserved.broker.max.id",
+    "socket.request.max.bytes",
+    "transaction.state.log.segment.bytes",
+];
+
+/// Limits without a lower bound in the table of keys, and replicas for the offsets of the killed broker's groups.
+const FURTHER_LINES: [&str; 9] = [
+    "socket.request.max.bytes=20000",
+    "queued.max.request.bytes=20000",
+    "socket.receive.buffer.bytes=1",
+    "socket.send.buffer.bytes=1",
+    "num.replica.fetchers=1",
+    "log.segment.bytes=2000",
+    "offsets.topic.segment.bytes=2000",
+    "offsets.topic.replication.factor=3",
+    "log.cleaner.threads=1",
+];
+
+#[test]
+fn cluster_with_the_smallest_limits_replicates_and_fails_over() {
+    let limits = broker_keys().filter(|key| key.status == Status::Effective);
+    let smallest = limits.filter_map(|key| match key.valid {
+        ValueRule::AtLeast(min) if !REFUSING_KEYS.contains(&key.name) => {
+            Some(format!("{}={min}", key.name))
+        }
+        _ => None,
+    });
+    let smallest: Vec<String> = smallest.collect();
+    assert!(smallest.iter().any(|line| line == "queued.max.requests=1"));
+    let lines = smallest.iter().map(String::as_str).chain(FURTHER_LINES);
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::local(dir.path(), &lines.collect::<Vec<_>>());
+    cluster.start_all([Kind::Ours; 3]);
+    cluster.create("t", &[&[1, 2, 3], &[2, 3, 1]]);
+    let load = Load::start(&cluster.addrs(), "t", 2);
+    load.wait_for(5);
+    cluster.kill(1);
+    load.wait_for(5);
+    cluster.start(1, Kind::Ours);
+    load.finish();
+    cluster.wait_in_sync();
 }

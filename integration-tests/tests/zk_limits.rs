@@ -16,7 +16,7 @@ use bytes::{Bytes, BytesMut};
 use integration_tests::java_or_skip;
 use integration_tests::peers::Java;
 use integration_tests::proc::{TEST_TIMEOUT, wait_until};
-use integration_tests::zk::{Ensemble, Kind, Learner, ZkClient};
+use integration_tests::zk::{Ensemble, Kind, Learner, Load, ZkClient, check};
 use proto::quorum::{Address, InitialMessage, Notification, PacketType};
 
 const OURS: Kind = Kind::Ours;
@@ -436,4 +436,39 @@ fn floods_leave_file_descriptors_to_the_servers() {
         assert!(log.matches(KEPT).count() < 10, "{log}");
         assert!(!log.contains("Too many open files"), "{log}");
     }
+}
+
+/// The smallest value of each limit that still admits a request.
+const SMALLEST_LIMITS: [(&str, &str); 13] = [
+    ("globalOutstandingLimit", "1"),
+    ("request_throttle_max_requests", "1"),
+    ("request_throttle_stall_time", "1"),
+    ("largeRequestThreshold", "1"),
+    ("maxBatchSize", "1"),
+    ("commitLogCount", "1"),
+    ("preAllocSize", "1"),
+    ("snapCount", "2"),
+    ("snapSizeLimitInKb", "1"),
+    ("txnLogSizeLimitInKb", "1"),
+    ("leader.maxConcurrentSnapSyncs", "1"),
+    ("leader.maxConcurrentDiffSyncs", "1"),
+    ("observerMaster.sizeLimit", "1"),
+];
+
+#[test]
+fn ensemble_with_the_smallest_limits_commits_and_fails_over() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 1);
+    for (name, value) in SMALLEST_LIMITS {
+        ensemble = ensemble.property(&format!("zookeeper.{name}"), value);
+    }
+    let leader = ensemble.start_all(&[Kind::Ours; 4]);
+    let load = Load::start(&ensemble.addrs(), 4, 60_000);
+    load.wait_for(20);
+    ensemble.kill(leader);
+    load.wait_for(20);
+    ensemble.start(leader, Kind::Ours);
+    ensemble.wait_serving();
+    load.wait_for(20);
+    check(&mut ensemble, load);
 }

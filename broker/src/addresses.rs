@@ -24,7 +24,7 @@ use crate::clock::now_ms;
 use crate::config::{EndPoint, KafkaConfig, SecurityProtocol};
 use crate::net::Net;
 use crate::start_error::{StartError, to_start_error};
-use crate::zk::json::BrokerInfo;
+use crate::zk::json::{BrokerInfo, LeaseTerms, Standing};
 use crate::zk::{access, paths};
 
 /// The advertised addresses: this host's name for empty hosts, bound ports for 0.
@@ -57,6 +57,10 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
         jmx_port: -1,
         rack: config.broker_rack.clone(),
         timestamp_ms: now_ms(),
+        lease: config.lease_ms().map(|ms| LeaseTerms {
+            ms,
+            standing: Standing::Held,
+        }),
     })
 }
 

@@ -7,6 +7,7 @@ pub mod fetch;
 pub mod group;
 pub mod handlers;
 mod latch;
+pub mod lease;
 pub mod log;
 pub mod loggers;
 pub mod membership;

@@ -26,8 +26,22 @@ pub enum Mutant {
     LetStoppingJoin,
     /// any live replica may lead
     LeadOutsideIsr,
-    /// a broker that does not answer is taken for dead
+    /// a broker that does not answer is taken for an ended process
     SilenceIsDeath,
+    /// a broker behind a firewall that rejects is taken for an ended process
+    RefusalIsDeath,
+    /// a suspected broker is replaced at once, while it holds its lease
+    ReplaceWithoutChallenge,
+    /// a broker acknowledges and coordinates after its lease has ended
+    ServeWithoutLease,
+    /// a broker that has registered again leads its former partitions before it is sent their state
+    ResumeBeforeLeaderAndIsr,
+    /// a broker takes over from one that its vouch still covers
+    IgnoreOwnVouch,
+    /// an early replacement leads to an unclean election
+    ElectUncleanEarly,
+    /// an early replacement leaves a partition without a leader
+    DropLeaderEarly,
     /// an append with acks=all is answered when the leader has it
     AcknowledgeAtOnce,
     /// of an offset that was committed several times a new coordinator knows the first (KAFKA-5600)

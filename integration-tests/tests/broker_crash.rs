@@ -99,7 +99,11 @@ fn nothing_acknowledged_is_lost_when_the_broker_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let zk = ZkConfig::new(&dir.path().join("zk"));
     let zk = zk.start_ours();
-    let small = ["log.segment.bytes=300000", "log.index.interval.bytes=512"];
+    let small = [
+        "log.segment.bytes=300000",
+        "log.index.interval.bytes=512",
+        "zookeeper.session.timeout.ms=6000",
+    ];
     let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &zk.connect_string(), &small);
     let (mut acknowledged, mut sent) = (BTreeMap::new(), 0);
     for round in 0..ROUNDS {

@@ -1,5 +1,5 @@
-//! Machines that go dark, with the files of `conf/cluster`: a broker on one is replaced long before its ZooKeeper session
-//! ends, and one that only the controller gets no answer from is not.
+//! Machines that go dark, with the files of `conf/cluster` and a short lease. A broker on one is replaced long before its
+//! ZooKeeper session ends, and has stopped by then. A broker that keeps ZooKeeper is not replaced.
 #![allow(
     clippy::disallowed_methods,
     clippy::print_stdout,
@@ -13,13 +13,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use integration_tests::broker::{RawKafka, create_on, metadata};
+use integration_tests::broker::{RawKafka, create_on, metadata, produce};
 use integration_tests::netns::{Net, unavailable};
 use integration_tests::proc::{Process, binary, repo_root, run, skipped, wait_until};
 use integration_tests::zk::four_letter;
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
+use proto::records::{BatchBuilder, BatchOptions};
 
-/// The longest session that the servers give: a broker that is replaced sooner was missed by the others.
+/// The longest session that the servers give: a broker that is replaced sooner was replaced for its lease.
 const SESSION: Duration = Duration::from_secs(40);
 
 const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
@@ -34,8 +36,9 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Machine 1 has the controller, machine 2 the topic's leader, and machine 3 ZooKeeper's leader.
-    fn start(dir: &Path) -> Self {
+    /// Machine 1 has the controller, machine 2 the topics' leader, and machine 3 ZooKeeper's leader. `lines` are for all
+    /// brokers.
+    fn start(dir: &Path, lines: &str) -> Self {
         let net = Net::new(3).unwrap();
         net.enter();
         let mut hosts = "127.0.0.1 localhost\n".to_owned();
@@ -57,17 +60,41 @@ impl Cluster {
         }
         cluster.await_mode(2, "follower");
         for id in 1..=3 {
-            cluster.start_broker(id);
+            cluster.start_broker(id, lines);
         }
-        let mut broker = cluster.connect(1);
-        wait_until("the topic to be made", || {
-            let made = broker.call(5, &create_on("t", [vec![2, 3, 1]])).unwrap();
-            let code = made.topics[0].error_code;
-            [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&code)
-        });
+        cluster.create("t", &[2, 3, 1]);
         cluster.await_all_in_sync();
         assert_eq!(cluster.state(3), (1, 2, 3));
         cluster
+    }
+
+    fn create(&self, topic: &str, replicas: &[i32]) {
+        let mut broker = self.connect(1);
+        wait_until("the topic to be made", || {
+            let made = broker
+                .call(5, &create_on(topic, [replicas.to_vec()]))
+                .unwrap();
+            let code = made.topics[0].error_code;
+            [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&code)
+        });
+    }
+
+    /// The answer of a broker to a write with `acks=1`.
+    fn write(&self, id: u8, topic: &str) -> ErrorCode {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(0, None, Some(b"x"), std::iter::empty());
+        let request = produce(topic, 1, batch.build().unwrap());
+        let answer = self.connect(id).call(8, &request).unwrap();
+        answer.responses[0].partition_responses[0].error_code
+    }
+
+    /// The answer of a broker to a request for a group's offsets.
+    fn fetch_offsets(&self, id: u8) -> ErrorCode {
+        let request = OffsetFetchRequest {
+            group_id: "g".into(),
+            ..Default::default()
+        };
+        self.connect(id).call(5, &request).unwrap().error_code
     }
 
     fn spawn(&self, id: u8, program: &str, config: &Path) -> Process {
@@ -98,14 +125,14 @@ impl Cluster {
         });
     }
 
-    fn start_broker(&mut self, id: u8) {
+    fn start_broker(&mut self, id: u8, lines: &str) {
         let name = NAMES[usize::from(id) - 1];
         let shipped = repo_root().join(format!("conf/cluster/{name}/server.properties"));
         let logs = self.dir.join(format!("kafka-{id}"));
         let shipped = fs::read_to_string(shipped).unwrap();
         let mut text = shipped.replace("/opt/kafka_data", logs.to_str().unwrap());
         text += &format!(
-            "listeners=PLAINTEXT://{}:9092\nzookeeper.session.timeout.ms={}\n",
+            "listeners=PLAINTEXT://{}:9092\nzookeeper.session.timeout.ms={}\nfailover.lease.ms=3000\n{lines}\n",
             self.net.addr(id),
             SESSION.as_millis()
         );
@@ -161,13 +188,18 @@ impl Cluster {
         self.await_all_in_sync();
     }
 
-    /// Packets from one host to another get lost, and no others.
-    fn lose_between(&self, from: u8, to: u8) {
-        let (host, addr) = (self.net.host(from), self.net.addr(to).to_string());
-        let mut command = Command::new("ip");
-        command.args(["-n", &host, "neigh", "replace", &addr, "dev", "eth0"]);
-        command.args(["lladdr", "02:00:00:00:00:77", "nud", "permanent"]);
-        run(command, b"").success();
+    /// Packets between two hosts get lost, and no others; or they arrive again.
+    fn cut_between(&self, a: u8, b: u8, is_cut: bool) {
+        for (from, to) in [(a, b), (b, a)] {
+            let (host, addr) = (self.net.host(from), self.net.addr(to).to_string());
+            let mut command = Command::new("ip");
+            let verb = if is_cut { "replace" } else { "del" };
+            command.args(["-n", &host, "neigh", verb, &addr, "dev", "eth0"]);
+            if is_cut {
+                command.args(["lladdr", "02:00:00:00:00:77", "nud", "permanent"]);
+            }
+            run(command, b"").success();
+        }
     }
 }
 
@@ -177,7 +209,7 @@ fn dark_machine_is_replaced_before_its_session_ends() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(dir.path());
+    let cluster = Cluster::start(dir.path(), "");
     // a leader, the controller, and ZooKeeper's leader
     cluster.goes_dark(2, 1);
     cluster.goes_dark(1, 3);
@@ -185,18 +217,46 @@ fn dark_machine_is_replaced_before_its_session_ends() {
 }
 
 #[test]
-fn broker_that_others_reach_lives() {
+fn broker_that_keeps_zookeeper_keeps_its_partitions() {
     if let Some(why) = unavailable() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(dir.path());
-    cluster.lose_between(1, 2);
-    cluster.lose_between(2, 1);
-    wait_until("the controller to ask the others", || {
-        let log = cluster.brokers[0].log();
-        log.contains("the machine of broker 2 answers nothing, and too few other brokers miss it")
-    });
+    let cluster = Cluster::start(dir.path(), "zookeeper.connect=pi-node15:2181");
+    cluster.cut_between(1, 2, true);
+    for (watcher, watched) in [(0, 2), (1, 1)] {
+        let line = format!("broker {watched} does not answer, and keeps its partitions");
+        wait_until(&line, || cluster.brokers[watcher].log().contains(&line));
+    }
     let (controller, leader, _) = cluster.state(3);
     assert_eq!((controller, leader), (1, 2));
+    assert_eq!(cluster.write(2, "t"), ErrorCode::NONE);
+}
+
+#[test]
+fn isolated_broker_has_stopped_when_it_is_replaced() {
+    if let Some(why) = unavailable() {
+        return skipped(&why);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(dir.path(), "");
+    cluster.create("__consumer_offsets", &[2, 3, 1]);
+    cluster.create("single", &[2]);
+    wait_until("broker 2 to serve", || {
+        let answers = [cluster.write(2, "single"), cluster.fetch_offsets(2)];
+        answers == [ErrorCode::NONE; 2]
+    });
+    let cut = |is_cut| [1, 3].map(|other| cluster.cut_between(2, other, is_cut));
+    cut(true);
+    wait_until("the successor", || cluster.write(3, "t") == ErrorCode::NONE);
+    assert_eq!(cluster.write(2, "t"), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        cluster.fetch_offsets(2),
+        ErrorCode::COORDINATOR_NOT_AVAILABLE
+    );
+    assert_eq!(cluster.state(2).1, -1, "it names no leader");
+    assert_eq!(cluster.write(2, "single"), ErrorCode::NONE);
+    cut(false);
+    cluster.await_all_in_sync();
+    assert_eq!(cluster.connect(2).read_to_end("single", 0).len(), 2);
 }

@@ -27,7 +27,7 @@ use service_common::history::{self, Answer};
 const EPHEMERAL: i32 = 1;
 const CONTAINER: i32 = 4;
 const SHORT_SESSION_MS: i32 = 3000;
-const DIED: &str = "died (it refused connections, or no broker got an answer from its machine)";
+const DIED: &str = "died (it refused connections or was silent, and its lease ended)";
 
 fn why(config: &Path, question: &[&str]) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));

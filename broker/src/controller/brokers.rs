@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::kafka::ErrorCode;
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::changes::Absence;
 use super::context::LiveBroker;
@@ -15,24 +15,18 @@ use crate::names::TopicPartition;
 
 impl Controller {
     pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
-        let mut now: BTreeMap<i32, LiveBroker> =
-            now.into_iter().map(|broker| (broker.id, broker)).collect();
-        // a broker whose process has died counts as absent until it registers again
-        self.context.dead.retain(|id, broker| {
-            let is_the_same = now.get(id).is_some_and(|now| now.epoch == broker.epoch);
-            if is_the_same {
-                now.remove(id);
-            } else {
-                out.push(Effect::RemoveBroker(*id));
-            }
-            is_the_same
-        });
+        let was_replaced = std::mem::take(&mut self.context.replaced);
+        let now = self.context.set_registrations(now).into_iter();
+        let now: BTreeMap<i32, LiveBroker> = now.map(|broker| (broker.id, broker)).collect();
         let (mut gone, mut updated) = (Vec::new(), Vec::new());
         for (id, old) in &self.context.brokers {
             match now.get(id) {
                 // another registration: the broker was away in between
                 Some(new) if new.epoch != old.epoch => gone.push(*id),
-                Some(new) if new.info != old.info => {
+                Some(new)
+                    if (&new.info.end_points, &new.info.rack)
+                        != (&old.info.end_points, &old.info.rack) =>
+                {
                     updated.push(*id);
                     out.push(Effect::AddBroker(new.clone()));
                 }
@@ -57,6 +51,9 @@ impl Controller {
             }
         }
         self.on_brokers_joined(come, out);
+        for id in &was_replaced - &self.context.replaced {
+            self.on_replacement_ended(id, out);
+        }
         if !updated.is_empty() {
             self.batch
                 .add_update_metadata(self.context.brokers.keys().copied(), []);
@@ -69,34 +66,16 @@ impl Controller {
         }
     }
 
-    /// A broker's process is not there, though its session is. Others lead what it led, as after the end of the session;
-    /// if it was alive all the same, the new leaders' epochs fence it.
-    pub(super) fn on_broker_died(&mut self, id: i32, epoch: i64, out: &mut Vec<Effect>) {
-        let known = self.context.brokers.get(&id);
-        let Some(broker) = known.filter(|broker| broker.epoch == epoch).cloned() else {
-            return;
-        };
-        warn!(
-            "[Controller id={}] broker {id} has died: it refuses connections, or no broker gets an answer from its \
-             machine. Others take over what it led before its ZooKeeper session ends",
-            self.rules.id
-        );
-        self.context.dead.insert(id, broker);
-        self.on_brokers_left(&[id], &[], out);
-    }
-
-    /// A connection to a broker has been made: one that was taken for dead is not.
-    pub(super) fn on_broker_reached(&mut self, id: i32, epoch: i64, out: &mut Vec<Effect>) {
-        let dead = self.context.dead.get(&id);
-        if dead.is_none_or(|broker| broker.epoch != epoch) {
-            return;
-        }
-        if let Some(broker) = self.context.dead.remove(&id) {
-            info!(
-                "[Controller id={}] broker {id} answers again",
-                self.rules.id
-            );
-            self.on_brokers_joined(vec![broker], out);
+    /// A replaced broker has registered again, or its session has ended. Decides on the partitions that have waited for it.
+    fn on_replacement_ended(&mut self, id: i32, out: &mut Vec<Effect>) {
+        let is_back = self.context.brokers.contains_key(&id);
+        for tp in self.context.partitions_on_broker(id) {
+            let is_kept = is_back && self.leader_of(&tp) == Some(id) && !self.is_writing(&tp);
+            if let Some(partition) = self.context.partition_mut(&tp) {
+                // Java's followers that were sent an absent leader fetch only after a new epoch
+                partition.unsent |= is_kept;
+            }
+            self.reconcile_partition(&tp, out);
         }
     }
 
@@ -104,7 +83,12 @@ impl Controller {
         for id in gone {
             let absence = if self.context.shutting_down.contains(id) {
                 Absence::ShutDown
-            } else if self.context.dead.contains_key(id) {
+            } else if self.context.replaced.contains(id) {
+                warn!(
+                    "[Controller id={}] broker {id} has died: it refuses connections or is silent, and its lease has \
+                     ended. Replicas in sync take over before its ZooKeeper session ends",
+                    self.rules.id
+                );
                 Absence::Died
             } else if come.iter().any(|broker| broker.id == *id) {
                 Absence::Restarted
@@ -116,10 +100,7 @@ impl Controller {
             self.context.shutting_down.remove(id);
             self.deletions.on_broker_left(*id);
             self.context.forget_offline(*id);
-            // the way to a dead one stays, so that it is noticed if it answers again
-            if !self.context.dead.contains_key(id) {
-                out.push(Effect::RemoveBroker(*id));
-            }
+            out.push(Effect::RemoveBroker(*id));
         }
         for id in gone {
             // one that is back at once keeps what it leads: its new registration shows that it
@@ -132,6 +113,11 @@ impl Controller {
                     .is_some_and(|p| p.assignment.replicas.len() == 1);
                 if !(back && alone) {
                     self.reconcile_partition(&tp, out);
+                }
+                let is_awaited =
+                    self.context.replaced.contains(id) && self.leader_of(&tp) == Some(*id);
+                if is_awaited && !self.is_writing(&tp) {
+                    self.changes.record_awaited_leader(*id, &tp);
                 }
             }
         }

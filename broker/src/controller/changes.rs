@@ -87,6 +87,18 @@ impl Changes {
         self.done.entry(Change::BrokerJoined(id)).or_default();
     }
 
+    /// Records that a partition waits for its replaced leader. Its state is not written, but clients are sent no leader.
+    pub(super) fn record_awaited_leader(&mut self, id: i32, tp: &TopicPartition) {
+        let change = Change::Leader {
+            from: id,
+            to: NO_LEADER,
+            cause: Cause::Absent(Absence::Died),
+            is_unclean: false,
+        };
+        let partitions = self.done.entry(change).or_default();
+        partitions.add(&tp.topic, tp.partition);
+    }
+
     pub(super) fn record_deletion_step(&mut self, topic: &str, step: DeletionStep) {
         let topics = self.done.entry(Change::Deletion(step)).or_default();
         topics.add_topic(topic);
@@ -117,7 +129,7 @@ impl Controller {
         if !partition.assignment.replicas.contains(&broker) {
             Some(Absence::Reassigned)
         } else if !context.brokers.contains_key(&broker) {
-            let before = match context.dead.contains_key(&broker) {
+            let before = match context.replaced.contains(&broker) {
                 true => Absence::Died,
                 false => Absence::Unregistered,
             };
@@ -165,7 +177,7 @@ impl Absence {
     fn describe(self, broker: i32) -> String {
         match self {
             Self::Died => format!(
-                "broker {broker} died (it refused connections, or no broker got an answer from its machine)"
+                "broker {broker} died (it refused connections or was silent, and its lease ended)"
             ),
             Self::SessionEnded => format!(
                 "the ZooKeeper session of broker {broker} ended (zkWhy.sh --znode /brokers/ids/{broker} has the reason)"

@@ -13,10 +13,10 @@ use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrRe
 use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
+use service_common::kafka_client::Security;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use super::reachability::Neighbours;
 use super::remote::{Dialer, Remote};
 use super::{ControlRequest, Event, LiveBroker};
 use crate::config::KafkaConfig;
@@ -79,15 +79,12 @@ impl Channel {
         broker: &LiveBroker,
         listener: &str,
         timeouts: Timeouts,
-        neighbours: &Neighbours,
+        security: Security,
         events: mpsc::Sender<Event>,
     ) -> Option<Self> {
         let remote = Remote {
             id: broker.id,
-            epoch: broker.epoch,
-            dialer: Dialer::new(&broker.info, listener, timeouts)?
-                .with_neighbours(broker.id, neighbours),
-            neighbours: neighbours.clone(),
+            dialer: Dialer::new(&broker.info, listener, timeouts, security)?,
         };
         Some(Self::start(|queue| remote.run(queue, events)))
     }
@@ -193,6 +190,7 @@ mod tests {
                 jmx_port: -1,
                 rack: None,
                 timestamp_ms: 0,
+                lease: None,
             },
         };
         (silent, broker)
@@ -236,14 +234,8 @@ mod tests {
             connect: minute,
             connect_at_most: minute,
         };
-        let channel = Channel::open(
-            &broker,
-            "PLAINTEXT",
-            timeouts,
-            &Neighbours::default(),
-            events,
-        )
-        .unwrap();
+        let channel =
+            Channel::open(&broker, "PLAINTEXT", timeouts, Security::default(), events).unwrap();
         let request = || ControlRequest::UpdateMetadata(UpdateMetadataRequest::default());
         // one more may be on its way
         let taken = (0..MAX_QUEUED_REQUESTS + 2)
@@ -280,14 +272,8 @@ mod tests {
         let (silent, broker) = listening().await;
         let (events, _received) = mpsc::channel(1);
         let timeouts = timeouts("request.timeout.ms=50");
-        let channel = Channel::open(
-            &broker,
-            "PLAINTEXT",
-            timeouts,
-            &Neighbours::default(),
-            events,
-        )
-        .unwrap();
+        let channel =
+            Channel::open(&broker, "PLAINTEXT", timeouts, Security::default(), events).unwrap();
         assert!(channel.send(ControlRequest::UpdateMetadata(
             UpdateMetadataRequest::default()
         )));

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use proto::kafka::Uuid;
 
+use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
-use crate::zk::json::{Assignment, BrokerInfo, LeaderAndIsr};
+use crate::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, Standing};
 
 /// A registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,8 +59,10 @@ pub(super) struct ClusterState {
     pub(super) brokers: BTreeMap<i32, LiveBroker>,
     /// brokers that asked to be relieved, and may still be reached
     pub(super) shutting_down: BTreeSet<i32>,
-    /// brokers whose process has died, though ZooKeeper has their session still
-    pub(super) dead: BTreeMap<i32, LiveBroker>,
+    /// brokers whose lease has ended, though ZooKeeper still has their session; they are not in `brokers`
+    pub(super) replaced: BTreeSet<i32>,
+    /// all brokers that ZooKeeper has, also those that are replaced or about to join
+    pub(super) registered: BTreeSet<i32>,
     pub(super) topics: BTreeMap<Arc<str>, Topic>,
 }
 
@@ -80,6 +83,22 @@ impl ClusterState {
     pub(super) fn is_led(&self, partition: &Partition) -> bool {
         let leader = partition.leadership.as_ref().map(|now| now.state.leader);
         leader.is_some_and(|id| self.brokers.contains_key(&id) && !partition.offline.contains(&id))
+    }
+
+    /// Whether a member of this ISR is registered but takes no part at the moment. It has all records, and may be back soon.
+    pub(super) fn awaits_isr_member(&self, isr: &[i32]) -> bool {
+        let is_awaited = |id: &i32| self.registered.contains(id) && !self.brokers.contains_key(id);
+        isr.iter().any(is_awaited) && !mutants::is_active(Mutant::ElectUncleanEarly)
+    }
+
+    /// Notes which brokers ZooKeeper has, and returns those that are not replaced.
+    pub(super) fn set_registrations(&mut self, mut all: Vec<LiveBroker>) -> Vec<LiveBroker> {
+        let is_replaced = |broker: &LiveBroker| broker.info.standing() == Standing::Replaced;
+        self.registered = all.iter().map(|broker| broker.id).collect();
+        let replaced = all.iter().filter(|broker| is_replaced(broker));
+        self.replaced = replaced.map(|broker| broker.id).collect();
+        all.retain(|broker| !is_replaced(broker));
+        all
     }
 
     /// The broker is another one from now on: nothing is known of its directories.

@@ -45,9 +45,7 @@ pub enum ControlLoss {
 /// The metric that an event is counted under.
 fn task_of(event: &Event) -> ControllerTask {
     match event {
-        Event::Brokers(_) | Event::Behind(_) | Event::Died(..) | Event::Reached(..) => {
-            ControllerTask::BrokerChange
-        }
+        Event::Brokers(_) | Event::Behind(_) => ControllerTask::BrokerChange,
         Event::TopicNames(_) | Event::Topic(..) | Event::Written(..) => ControllerTask::TopicChange,
         Event::Deletions(_) | Event::Stopped { .. } => ControllerTask::TopicDeletion,
         Event::PreferredElection(_) => ControllerTask::ManualLeaderBalance,
@@ -93,22 +91,19 @@ impl<W> ActiveController<W> {
 }
 
 impl<W: BrokerTransport> ActiveController<W> {
-    /// Reads everything and begins (KafkaController.onControllerFailover). `epoch_version`: of /controller_epoch;
-    /// `dead`: the last controller's broker, where its death was noticed before its session ended.
+    /// Reads everything and begins (KafkaController.onControllerFailover). `epoch_version`: of /controller_epoch.
     pub async fn take_control(
         client: ZkClient,
         (rules, epoch_version): (Rules, i32),
         metrics: Arc<Metrics>,
         transport: W,
-        dead: Option<(i32, i64)>,
     ) -> Result<Self, ControlLoss> {
         let begun = Instant::now();
         metrics
             .controller
             .begin_task(ControllerTask::ControllerChange);
         create_all(&client, paths::FEATURE, Some(&json::encode_feature())).await?;
-        let mut loaded = load(&client).await?;
-        loaded.dead = dead;
+        let loaded = load(&client).await?;
         let mut effects = Vec::new();
         let writer = Writer {
             client,

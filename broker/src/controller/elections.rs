@@ -76,7 +76,10 @@ impl Controller {
             .filter(|_| !partition.writing)
             .and_then(|now| match kind {
                 Election::Preferred => election::elect_preferred(replicas, now, live),
-                Election::Unclean => election::elect_for_offline(replicas, now, live, true),
+                Election::Unclean => {
+                    let unclean = !self.context.awaits_isr_member(&now.isr);
+                    election::elect_for_offline(replicas, now, live, unclean)
+                }
             });
         let (code, strategy) = match kind {
             Election::Preferred => (

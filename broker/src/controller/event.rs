@@ -21,8 +21,6 @@ pub struct Loaded {
     /// what a tool has written, if there is something
     pub preferred_election: Option<Vec<(String, i32)>>,
     pub reassignments: Reassignments,
-    /// of the last controller's broker, if its death was noticed before its session ended: id and broker epoch
-    pub dead: Option<(i32, i64)>,
 }
 
 /// The plan of /admin/reassign_partitions, with the znode's version.
@@ -61,10 +59,6 @@ pub enum Event {
         broker: i32,
         results: Vec<(TopicPartition, ErrorCode)>,
     },
-    /// a broker's process has died: it refuses connections, though its session lives; with its broker epoch
-    Died(i32, i64),
-    /// a broker has been connected to
-    Reached(i32, i64),
     /// topics may allow leaders outside the ISR that did not before
     TopicConfigs,
     /// a broker wants to stop: what it leads goes to others

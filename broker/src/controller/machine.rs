@@ -16,6 +16,7 @@ use super::election::{self, NO_LEADER, RECOVERING};
 use super::elections::{Election, to_topic_partitions};
 use super::event::{Effect, Event, Loaded, Write, WriteResult};
 use super::reassignment::PendingPlan;
+use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
 use crate::zk::json::{Assignment, IsrBefore, LeaderAndIsr, TopicAssignment};
 
@@ -67,14 +68,9 @@ impl Controller {
             unclean_elections: 0,
             changes: Changes::default(),
         };
-        for broker in loaded.brokers {
+        for broker in this.context.set_registrations(loaded.brokers) {
             out.push(Effect::AddBroker(broker.clone()));
-            let brokers = if loaded.dead == Some((broker.id, broker.epoch)) {
-                &mut this.context.dead
-            } else {
-                &mut this.context.brokers
-            };
-            brokers.insert(broker.id, broker);
+            this.context.brokers.insert(broker.id, broker);
         }
         // brokers first learn which brokers are live, so that they can answer metadata requests
         this.batch
@@ -140,8 +136,6 @@ impl Controller {
             }
             Event::Stopped { broker, results } => self.on_replicas_stopped(broker, results, out),
             Event::ControlledShutdown(broker) => self.controlled_shutdown(broker, out),
-            Event::Died(id, epoch) => self.on_broker_died(id, epoch, out),
-            Event::Reached(id, epoch) => self.on_broker_reached(id, epoch, out),
             Event::TopicConfigs => self.elect_for_leaderless(out),
             Event::Behind(id) => self.resend_state_to(id, out),
             Event::LogDirFailures(brokers) => self.query_replica_states(&brokers),
@@ -393,10 +387,14 @@ impl Controller {
         let live = |id| self.context.is_online(id, partition);
         let replicas = &partition.assignment.replicas;
         if !self.context.is_led(partition) {
-            let unclean = (self.rules.unclean)(&tp.topic);
+            let unclean =
+                (self.rules.unclean)(&tp.topic) && !self.context.awaits_isr_member(&state.isr);
+            // a leader that no replica in sync can succeed may still serve its clients
+            let stays = self.context.replaced.contains(&state.leader)
+                && !mutants::is_active(Mutant::DropLeaderEarly);
             return election::elect_for_offline(replicas, state, live, unclean).or_else(|| {
                 // every ISR member had all committed records: the first one that returns may lead (Java keeps one)
-                (state.leader != NO_LEADER).then(|| (NO_LEADER, state.isr.clone()))
+                (state.leader != NO_LEADER && !stays).then(|| (NO_LEADER, state.isr.clone()))
             });
         }
         let leaves = !replicas.contains(&state.leader);

@@ -20,9 +20,6 @@
 //! | `isr_withdrawal` | a broker that may lack records leaves the ISRs before it registers |
 //! | `request` | requests to the controller, and its answers |
 //! | `transport` | requests to all brokers; `channel` to one, `remote` to another one |
-//! | `failure_detector` | whether a broker's process has died |
-//! | `reachability` | whether this machine reaches any other |
-//! | `second_opinion` | whether another broker reaches a third |
 
 mod batch;
 mod brokers;
@@ -34,15 +31,12 @@ pub mod driver;
 mod election;
 mod elections;
 mod event;
-mod failure_detector;
 mod isr;
 pub mod isr_withdrawal;
 mod machine;
-mod reachability;
 mod reassignment;
 mod remote;
 pub(crate) mod request;
-pub(crate) mod second_opinion;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -57,9 +51,6 @@ pub use elections::Election;
 pub use event::{
     ControlRequest, Effect, Event, Loaded, Reassignments, SubmittedIsrChange, Write, WriteResult,
 };
-pub use failure_detector::{ConnectOutcome, FailureDetector};
 pub use machine::{Controller, Rules};
-pub(crate) use reachability::Neighbours;
 pub use reassignment::Refusal;
-pub(crate) use remote::{ConnectFailure, Dialer};
 pub use transport::BrokerTransport;

@@ -14,13 +14,10 @@ use proto::kafka::messages::stop_replica::{
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{ErrorCode, Request};
 use service_common::kafka_client::{CallError, Connection, Options, Security};
-use service_common::silence::DARK_AFTER;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::channel::{Item, Timeouts, deletion_results, leader_and_isr_results};
-use super::failure_detector::{ConnectOutcome, FailureDetector};
-use super::reachability::Neighbours;
 use super::{ControlRequest, Event};
 use crate::zk::json::BrokerInfo;
 
@@ -28,142 +25,75 @@ use crate::zk::json::BrokerInfo;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// A connection that ends sooner is not made again at once.
 const MIN_CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
-/// The ZooKeeper session of a dead process expires sooner than this, unless it is configured otherwise.
-const MAX_SESSION_LIFETIME: Duration = Duration::from_secs(60);
-
-/// Timeout of the first probe of a silent machine, doubled for each further one. A live machine accepts at once.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
-
-/// Result of a failed attempt to connect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConnectFailure {
-    Nothing,
-    /// the process has died
-    Dead,
-    /// the machine has confirmed nothing for a while, and takes no connection either
-    Silent,
-}
+/// Silence of a machine after which the connection is made again. After a long cut the system's retransmissions are rare.
+const RECONNECT_AFTER_SILENCE: Duration = Duration::from_secs(5);
 
 /// Where a broker listens, and how tries to connect there have gone.
-pub(crate) struct Dialer {
+pub(super) struct Dialer {
     host: String,
     port: u16,
     timeouts: Timeouts,
     security: Security,
     /// tries since the last that went well
     failed: u32,
-    detector: FailureDetector,
-    begun: Instant,
     /// when it was last connected to
     connected: Option<Instant>,
-    /// its machine has confirmed nothing since the last connection
-    is_silent: bool,
 }
 
 impl Dialer {
     /// `None`: the broker does not listen there.
-    pub(crate) fn new(broker: &BrokerInfo, listener: &str, timeouts: Timeouts) -> Option<Self> {
+    pub(super) fn new(
+        broker: &BrokerInfo,
+        listener: &str,
+        timeouts: Timeouts,
+        security: Security,
+    ) -> Option<Self> {
         let mut points = broker.end_points.iter();
         let point = points.find(|point| point.name == listener)?;
         Some(Self {
             host: point.host.clone(),
             port: point.port,
             timeouts,
-            security: Security::default(),
+            security,
             failed: 0,
-            detector: FailureDetector::default(),
-            begun: Instant::now(),
             connected: None,
-            is_silent: false,
         })
     }
 
-    /// The broker's address is one of the neighbours' from now on.
-    pub(crate) fn with_neighbours(self, id: i32, neighbours: &Neighbours) -> Self {
-        neighbours.add(id, &self.host, self.port);
-        self.with_security(neighbours.security())
-    }
-
-    pub(crate) fn with_security(mut self, security: Security) -> Self {
-        self.security = security;
-        self
-    }
-
-    /// Reports the end of this connection.
-    pub(crate) fn on_connection_lost(&mut self, connection: &Connection) {
-        self.is_silent = connection.was_silent();
-    }
-
-    fn connect_timeout(&self) -> Duration {
-        let timeout = self.timeouts.connect_timeout_after(self.failed);
-        match self.is_silent {
-            true => timeout.min(PROBE_TIMEOUT * (1 << self.failed.min(8))),
-            false => timeout,
-        }
-    }
-
-    /// One try, and after one that fails a moment's rest. With the error comes what it shows.
-    pub(crate) async fn connect(
-        &mut self,
-        client_id: &str,
-    ) -> Result<Connection, (CallError, ConnectFailure)> {
+    /// One try, after a moment's rest if the previous one has failed.
+    async fn connect(&mut self) -> Result<Connection, CallError> {
         // a port forwarder accepts the connection for an absent broker, and then closes it
         let is_early = self
             .connected
             .is_some_and(|at| at.elapsed() < MIN_CONNECTION_LIFETIME);
-        if is_early || (self.is_silent && self.failed > 0) {
+        if is_early || self.failed > 0 {
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
         let options = Options {
-            client_id: client_id.into(),
-            connect_timeout: self.connect_timeout(),
+            client_id: "controller".into(),
+            connect_timeout: self.timeouts.connect_timeout_after(self.failed),
             request_timeout: self.timeouts.answer,
-            silence: Some(DARK_AFTER),
+            silence: Some(RECONNECT_AFTER_SILENCE),
             security: self.security.clone(),
             ..Options::default()
         };
         let connected = Connection::connect(&self.host, self.port, options).await;
-        let tried = match &connected {
-            Ok(_) => ConnectOutcome::Connected,
-            Err(error) if error.is_refused() => ConnectOutcome::Refused,
-            Err(_) => ConnectOutcome::Failed,
-        };
-        let now_ms = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let has_died = self.detector.record_attempt(tried, now_ms);
-        self.is_silent &= tried == ConnectOutcome::Failed;
-        match connected {
-            Ok(connection) => {
-                self.connected = Some(Instant::now());
-                self.failed = 0;
-                Ok(connection)
-            }
-            Err(error) => {
-                self.failed += 1;
-                let sign = match (has_died, self.is_silent) {
-                    (true, _) => ConnectFailure::Dead,
-                    (false, true) => ConnectFailure::Silent,
-                    (false, false) => ConnectFailure::Nothing,
-                };
-                if sign == ConnectFailure::Nothing {
-                    tokio::time::sleep(Duration::from_millis(self.detector.pause_ms())).await;
-                }
-                Err((error, sign))
-            }
+        match &connected {
+            Ok(_) => (self.connected, self.failed) = (Some(Instant::now()), 0),
+            Err(_) => self.failed = self.failed.saturating_add(1),
         }
+        connected
     }
 }
 
 /// One broker, as the channel's task has it.
 pub(super) struct Remote {
     pub(super) id: i32,
-    /// of its registration
-    pub(super) epoch: i64,
     pub(super) dialer: Dialer,
-    pub(super) neighbours: Neighbours,
 }
 
 impl Remote {
-    /// Always connected, so that its death is noticed at once.
+    /// Always connected, so that no election waits for a handshake.
     pub(super) async fn run(
         mut self,
         mut queue: mpsc::Receiver<Item>,
@@ -174,7 +104,7 @@ impl Remote {
         let mut warned = false;
         loop {
             let is_needed = unanswered.is_some() || !queue.is_empty();
-            let connection = self.connect(is_needed, &events).await;
+            let connection = self.connect(is_needed).await;
             loop {
                 let request = match unanswered.take() {
                     Some(request) => request,
@@ -210,56 +140,22 @@ impl Remote {
                     }
                 }
             }
-            self.dialer.on_connection_lost(&connection);
         }
     }
 
     /// Tries until it is there.
-    async fn connect(&mut self, is_needed: bool, events: &mpsc::Sender<Event>) -> Connection {
-        let (id, epoch) = (self.id, self.epoch);
+    async fn connect(&mut self, is_needed: bool) -> Connection {
+        let id = self.id;
         let mut warned = false;
-        let mut died = None;
-        let (mut is_dark, mut is_unreachable) = (false, false);
         loop {
-            match self.dialer.connect("controller").await {
+            match self.dialer.connect().await {
                 Ok(connection) => {
                     if warned {
                         info!("controller reaches broker {id} again");
                     }
-                    let _ = events.send(Event::Reached(id, epoch)).await;
                     return connection;
                 }
-                Err((_, ConnectFailure::Silent)) if !is_dark => {
-                    is_dark = self.neighbours.is_unreachable_for_most(id).await;
-                    if is_dark {
-                        let _ = events.send(Event::Died(id, epoch)).await;
-                    } else if !std::mem::replace(&mut is_unreachable, true) {
-                        warn!(
-                            "the machine of broker {id} answers nothing, and too few other brokers miss it: that may \
-                             be the network between the two. Its ZooKeeper session decides whether it lives"
-                        );
-                    }
-                }
-                Err((_, ConnectFailure::Dead)) => {
-                    died = Some(Instant::now());
-                    if self.neighbours.is_any_other_reachable(id).await {
-                        let _ = events.send(Event::Died(id, epoch)).await;
-                    } else {
-                        warn!(
-                            "broker {id} refuses connections, and no other broker accepts any: that may be this \
-                             machine's network. Its ZooKeeper session decides whether it lives"
-                        );
-                    }
-                }
-                // a broker that has left ZooKeeper no longer has a channel
-                Err(_) if died.is_some_and(|at| at.elapsed() > MAX_SESSION_LIFETIME) => {
-                    died = None;
-                    warn!(
-                        "broker {id} still refuses the controller's connections, though its ZooKeeper session lives: \
-                         does a firewall reject them? Others lead its partitions until it can be reached"
-                    );
-                }
-                Err((error, _)) if is_needed && !warned => {
+                Err(error) if is_needed && !warned => {
                     warn!("controller cannot reach broker {id}: {error}; retrying");
                     warned = true;
                 }

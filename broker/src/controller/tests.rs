@@ -16,7 +16,9 @@ use super::{
 };
 use crate::config::{EndPoint, SecurityProtocol};
 use crate::names::TopicPartition;
-use crate::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment};
+use crate::zk::json::{
+    Assignment, BrokerInfo, LeaderAndIsr, LeaseTerms, Standing, TopicAssignment,
+};
 
 fn broker(id: i32) -> LiveBroker {
     let point = EndPoint {
@@ -30,12 +32,25 @@ fn broker(id: i32) -> LiveBroker {
         jmx_port: -1,
         rack: None,
         timestamp_ms: 0,
+        lease: Some(LeaseTerms {
+            ms: 0,
+            standing: Standing::Held,
+        }),
     };
     LiveBroker {
         id,
         epoch: 100 + i64::from(id),
         info,
     }
+}
+
+/// These brokers, with the mark on the one that is replaced.
+fn registrations(ids: &[i32], replaced: Option<i32>) -> Vec<LiveBroker> {
+    let mut all: Vec<LiveBroker> = ids.iter().map(|id| broker(*id)).collect();
+    for one in all.iter_mut().filter(|one| Some(one.id) == replaced) {
+        one.info = one.info.with_standing(Standing::Replaced);
+    }
+    all
 }
 
 fn topic(replicas: &[&[i32]]) -> TopicAssignment {
@@ -105,18 +120,17 @@ impl World {
     }
 
     /// Another controller begins with what ZooKeeper has.
-    fn fail_over(&mut self, brokers: &[i32], dead: Option<(i32, i64)>) {
+    fn fail_over(&mut self, brokers: &[i32], replaced: Option<i32>) {
         let topics = self.topics.iter();
         let states = self.states.iter();
         let loaded = Loaded {
-            brokers: brokers.iter().map(|id| broker(*id)).collect(),
+            brokers: registrations(brokers, replaced),
             topics: topics
                 .map(|(name, (znode, version))| (name.clone(), znode.clone(), *version))
                 .collect(),
             states: states
                 .map(|(tp, (state, version))| (tp.clone(), state.clone(), *version))
                 .collect(),
-            dead,
             deletions: self.deletions.clone(),
             reassignments: self.reassignments.clone(),
             preferred_election: self.preferred_election.clone(),

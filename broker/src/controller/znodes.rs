@@ -35,7 +35,6 @@ pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
         deletions: children(client, paths::DELETE_TOPICS, true).await?,
         preferred_election: read_preferred(client).await?,
         reassignments: read_reassignments(client).await?,
-        dead: None,
     })
 }
 

@@ -68,6 +68,12 @@ impl Call {
         self.is_allowed(operation, ResourceType::Cluster, Resource::CLUSTER)
     }
 
+    /// Whether the client may be another broker of this cluster.
+    pub(super) fn is_from_broker(&self) -> bool {
+        *self.peer.listener == *self.broker.config().inter_broker_listener
+            && self.is_allowed_on_cluster(Operation::ClusterAction)
+    }
+
     /// True when the resource belongs into an answer with all that the client may see. Nothing is refused, so nothing is
     /// logged.
     pub(super) fn may_list(

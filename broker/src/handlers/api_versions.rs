@@ -4,9 +4,9 @@
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 
-use crate::controller::second_opinion;
 use crate::metrics::Account;
 use crate::service::Broker;
+use crate::service::shared_lease::{WATCHER_CLIENT_ID, WatcherGuard};
 
 use super::{Call, Handled, served_apis};
 
@@ -28,16 +28,11 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
             ..ApiVersionsResponse::default()
         }
     };
-    match second_opinion::queried_broker(&request).filter(|_| named) {
-        None => call.answer_now(&response),
-        Some(id) => Handled::pending(async move {
-            let unknown_tags = second_opinion::answer_query(&*call.broker, id).await;
-            call.answer(&ApiVersionsResponse {
-                unknown_tags,
-                ..response
-            })
-        }),
+    if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
+        let guard = || WatcherGuard(call.broker.lease.clone());
+        call.peer.watcher.get_or_init(guard);
     }
+    call.answer_now(&response)
 }
 
 /// A version that is not known: answered in version 0 with the range of ApiVersions itself, so

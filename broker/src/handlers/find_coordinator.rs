@@ -198,6 +198,9 @@ fn find(
     }
     let partition = partition_for(key, count);
     match image.leader_on(kind.topic(), partition, &call.peer.listener) {
+        Some((id, _)) if id == call.broker.id && !call.broker.may_coordinate(kind.topic()) => {
+            no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)
+        }
         Some((id, point)) => Coordinator {
             key: key.clone(),
             node_id: id,

@@ -8,10 +8,14 @@ use tokio::sync::oneshot;
 use super::{Call, Handled};
 use crate::group::Groups;
 use crate::group::effect::Identity;
+use crate::metadata::OFFSETS_TOPIC;
 
-/// The coordinator; `None` while the broker starts or stops.
+/// The coordinator; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
-    call.broker.groups.get().cloned()
+    let groups = call.broker.groups.get();
+    groups
+        .filter(|_| call.broker.may_coordinate(OFFSETS_TOPIC))
+        .cloned()
 }
 
 /// Answers with what `respond` makes of the reply: at once when it is there already. A reply that

@@ -19,6 +19,7 @@ use super::{Call, Handled, unique_by};
 use crate::metadata::{ClusterImage, PartitionImage, TopicImage};
 use crate::security::{Operation, ResourceType};
 use crate::service::Broker;
+use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
 
 /// Topics that one request makes. A client that asks for more gets the next ones when it asks again: the controller has
 /// others to work for.
@@ -136,6 +137,19 @@ fn topics_to_create(
     allowed
 }
 
+/// The broker that asks for a vouch and gets none. An answer that lists it is a vouch.
+fn refused_vouch(call: &Call, image: &ClusterImage) -> Option<i32> {
+    let asker = call.client_id.as_ref()?.strip_prefix(VOUCH_CLIENT_PREFIX)?;
+    let asker: i32 = asker.parse().ok()?;
+    let vouches = image.nodes.contains_key(&asker)
+        && call.is_from_broker()
+        && call
+            .broker
+            .lease
+            .with(|lease, now| lease.vouch_for(asker, now));
+    (!vouches).then_some(asker)
+}
+
 fn respond(
     call: &Call,
     request: &MetadataRequest,
@@ -147,7 +161,12 @@ fn respond(
         image,
         has_operations: request.include_topic_authorized_operations,
     };
-    let brokers = image.nodes.values().filter_map(|node| {
+    let unvouched = refused_vouch(call, image);
+    let nodes = image
+        .nodes
+        .values()
+        .filter(|node| Some(node.id) != unvouched);
+    let brokers = nodes.filter_map(|node| {
         let point = node.end_point(&call.peer.listener)?;
         Some(MetadataResponseBroker {
             node_id: node.id,
@@ -279,7 +298,7 @@ impl View<'_> {
             partitions: topic
                 .partitions
                 .values()
-                .map(|partition| self.partition_metadata(partition))
+                .map(|partition| self.partition_metadata(&topic.name, partition))
                 .collect(),
             topic_authorized_operations: self.authorized_operations(&topic.name),
             ..MetadataResponseTopic::default()
@@ -293,7 +312,11 @@ impl View<'_> {
             .is_some_and(|node| node.end_point(&self.call.peer.listener).is_some())
     }
 
-    fn partition_metadata(&self, partition: &PartitionImage) -> MetadataResponsePartition {
+    fn partition_metadata(
+        &self,
+        topic: &str,
+        partition: &PartitionImage,
+    ) -> MetadataResponsePartition {
         // version 0 promises that every replica in an answer can be reached
         let strict = self.call.api_version == 0;
         let shown = |ids: &[i32]| -> Vec<i32> {
@@ -306,7 +329,12 @@ impl View<'_> {
         let offline = partition.replicas.iter().copied();
         let offline =
             offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
-        let (error_code, leader_id) = if self.is_reachable(partition.leader) {
+        let broker = &self.call.broker;
+        let (error_code, leader_id) = if partition.leader == broker.id
+            && !broker.may_lead(topic, partition)
+        {
+            (ErrorCode::LEADER_NOT_AVAILABLE, -1)
+        } else if self.is_reachable(partition.leader) {
             let missing = strict
                 && (replica_nodes.len() < partition.replicas.len()
                     || isr_nodes.len() < partition.isr.len());

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crate::security::{PeerAccess, Principal};
+use crate::service::shared_lease::WatcherGuard;
 
 #[derive(Debug)]
 pub struct Peer {
@@ -21,6 +22,8 @@ pub struct Peer {
     /// by the broker's uptime; 0: it is not held
     held_until_ms: AtomicU64,
     spent_ns: AtomicU64,
+    /// set if another broker watches this one over the connection
+    pub(super) watcher: OnceLock<WatcherGuard>,
 }
 
 impl Peer {
@@ -33,6 +36,7 @@ impl Peer {
             access: OnceLock::new(),
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
+            watcher: OnceLock::new(),
         }
     }
 

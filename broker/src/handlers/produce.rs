@@ -249,6 +249,10 @@ impl Produce {
         if is_internal(topic) && self.call.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
+        // a producer with acks=0 does not send again, so its records are appended all the same
+        if self.acks != 0 && !self.call.broker.may_acknowledge(topic, data.index) {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+        }
         Ok(records)
     }
 
@@ -267,7 +271,23 @@ impl Produce {
                 self.call.account.record_conversion(time, bytes);
             }
         }
+        if !self.call.broker.lease.is_valid() {
+            self.refuse_without_lease();
+        }
         self.respond()
+    }
+
+    /// Takes back the acknowledgements of partitions that another broker may lead by now.
+    fn refuse_without_lease(&mut self) {
+        for topic in &mut self.response.responses {
+            for answer in &mut topic.partition_responses {
+                let is_acknowledged = answer.error_code == ErrorCode::NONE;
+                if is_acknowledged && !self.call.broker.may_acknowledge(&topic.name, answer.index) {
+                    answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+                    answer.base_offset = -1;
+                }
+            }
+        }
     }
 
     fn partition_response_mut(&mut self, at: usize) -> &mut PartitionProduceResponse {

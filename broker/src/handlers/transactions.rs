@@ -15,6 +15,7 @@ use proto::records::BatchHeader;
 
 use super::{Call, Handled, unique_by};
 use crate::log::ProducerTxnStatus;
+use crate::metadata::TRANSACTIONS_TOPIC;
 use crate::names::TopicPartition;
 use crate::security::{Operation, ResourceType};
 use crate::service::{self, Broker};
@@ -23,9 +24,12 @@ use crate::txn::Transactions;
 use crate::txn::coordinator::TransactionCoordinator;
 use crate::txn::effect::{Description, Filter, Producer};
 
-/// The coordinator; `None` while the broker starts or stops.
+/// The coordinator; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn txn_coordinator(call: &Call) -> Option<Arc<Transactions>> {
-    call.broker.transactions.get().cloned()
+    let transactions = call.broker.transactions.get();
+    transactions
+        .filter(|_| call.broker.may_coordinate(TRANSACTIONS_TOPIC))
+        .cloned()
 }
 
 /// Clients that are older than PRODUCER_FENCED get the code that it was before.

@@ -109,7 +109,7 @@ pub(super) async fn record_election(
 ) {
     let why = match (dead, former) {
         (Some(dead), _) => format!(
-            "the previous one, broker {}, died (it refused connections, or no broker got an answer from its machine)",
+            "the previous one, broker {}, died (it refused connections or was silent, and its lease ended)",
             dead.id
         ),
         (None, None) => "the cluster had none when this broker joined".to_owned(),

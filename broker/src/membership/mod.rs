@@ -3,7 +3,7 @@
 //!
 //! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
-//! `connect` opens a session;
+//! `connect` opens a session; `lease_keeper` renews this broker's lease;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
 //! delegation tokens.
@@ -14,6 +14,7 @@ pub(crate) mod connect;
 pub mod controller_watch;
 pub mod election;
 pub(crate) mod former_id;
+mod lease_keeper;
 pub mod lifecycle;
 pub mod registration;
 pub(crate) mod session;

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use crate::metrics::Metrics;
+use crate::zk::paths;
 
 /// Kafka looks at directories only, so it never sees this one.
 const FILE: &str = ".zookeeper-session";
@@ -27,6 +28,8 @@ const FILE: &str = ".zookeeper-session";
 pub(crate) struct Inbox {
     state: Mutex<State>,
     changed: Notify,
+    /// the lease must not wait in line behind the controller's work
+    registration_changed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -107,6 +110,9 @@ impl Inbox {
         let mut state = self.lock();
         match event {
             ZkEvent::Watch(event) => {
+                if paths::broker_of(&event.path).is_some() {
+                    self.registration_changed.notify_one();
+                }
                 let since = state.paths.entry(event.path);
                 since.or_insert_with(Instant::now);
             }
@@ -119,6 +125,11 @@ impl Inbox {
         }
         drop(state);
         self.changed.notify_one();
+    }
+
+    /// Waits until the watch on a broker's registration has fired.
+    pub(super) async fn wait_for_registration_change(&self) {
+        self.registration_changed.notified().await;
     }
 
     /// The next event; the end comes before everything else.

@@ -23,6 +23,7 @@ use super::connect::connect;
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
+use super::lease_keeper;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
 use super::session::{self, Inbox, SessionEvent};
@@ -157,7 +158,12 @@ impl ClusterMembership {
                 }
                 Next::Serve => {
                     let client = self.client.clone();
-                    self.serve(&client, &inbox).await;
+                    let (broker, info) = (self.broker.clone(), self.info.clone());
+                    tokio::select! {
+                        () = self.serve(&client, &inbox) => {}
+                        never = lease_keeper::keep(&broker, &client, &info, &inbox) => match never {},
+                    }
+                    lease_keeper::record_loss(&broker);
                     let since = inbox.lost_since().unwrap_or_else(Instant::now);
                     away = Some(since);
                     warn!(
@@ -267,6 +273,7 @@ impl ClusterMembership {
         if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }
+        self.info.timestamp_ms = now_ms();
         match self.try_register(&self.client).await {
             Ok(Seen::Registered) => {
                 self.ids = None;
@@ -286,11 +293,8 @@ impl ClusterMembership {
     }
 
     async fn try_register(&self, client: &ZkClient) -> Result<Seen, Error> {
-        let info = BrokerInfo {
-            timestamp_ms: now_ms(),
-            ..self.info.clone()
-        };
-        let epoch = match register(client, self.broker.id, &info).await? {
+        let sent_ms = self.broker.lease.now_ms();
+        let epoch = match register(client, self.broker.id, &self.info).await? {
             Registration::Done(epoch) => epoch,
             Registration::Taken(data, session) => {
                 return Ok(self.identify_id_owner(&data, session).await);
@@ -309,6 +313,9 @@ impl ClusterMembership {
             if let Err(e) = written.unwrap_or_else(|e| Err(io::Error::other(e))) {
                 return Ok(Seen::Failed(format!("its id cannot be written: {e}")));
             }
+        }
+        if self.info.lease.is_some() {
+            lease_keeper::record_renewal(&self.broker, client, sent_ms);
         }
         self.broker.set_epoch(epoch);
         let points = self.info.end_points.iter();
@@ -405,8 +412,8 @@ impl ClusterMembership {
                     (DueWork::Election(dead), _) => {
                         warn!(
                             target: CONTROLLER,
-                            "the controller, broker {}, has died: it refuses connections, or no broker gets an answer \
-                             from its machine",
+                            "the controller, broker {}, has died: it refuses connections or is silent, and its lease \
+                             has ended",
                             dead.id
                         );
                         self.run_election(client, &events, Some(dead)).await.map(|elected| controllership = elected)
@@ -580,7 +587,6 @@ impl ClusterMembership {
             (controller_rules(&self.broker, epoch), epoch_version),
             self.broker.metrics.clone(),
             Channels::new(self.broker.clone(), events.clone()),
-            dead.map(|dead| (dead.id, dead.broker_epoch)),
         );
         let active = Box::new(active.await?);
         let first = tokio::time::Instant::now() + FIRST_BALANCE;

@@ -16,6 +16,7 @@ use tracing::warn;
 
 use super::access_control::AccessControl;
 use super::connections::Connections;
+use super::shared_lease::SharedLease;
 use super::token_store::TokenStore;
 use crate::clock::Clock;
 use crate::config::{KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides};
@@ -52,6 +53,7 @@ pub struct Broker {
     first_epoch: OnceLock<i64>,
     /// open once there was a registration
     pub(crate) registered: Latch,
+    pub(crate) lease: Arc<SharedLease>,
     pub metadata: MetadataCache,
     /// open once the controller has sent the metadata of a cluster that this broker belongs to
     pub(crate) cluster_known: Latch,
@@ -112,6 +114,7 @@ impl Broker {
             checkers: Arc::new(Semaphore::new(cores.max(2))),
             producer_ids: OnceLock::new(),
             clock: Clock::start(),
+            lease: Arc::new(SharedLease::new(config.lease_ms().unwrap_or(0))),
             id,
             cluster_id,
             config: ArcSwap::from_pointee(config),
@@ -305,6 +308,11 @@ impl Broker {
         &self,
         request: &LeaderAndIsrRequest,
     ) -> LeaderAndIsrResponse {
+        let lease = &self.lease;
+        let wait_ms = lease.with(|lease, now| lease.before_leader_and_isr(self.id, request, now));
+        if wait_ms > 0 {
+            tokio::time::sleep(std::time::Duration::from_millis(wait_ms)).await;
+        }
         let missing = self.replicas.missing_logs(request).await;
         // no request brings a new topic's configuration
         let topics: BTreeSet<&Arc<str>> = missing.iter().map(|one| &one.partition.topic).collect();
@@ -317,6 +325,9 @@ impl Broker {
             .apply_leader_and_isr(request, &lost, &|topic| self.log_config(topic))
             .await;
         self.report_missing_logs(&missing, &lost);
+        if response.error_code == ErrorCode::NONE {
+            lease.with(|lease, _| lease.on_leader_and_isr(request.broker_epoch));
+        }
         response
     }
 
@@ -359,6 +370,13 @@ impl Broker {
         }
         let before = self.metadata.load_full();
         let deleted = self.metadata.update(request);
+        let image = self.metadata.load_full();
+        self.lease.with(|lease, _| {
+            lease.on_update_metadata();
+            lease.forget_proposals(|tp| {
+                Some(image.partition(&tp.topic, tp.partition)?.partition_epoch)
+            });
+        });
         for event in super::metadata_report::change_events(self.id, &before, &self.metadata.load())
         {
             service_common::history::record(event);

@@ -2,19 +2,20 @@
 //! configuration gives the controller.
 #![allow(
     clippy::disallowed_methods,
-    reason = "a driver: configurations of new topics are read in a task"
+    reason = "a driver: watches and reads of configurations are tasks"
 )]
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tracing::error;
 
-use super::Broker;
+use super::{Broker, broker_watch};
 use crate::controller::channel::{Channel, Item, deletion_results, leader_and_isr_results};
 use crate::controller::{
-    BrokerTransport, ControlRequest, Event, LiveBroker, Neighbours, Rules, Timeouts, new_topic_id,
+    BrokerTransport, ControlRequest, Event, LiveBroker, Rules, Timeouts, new_topic_id,
 };
 use crate::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
@@ -25,20 +26,33 @@ const LOGGER: &str = "broker::controller";
 pub(crate) struct Channels {
     broker: Arc<Broker>,
     channels: HashMap<i32, Channel>,
-    neighbours: Neighbours,
+    /// the watch on each other broker, as a set of one task that ends when it is dropped
+    watches: HashMap<i32, JoinSet<()>>,
     events: mpsc::Sender<Event>,
 }
 
 impl Channels {
     /// `events`: where answers go.
     pub(crate) fn new(broker: Arc<Broker>, events: mpsc::Sender<Event>) -> Self {
-        let neighbours = Neighbours::new(broker.config().peer_security.clone());
         Self {
             broker,
             channels: HashMap::new(),
-            neighbours,
+            watches: HashMap::new(),
             events,
         }
+    }
+
+    /// Starts the watch on a broker. The controller learns of its replacement from ZooKeeper.
+    fn watch(&mut self, watched: LiveBroker) {
+        let Ok(client) = self.broker.zk.client() else {
+            return;
+        };
+        let (id, config) = (watched.id, Arc::clone(&self.broker.config()));
+        let mut task = JoinSet::new();
+        task.spawn(
+            async move { broker_watch::wait_until_replaced(&client, &config, &watched).await },
+        );
+        self.watches.insert(id, task);
     }
 
     /// Number of queued requests for each broker.
@@ -75,7 +89,9 @@ impl BrokerTransport for Channels {
         let config = self.broker.config();
         let listener = &config.inter_broker_listener;
         let timeouts = Timeouts::from_config(&config);
-        match Channel::open(broker, listener, timeouts, &self.neighbours, events) {
+        self.watch(broker.clone());
+        let security = config.peer_security.clone();
+        match Channel::open(broker, listener, timeouts, security, events) {
             Some(channel) => drop(self.channels.insert(broker.id, channel)),
             None => error!(
                 target: LOGGER,
@@ -86,7 +102,7 @@ impl BrokerTransport for Channels {
     }
 
     fn close(&mut self, id: i32) {
-        self.neighbours.remove(id);
+        self.watches.remove(&id);
         self.channels.remove(&id);
     }
 

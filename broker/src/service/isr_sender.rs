@@ -104,7 +104,13 @@ impl IsrSender {
             }
             for one in events.drain(..) {
                 match one {
-                    IsrEvent::Wanted(one) => wanted.push(one),
+                    IsrEvent::Wanted(one) => {
+                        let (tp, asked) = (&one.partition, &one.proposal);
+                        self.broker.lease.with(|lease, _| {
+                            lease.on_isr_proposed(tp, asked.partition_epoch, &asked.isr)
+                        });
+                        wanted.push(one);
+                    }
                     IsrEvent::Left(partition, gone) => self.report.record_left(&partition, &gone),
                 }
             }

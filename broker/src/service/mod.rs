@@ -7,6 +7,7 @@
 //! | `token_store` | the delegation tokens |
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
+//! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
 //! | `lost_logs` | partitions whose logs are on no disk here |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
@@ -16,6 +17,7 @@
 
 mod access_control;
 mod broker;
+pub(crate) mod broker_watch;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
@@ -23,6 +25,7 @@ mod isr_report;
 pub(crate) mod isr_sender;
 mod lost_logs;
 mod metadata_report;
+pub(crate) mod shared_lease;
 mod token_store;
 mod txn_markers;
 mod txn_verification;

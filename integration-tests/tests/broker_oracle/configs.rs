@@ -23,6 +23,7 @@ const OWN: &[&str] = &[
     "metrics.http.port",
     "metrics.http.status",
     "broker.id.former",
+    "failover.lease.ms",
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
     "lost.partitions.start.empty",

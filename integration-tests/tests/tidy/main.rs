@@ -229,7 +229,7 @@ const BROKER_COMMON_LAYERS: [&str; 11] = [
 ];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 25] = [
+const BROKER_LAYERS: [&str; 26] = [
     "mutants",
     "latch",
     "threads",
@@ -246,6 +246,7 @@ const BROKER_LAYERS: [&str; 25] = [
     "coordinator",
     "group",
     "txn",
+    "lease",
     "controller",
     "service",
     "membership",

@@ -224,6 +224,7 @@ fields! {
     transactional_id_expiration_ms: i32 = "transactional.id.expiration.ms",
     zookeeper_connection_timeout_ms: Option<i32> = "zookeeper.connection.timeout.ms",
     zookeeper_session_timeout_ms: i32 = "zookeeper.session.timeout.ms",
+    failover_lease_ms: i32 = "failover.lease.ms",
     zookeeper_set_acl: bool = "zookeeper.set.acl",
     zookeeper_ssl_client_enable: bool = "zookeeper.ssl.client.enable",
 }
@@ -379,14 +380,19 @@ impl KafkaConfig {
         ))
     }
 
-    /// Time without a message after which ZooKeeper ends this broker's session. Java asks for 18 s where nothing is
-    /// configured, since its collector pauses it: here a machine that goes dark is replaced sooner.
+    /// Time without a message after which ZooKeeper ends this broker's session.
     pub fn zookeeper_session_timeout(&self) -> Duration {
-        const UNSET_MS: u64 = 6000;
-        let configured = self.settings.is_set("zookeeper.session.timeout.ms");
-        let configured = configured.then_some(self.zookeeper_session_timeout_ms);
-        let ms = configured.and_then(|ms| u64::try_from(ms).ok());
-        Duration::from_millis(ms.unwrap_or(UNSET_MS))
+        const DEFAULT_MS: u64 = 18_000;
+        let ms = u64::try_from(self.zookeeper_session_timeout_ms);
+        Duration::from_millis(ms.unwrap_or(DEFAULT_MS))
+    }
+
+    /// The lease that this broker announces: 0 for one as long as its session. `None`: it holds none, as Java's.
+    pub fn lease_ms(&self) -> Option<u64> {
+        // a shorter one would end with each lost packet
+        const MIN_MS: u64 = 1000;
+        let ms = u64::try_from(self.failover_lease_ms).ok()?;
+        Some(if ms == 0 { 0 } else { ms.max(MIN_MS) })
     }
 
     /// Time that the first connection to ZooKeeper may take.
@@ -579,7 +585,8 @@ mod tests {
         assert_eq!(config.broker_id, -1);
         assert_eq!(config.log_dirs, ["/tmp/kafka-logs"]);
         assert_eq!(config.zookeeper_session_timeout_ms, 18_000);
-        assert_eq!(config.zookeeper_session_timeout(), Duration::from_secs(6));
+        assert_eq!(config.zookeeper_session_timeout(), Duration::from_secs(18));
+        assert_eq!(config.lease_ms(), Some(0));
         assert_eq!(config.zookeeper_connect_timeout_ms(), 18_000);
     }
 

@@ -56,9 +56,40 @@ pub struct BrokerInfo {
     pub jmx_port: i32,
     pub rack: Option<String>,
     pub timestamp_ms: i64,
+    /// `None`: the broker holds no lease, as Java's. Java ignores these fields
+    pub lease: Option<LeaseTerms>,
+}
+
+/// The lease that a broker announces in its registration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LeaseTerms {
+    /// 0: as long as its session
+    pub ms: u64,
+    pub standing: Standing,
+}
+
+/// The mark that other brokers put on a registration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    Held,
+    /// the broker cannot renew its lease until it has removed the mark
+    Suspected,
+    /// its lease has ended, and others take over
+    Replaced,
 }
 
 impl BrokerInfo {
+    pub fn standing(&self) -> Standing {
+        self.lease.map_or(Standing::Held, |lease| lease.standing)
+    }
+
+    pub fn with_standing(&self, standing: Standing) -> Self {
+        Self {
+            lease: self.lease.map(|lease| LeaseTerms { standing, ..lease }),
+            ..self.clone()
+        }
+    }
+
     /// Version 5: `host` and `port` are the first PLAINTEXT end point, for clients before 0.9.
     pub fn encode(&self) -> Vec<u8> {
         let plaintext = self
@@ -84,6 +115,14 @@ impl BrokerInfo {
         if let Some(rack) = &self.rack {
             json["rack"] = rack.as_str().into();
         }
+        if let Some(lease) = self.lease {
+            json["lease_ms"] = lease.ms.into();
+            match lease.standing {
+                Standing::Held => {}
+                Standing::Suspected => json["standing"] = "suspected".into(),
+                Standing::Replaced => json["standing"] = "replaced".into(),
+            }
+        }
         to_bytes(&json)
     }
 
@@ -102,11 +141,18 @@ impl BrokerInfo {
             Some(Value::Number(n)) => n.as_i64().unwrap_or(-1),
             _ => -1,
         };
+        let standing = match json.get("standing").and_then(Value::as_str) {
+            Some("suspected") => Standing::Suspected,
+            Some("replaced") => Standing::Replaced,
+            _ => Standing::Held,
+        };
+        let lease_ms = json.get("lease_ms").and_then(Value::as_u64);
         Ok(Self {
             end_points: end_points.ok_or_else(|| json_error(WHAT, data))?,
             jmx_port: json.get("jmx_port").and_then(int).unwrap_or(-1),
             rack: json.get("rack").and_then(Value::as_str).map(str::to_owned),
             timestamp_ms: timestamp,
+            lease: lease_ms.map(|ms| LeaseTerms { ms, standing }),
         })
     }
 

@@ -70,11 +70,16 @@ fn each_cause_of_another_leader_has_its_sentence() {
     );
     world.create("unclean", &[&[1, 0]]);
     world.in_sync("unclean", 0, &[1]);
-    world.on(Event::Died(1, 101));
+    world.on(Event::Brokers(registrations(&[0, 1], Some(1))));
     assert_recorded(
         &mut world,
-        "Broker 0 took the leadership of unclean-0 from broker 1: broker 1 died (it refused connections, or no broker got an \
-         answer from its machine). The election was unclean: broker 0 was not in the ISR, so acknowledged records may be lost.",
+        "The cluster lost a broker: broker 1 died (it refused connections or was silent, and its lease ended).",
+    );
+    world.on(Event::Brokers(vec![broker(0)]));
+    assert_recorded(
+        &mut world,
+        "Broker 0 took the leadership of unclean-0 from broker 1: broker 1 died (it refused connections or was silent, and \
+         its lease ended). The election was unclean: broker 0 was not in the ISR, so acknowledged records may be lost.",
     );
 }
 

@@ -1,64 +1,79 @@
-//! Processes that die before their ZooKeeper session ends.
+//! Brokers that are replaced before their ZooKeeper session ends, and brokers that return.
 
 use super::*;
 
+/// Broker 1 with a later registration, between brokers 0 and 2.
+fn registered_again() -> Event {
+    let again = LiveBroker {
+        epoch: 200,
+        ..broker(1)
+    };
+    Event::Brokers(vec![broker(0), again, broker(2)])
+}
+
 #[test]
-fn others_lead_what_a_dead_process_led_though_its_session_lives() {
+fn replaced_broker_loses_only_partitions_with_a_successor_in_sync() {
     let mut world = World::new(&[0, 1, 2]);
     world.create("t", &[&[1, 2], &[1]]);
     world.caught_up("t", 0);
+    world.create("unclean", &[&[1, 2]]);
+    world.in_sync("unclean", 0, &[1]);
     world.take();
-    world.on(Event::Died(1, broker(1).epoch));
-    assert_eq!(world.leader("t", 0), Some((2, 1)));
+    world.on(Event::Brokers(registrations(&[0, 1, 2], Some(1))));
+    assert!(sent_to(&world.take(), 1).is_empty());
+    // the next controller decides the same
+    for _ in 0..2 {
+        assert_eq!(world.leader("t", 0), Some((2, 1)));
+        assert_eq!(world.leader("t", 1), Some((1, 0)));
+        assert_eq!(world.leader("unclean", 0), Some((1, 0)));
+        world.fail_over(&[0, 1, 2], Some(1));
+    }
+    // its session ends
+    world.on(Event::Brokers(registrations(&[0, 2], None)));
     assert_eq!(world.leader("t", 1), Some((-1, 1)));
-    let effects = world.take();
-    let dropped = effects.contains(&Effect::RemoveBroker(1));
-    assert!(!dropped, "it is watched on, in case it answers");
-    assert!(sent_to(&effects, 1).is_empty());
-    // some other broker registers meanwhile
-    let registered = [0, 1, 2, 3].map(broker).to_vec();
-    world.on(Event::Brokers(registered));
-    assert_eq!(world.leader("t", 1), Some((-1, 1)));
-    // its session ends, and it starts again
-    world.on(Event::Brokers([0, 2, 3].map(broker).to_vec()));
-    assert!(world.take().contains(&Effect::RemoveBroker(1)));
-    world.on(Event::Brokers([0, 1, 2, 3].map(broker).to_vec()));
-    assert_eq!(world.leader("t", 1), Some((1, 2)));
+    assert_eq!(world.leader("unclean", 0), Some((2, 1)));
 }
 
 #[test]
-fn a_report_about_a_former_registration_is_ignored() {
+fn suspicion_changes_nothing() {
     let mut world = World::new(&[0, 1]);
-    world.create("t", &[&[1]]);
+    world.create("t", &[&[1, 0]]);
     world.take();
-    world.on(Event::Died(1, 7));
-    world.on(Event::Reached(1, broker(1).epoch));
+    let mut suspected = broker(1);
+    suspected.info = suspected.info.with_standing(Standing::Suspected);
+    world.on(Event::Brokers(vec![broker(0), suspected]));
     assert!(world.take().is_empty());
-    assert_eq!(world.leader("t", 0), Some((1, 0)));
 }
 
 #[test]
-fn broker_that_answers_again_gets_the_full_state() {
-    let mut world = World::new(&[0, 1]);
+fn replaced_broker_that_registers_again_gets_the_full_state() {
+    let mut world = World::new(&[0, 1, 2]);
     world.create("t", &[&[1]]);
-    let epoch = broker(1).epoch;
-    world.on(Event::Died(1, epoch));
+    world.on(Event::Brokers(registrations(&[0, 1, 2], Some(1))));
     world.take();
-    world.on(Event::Reached(1, epoch));
-    assert_eq!(world.leader("t", 0), Some((1, 2)));
+    world.on(registered_again());
+    assert_eq!(world.leader("t", 0), Some((1, 1)));
     let effects = world.take();
-    assert!(effects.contains(&Effect::AddBroker(broker(1))));
     let sent = sent_to(&effects, 1);
     assert!(matches!(sent[0], ControlRequest::UpdateMetadata(_)));
     assert!(matches!(sent[1], ControlRequest::LeaderAndIsr(_)));
 }
 
 #[test]
-fn a_new_controller_knows_that_the_last_ones_process_is_dead() {
+fn new_registration_leads_to_no_unclean_election() {
+    let mut world = World::new(&[0, 1, 2]);
+    world.create("unclean", &[&[1, 2]]);
+    world.in_sync("unclean", 0, &[1]);
+    world.on(registered_again());
+    assert_eq!(world.leader("unclean", 0), Some((1, 2)));
+}
+
+#[test]
+fn new_controller_elects_for_the_replaced_one() {
     let mut world = World::new(&[0, 1, 2]);
     world.create("t", &[&[1, 2]]);
     world.caught_up("t", 0);
-    world.fail_over(&[0, 1, 2], Some((1, broker(1).epoch)));
+    world.fail_over(&[0, 1, 2], Some(1));
     assert_eq!(world.leader("t", 0), Some((2, 1)));
 }
 

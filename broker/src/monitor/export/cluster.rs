@@ -88,7 +88,8 @@ fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = Partition
             .count(),
         offsets: None,
     };
-    each.filter(|(_, known)| known.leader < 0).map(figures)
+    each.filter(|(_, known)| !image.nodes.contains_key(&known.leader))
+        .map(figures)
 }
 
 /// Exported values of a partition, where they are known.

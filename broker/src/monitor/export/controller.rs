@@ -73,7 +73,9 @@ fn export_cluster(broker: &Broker, out: &mut MetricsBuilder) {
     let active = broker.is_controller();
     let partitions = || image.topics.values().flat_map(|t| t.partitions.values());
     let here = |count: usize| if active { count_of(count) } else { 0.0 };
-    let offline = partitions().filter(|p| p.leader < 0).count();
+    let offline = partitions()
+        .filter(|p| !image.nodes.contains_key(&p.leader))
+        .count();
     let imbalanced = partitions()
         .filter(|p| p.replicas.first() != Some(&p.leader))
         .count();

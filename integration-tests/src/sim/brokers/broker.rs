@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use super::net::ConnectOutcome;
 use broker::clock::Clock;
-use broker::controller::ConnectOutcome;
 use broker::coordinator::AppendId;
 use broker::fetch::session::FetchSessions;
 use broker::group::coordinator::GroupCoordinator;

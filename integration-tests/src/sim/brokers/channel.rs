@@ -3,9 +3,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use broker::controller::{
-    ConnectOutcome, ControlRequest, Event as Happened, FailureDetector, LiveBroker,
-};
+use broker::controller::{ControlRequest, Event as Happened, LiveBroker};
+use broker::lease::FailureDetector;
 use broker::membership::controller_watch::DeadController;
 use broker::names::TopicPartition;
 use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
@@ -14,7 +13,7 @@ use proto::kafka::ErrorCode;
 
 use super::asks::Ask;
 use super::facts::Seen;
-use super::net::{Party, Purpose};
+use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::session::Input;
 use super::world::{Event, World};
@@ -42,6 +41,19 @@ pub(super) struct Watched {
     detector: FailureDetector,
 }
 
+/// Reports a try to connect. Returns whether it shows that the process has ended.
+fn record_attempt(detector: &mut FailureDetector, tried: ConnectOutcome, now: u64) -> bool {
+    match tried {
+        ConnectOutcome::Connected => detector.on_answer(now / MS),
+        ConnectOutcome::Refused => {
+            detector.on_closed(true, now / MS);
+            detector.on_refused();
+        }
+        ConnectOutcome::Failed => *detector = FailureDetector::new(0, now / MS),
+    }
+    detector.required_wait_ms(now / MS).is_some()
+}
+
 impl World {
     pub(super) fn open_channel(&mut self, node: usize, broker: &LiveBroker) {
         self.close_channel(node, broker.id);
@@ -51,7 +63,7 @@ impl World {
             conn: None,
             is_connected: false,
             is_asked: false,
-            detector: FailureDetector::default(),
+            detector: FailureDetector::new(0, 0),
             connected_at: 0,
         };
         if let Some(process) = self.at(node) {
@@ -106,28 +118,18 @@ impl World {
         else {
             return;
         };
-        let has_died = channel.detector.record_attempt(tried, now / MS) && id != node as i32 + 1;
+        let has_died = record_attempt(&mut channel.detector, tried, now) && id != node as i32 + 1;
         let epoch = channel.epoch;
         if tried == ConnectOutcome::Connected {
             (channel.is_connected, channel.connected_at) = (true, now);
-            process
-                .shared
-                .push(Input::Controller(Happened::Reached(id, epoch)));
             return self.send_next(node, id);
         }
         channel.conn = None;
-        let pause = if has_died {
-            0
-        } else {
-            channel.detector.pause_ms()
-        };
         if has_died {
-            process
-                .shared
-                .push(Input::Controller(Happened::Died(id, epoch)));
+            process.shared.push(Input::Died(id, epoch));
             self.taken_for_dead(id, epoch);
         }
-        self.schedule(now + pause * MS, Event::Channel { node, life, id });
+        self.schedule(now + BACKOFF, Event::Channel { node, life, id });
     }
 
     /// A broker is taken for dead that had this epoch.
@@ -215,7 +217,7 @@ impl World {
         let watched = Watched {
             controller,
             conn: None,
-            detector: FailureDetector::default(),
+            detector: FailureDetector::new(0, 0),
         };
         let before = self
             .at(node)
@@ -252,18 +254,18 @@ impl World {
         let Some(watched) = watched.filter(|watched| watched.conn == Some(conn)) else {
             return;
         };
-        let has_died = watched.detector.record_attempt(tried, now / MS);
+        let has_died = record_attempt(&mut watched.detector, tried, now);
         if tried == ConnectOutcome::Connected {
             return;
         }
         watched.conn = None;
-        let (controller, pause) = (watched.controller, watched.detector.pause_ms());
+        let controller = watched.controller;
         if has_died {
             process.watched = None;
             process.shared.push(Input::ControllerDied(controller));
             self.taken_for_dead(controller.id, controller.broker_epoch);
         } else {
-            self.schedule(now + pause * MS, Event::Watch { node, life });
+            self.schedule(now + BACKOFF, Event::Watch { node, life });
         }
     }
 

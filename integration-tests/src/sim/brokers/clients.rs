@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::controller::ConnectOutcome;
+use super::net::ConnectOutcome;
 use broker::group::effect::{
     CommitRequest, CommittedOffset, Identity, JoinReply, JoinRequest, Reply, SyncReply, SyncRequest,
 };

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use broker::controller::ConnectOutcome;
 use bytes::Bytes;
 
 use crate::sim::network::Lane;
@@ -11,6 +10,14 @@ use crate::sim::network::Lane;
 use super::asks::{Answer, Ask};
 use super::plan::{MS, SECOND};
 use super::world::{Event, World};
+
+/// The result of a try to connect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ConnectOutcome {
+    Connected,
+    Refused,
+    Failed,
+}
 
 /// The index of a broker, or one of those below.
 pub(super) type Place = usize;

@@ -6,7 +6,8 @@ use std::os::unix::fs::FileExt;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
-use broker::controller::{ConnectOutcome, SubmittedIsrChange};
+use super::net::ConnectOutcome;
+use broker::controller::SubmittedIsrChange;
 use broker::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
 use broker::log::{Isolation, LogError, ReadPlan};
 use broker::names::TopicPartition;

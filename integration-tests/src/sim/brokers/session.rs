@@ -22,7 +22,7 @@ use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
 use broker::names::TopicPartition;
-use broker::zk::json::{BrokerInfo, LeaderAndIsr};
+use broker::zk::json::{BrokerInfo, LeaderAndIsr, LeaseTerms, Standing};
 use broker::zk::paths;
 use proto::kafka::{ErrorCode, Uuid};
 use proto::zk::client::connect_string::{Chroot, Server};
@@ -56,6 +56,8 @@ pub(super) enum Input {
     /// time to stand for election again
     Stand,
     ControllerDied(DeadController),
+    /// the process with this id and broker epoch has ended
+    Died(i32, i64),
     /// for an operator: these replicas are to move
     Reassign(BTreeMap<TopicPartition, Vec<i32>>),
 }
@@ -250,6 +252,10 @@ pub(super) fn info_of(id: i32) -> BrokerInfo {
         jmx_port: -1,
         rack: None,
         timestamp_ms: 0,
+        lease: Some(LeaseTerms {
+            ms: 0,
+            standing: Standing::Held,
+        }),
     }
 }
 
@@ -390,10 +396,16 @@ impl Member {
                 Input::ControllerDied(dead)
                     if matches!(controllership, Controllership::Elsewhere) =>
                 {
+                    let _ = broker::lease::replace(client, dead.id, dead.broker_epoch, || Some(0))
+                        .await;
                     let elected = self.elect(client, Some(dead)).await;
                     elected.map(|elected| controllership = elected)
                 }
                 Input::ControllerDied(_) => Ok(()),
+                Input::Died(id, epoch) => {
+                    let _ = broker::lease::replace(client, id, epoch, || Some(0)).await;
+                    Ok(())
+                }
                 command => self.command(command, &mut controllership).await,
             };
             if let Err(lost) = done {
@@ -502,7 +514,6 @@ impl Member {
             (rules(self.id, epoch), epoch_version),
             Arc::default(),
             ways,
-            dead.map(|dead| (dead.id, dead.broker_epoch)),
         );
         Ok(Controllership::Here(Box::new(active.await?)))
     }

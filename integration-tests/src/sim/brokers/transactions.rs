@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::controller::ConnectOutcome;
+use super::net::ConnectOutcome;
 use broker::coordinator::Producer;
 use broker::log::ProducerTxnStatus;
 use broker::names::TopicPartition;

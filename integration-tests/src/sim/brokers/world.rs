@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use broker::controller::ConnectOutcome;
+use super::net::ConnectOutcome;
 use broker::log::FlushJob;
 use broker::names::TopicPartition;
 use service_common::pause;

@@ -3,7 +3,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use broker::controller::ConnectOutcome;
+use super::net::ConnectOutcome;
 use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
 use proto::zk::client::{Event, Session, SessionState};

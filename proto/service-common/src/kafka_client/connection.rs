@@ -29,7 +29,7 @@ use super::hold::ThrottleDelay;
 use super::login::{Security, Session};
 use super::reports::WaitReporter;
 use crate::resolver;
-use crate::silence;
+use crate::silence::SilenceWatch;
 use crate::tls::Stream;
 use crate::wrong_port::is_zookeeper;
 
@@ -46,7 +46,7 @@ pub struct Options {
     pub connect_timeout: Duration,
     /// for one request, from call to answer; a connection that exceeds it is closed, as Java does
     pub request_timeout: Duration,
-    /// of a machine; the system ends the connection after it. Where a user waits, it has a limit always
+    /// of a machine; the connection ends after it. Where a user waits, it has a limit always
     pub silence: Option<Duration>,
     /// reports waits to the caller
     pub reporter: WaitReporter,
@@ -163,7 +163,7 @@ pub struct Connection {
     versions: Arc<Vec<(i16, VersionRange)>>,
     options: Arc<Options>,
     hold: Arc<ThrottleDelay>,
-    was_silent: Arc<AtomicBool>,
+    was_closed_in_order: Arc<AtomicBool>,
     /// why the other side has refused this one after the TLS handshake
     refusal: Arc<OnceLock<String>>,
     task: AbortHandle,
@@ -234,17 +234,17 @@ impl Connection {
         let silence = options.silence.or(for_user);
         let connecting = async {
             let stream = dial(addresses).await?;
-            if let Some(silence) = silence {
-                silence::set_dead_peer_timeout(&stream, silence)?;
-            }
-            match &options.security.tls {
-                Some(tls) => tls.connect(host, stream).await,
-                None => Ok(Stream::Plain(stream)),
-            }
+            let watch = silence.map(|limit| SilenceWatch::new(&stream, limit));
+            let watch = watch.transpose()?;
+            let stream = match &options.security.tls {
+                Some(tls) => tls.connect(host, stream).await?,
+                None => Stream::Plain(stream),
+            };
+            io::Result::Ok((stream, watch))
         };
         let late = |_| failed(io::ErrorKind::TimedOut.into());
         let connecting = timeout(options.connect_timeout, connecting).await;
-        let mut stream = connecting.map_err(late)?.map_err(failed)?;
+        let (mut stream, watch) = connecting.map_err(late)?.map_err(failed)?;
         let mut session = None;
         if let Some(login) = &options.security.login {
             let login = login.run(&mut stream, host, &options.client_id);
@@ -263,6 +263,7 @@ impl Connection {
                     inbox,
                     session,
                     max_frame,
+                    watch,
                     end.clone(),
                 ))
             }
@@ -274,6 +275,7 @@ impl Connection {
                     inbox,
                     session,
                     max_frame,
+                    watch,
                     end.clone(),
                 ))
             }
@@ -285,7 +287,7 @@ impl Connection {
             versions: Arc::default(),
             options: Arc::new(options),
             hold: Arc::default(),
-            was_silent: end.was_silent,
+            was_closed_in_order: end.was_closed_in_order,
             refusal: end.refusal,
             task: task.abort_handle(),
         })
@@ -341,9 +343,9 @@ impl Connection {
         self.calls.is_closed()
     }
 
-    /// Whether the connection has ended because the other machine confirmed nothing any more.
-    pub fn was_silent(&self) -> bool {
-        self.was_silent.load(Ordering::Acquire)
+    /// Whether the other side has closed the connection, which neither a reset nor a timeout does.
+    pub fn was_closed_in_order(&self) -> bool {
+        self.was_closed_in_order.load(Ordering::Acquire)
     }
 
     /// Waits until the other side has hung up.
@@ -544,7 +546,7 @@ pub(super) fn lock(waiting: &Waiting) -> MutexGuard<'_, VecDeque<(i32, oneshot::
 /// Reasons for the end of a connection, known before any caller is notified.
 #[derive(Debug, Clone, Default)]
 struct ConnectionEnd {
-    was_silent: Arc<AtomicBool>,
+    was_closed_in_order: Arc<AtomicBool>,
     refusal: Arc<OnceLock<String>>,
 }
 
@@ -555,19 +557,27 @@ async fn exchange_frames(
     mut inbox: mpsc::Receiver<Call>,
     session: Option<Box<Session>>,
     max_frame: usize,
+    watch: Option<SilenceWatch>,
     end: ConnectionEnd,
 ) {
     let waiting = Mutex::new(VecDeque::new());
+    let silence = async {
+        match watch {
+            Some(watch) => watch.wait().await,
+            None => std::future::pending().await,
+        }
+    };
     let ended = tokio::select! {
         ended = write_calls(writer, &mut inbox, session, &waiting) => ended,
         ended = read_answers(reader, &waiting, max_frame) => ended,
+        () = silence => Ok(()),
     };
     if let Err(error) = ended {
         if error.kind() == io::ErrorKind::InvalidData {
             let _ = end.refusal.set(error.to_string());
         }
-        let by_silence = silence::is_silence(&error);
-        end.was_silent.store(by_silence, Ordering::Release);
+        let is_orderly = error.kind() == io::ErrorKind::UnexpectedEof;
+        end.was_closed_in_order.store(is_orderly, Ordering::Release);
     }
 }
 

@@ -10,9 +10,10 @@ pub(super) const KEYS: &[Key] = &[
         "ZooKeeper servers as host:port, comma separated, with an optional /chroot at the end."),
     key("zookeeper.connection.timeout.ms", Int, None, Any, High, ReadOnly, Both, Effective,
         "Time that the first connection to ZooKeeper may take. Unset: zookeeper.session.timeout.ms."),
-    // (where it is not set this broker asks for 6 s)
     key("zookeeper.session.timeout.ms", Int, Some("18000"), Any, High, ReadOnly, Both, Effective,
         "ZooKeeper session timeout."),
+    key("failover.lease.ms", Int, Some("0"), AtLeast(-1), Medium, ReadOnly, Ours, Effective,
+        "Lease after which this broker may be replaced when it is silent, 1000 at least. 0: only an ended process is replaced before its ZooKeeper session ends. -1: no lease, as Apache's. A key of this broker alone.").internal(),
     key("zookeeper.sync.time.ms", Int, Some("2000"), Any, Low, ReadOnly, Until27, Tuning,
         "How far a ZooKeeper follower may lag."),
     key("zookeeper.max.in.flight.requests", Int, Some("10"), AtLeast(1), High, ReadOnly, Both, Tuning,

@@ -242,9 +242,9 @@ fn isolated_broker_has_stopped_when_it_is_replaced() {
     let cluster = Cluster::start(dir.path(), "");
     cluster.create("__consumer_offsets", &[2, 3, 1]);
     cluster.create("single", &[2]);
-    wait_until("broker 2 to serve", || {
-        let answers = [cluster.write(2, "single"), cluster.fetch_offsets(2)];
-        answers == [ErrorCode::NONE; 2]
+    wait_until("a write", || cluster.write(2, "single") == ErrorCode::NONE);
+    wait_until("the offsets", || {
+        cluster.fetch_offsets(2) == ErrorCode::NONE
     });
     let cut = |is_cut| [1, 3].map(|other| cluster.cut_between(2, other, is_cut));
     cut(true);

@@ -66,7 +66,12 @@ fn start(dir: &Path, line: &str) -> (ZkServer, Vec<Behind>) {
     for id in 0..3 {
         let (mut firewall, mut to_zookeeper) = (Firewall::new(), Firewall::new());
         let address = format!("advertised.listeners=PLAINTEXT://{}", firewall.addr());
-        let lines = ["zookeeper.session.timeout.ms=40000", &address, line];
+        let lines = [
+            "zookeeper.session.timeout.ms=40000",
+            "auto.leader.rebalance.enable=false",
+            &address,
+            line,
+        ];
         let dir = dir.join(id.to_string());
         let config = BrokerConfig::new(&dir, id, &to_zookeeper.addr().to_string(), &lines);
         firewall.allow(config.addr());

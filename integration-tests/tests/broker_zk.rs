@@ -267,7 +267,8 @@ fn tools_of_every_age_on_apaches_zookeeper() {
 
 /// Masks the parts that differ between brokers.
 fn masked(text: &str, port: u16) -> String {
-    let mut out = name_port(text, port, "PORT");
+    // only ours announces a lease
+    let mut out = name_port(text, port, "PORT").replace(",\"lease_ms\":0", "");
     for key in ["\"timestamp\":\"", "\"topic_id\":\"", "\"id\":\""] {
         if let Some(at) = out.find(key) {
             let start = at + key.len();

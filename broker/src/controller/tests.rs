@@ -44,7 +44,7 @@ fn broker(id: i32) -> LiveBroker {
     }
 }
 
-/// These brokers, with the mark on the one that is replaced.
+/// Registrations of these brokers, with the mark on the one that is replaced.
 fn registrations(ids: &[i32], replaced: Option<i32>) -> Vec<LiveBroker> {
     let mut all: Vec<LiveBroker> = ids.iter().map(|id| broker(*id)).collect();
     for one in all.iter_mut().filter(|one| Some(one.id) == replaced) {

@@ -115,7 +115,7 @@ impl Lease {
         self.vouches.insert(peer, sent_ms + VOUCH_MS);
     }
 
-    /// This broker, as leader, is about to ask for this ISR in place of the one of `partition_epoch`.
+    /// Notes an ISR that this broker, as leader, is about to ask for in place of the one of `partition_epoch`.
     pub fn on_isr_proposed(&mut self, tp: &TopicPartition, partition_epoch: i32, isr: &[i32]) {
         let (epoch, members) = self.proposed.entry(tp.clone()).or_default();
         *epoch = partition_epoch;

@@ -1,4 +1,4 @@
-//! This broker's [`Lease`], as handlers and tasks share it. While the lease holds, a check reads one atomic and the clock.
+//! Shares this broker's [`Lease`] among handlers and tasks. While the lease holds, a check reads one atomic and the clock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

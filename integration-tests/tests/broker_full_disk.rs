@@ -513,6 +513,32 @@ fn an_append_without_room_is_cut_off_again() {
 }
 
 #[test]
+fn roll_without_room_leaves_no_empty_segment() {
+    if !is_root() {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        "log.dir.min.free.bytes=1",
+        "log.segment.bytes=100000",
+        "log.retention.ms=-1",
+    ];
+    let broker = Small::start(dir.path(), 0, &zookeeper.connect_string(), &lines);
+    let addrs = [broker.config.addr()];
+    create(&addrs, "t", &[0]);
+    for _ in 0..3 {
+        write(&addrs, "t", -1, 30_000);
+    }
+    // one page, and the two indexes of the full segment need one each
+    broker.fill(rustix::fs::statvfs(&broker.disk).unwrap().f_frsize);
+    let refused = broker.client().append("t", record(100_000 - 1000));
+    assert_eq!(refused.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
+    // a smaller record would continue the old segment beyond the start of the new one
+    assert!(!broker.disk.join(format!("t-0/{:020}.log", 4)).exists());
+}
+
+#[test]
 fn topic_created_on_a_full_disk_is_served_by_the_other_replica() {
     if !is_root() {
         return;

@@ -114,10 +114,13 @@ pub async fn withdraw(
         written.extend(write_states(client, &batch).await?);
     }
     if let Some(first) = written.first() {
+        let partitions = match written.len() {
+            1 => first.to_string(),
+            count => format!("{count} partitions ({first}, ...)"),
+        };
         warn!(
-            "Broker {id} leaves the ISR of {first} and {} other partitions, because its disk is full: replicas with room \
-             lead them. It rejoins when it has room and has caught up",
-            written.len() - 1
+            "Broker {id} leaves the ISR of {partitions}, because its disk is full: replicas with room take over. It rejoins \
+             when it has room and has caught up"
         );
     }
     changed.extend(written);

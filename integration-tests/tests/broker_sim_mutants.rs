@@ -147,7 +147,16 @@ fn a_leader_that_was_not_in_sync() {
 
 #[test]
 fn a_silent_broker_that_is_taken_for_dead() {
-    is_found(Mutant::SilenceIsDeath, "KIP-497", &["LiveIsNotDead"]);
+    is_found_with(
+        Some(Mutant::SilenceIsDeath),
+        "replaced-leader",
+        |plan| plan.lease_ms = 3000,
+        &[
+            "ReplacedLeaderIsSilent",
+            "ReplacedCoordinatorIsSilent",
+            "LiveLeaderLosesNothing",
+        ],
+    );
 }
 
 #[test]
@@ -250,9 +259,9 @@ fn leader_without_peers_is_replaced() {
 #[test]
 fn lost_packets_are_taken_for_death() {
     is_found_with(
-        Some(Mutant::SilenceIsDeath),
+        Some(Mutant::ReplaceWithoutChallenge),
         "packet-loss",
-        |plan| plan.lease_ms = 3000,
+        |plan| plan.lease_ms = 1000,
         &[
             "ReplacedLeaderIsSilent",
             "ReplacedCoordinatorIsSilent",
@@ -273,18 +282,20 @@ fn firewall_is_taken_for_death() {
 
 #[test]
 fn unclean_election_beside_live_leader() {
-    is_found(
-        Mutant::ElectUncleanEarly,
+    is_found_with(
+        Some(Mutant::ElectUncleanEarly),
         "unclean-beside-live-leader",
+        |plan| plan.lease_ms = 1000,
         &["LastReplicaKeepsLeading"],
     );
 }
 
 #[test]
 fn only_replica_goes_offline() {
-    is_found(
-        Mutant::DropLeaderEarly,
+    is_found_with(
+        Some(Mutant::DropLeaderEarly),
         "only-replica",
+        |plan| plan.lease_ms = 1000,
         &["LastReplicaKeepsLeading"],
     );
 }

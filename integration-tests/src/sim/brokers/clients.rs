@@ -1,22 +1,16 @@
-//! Clients of simulated brokers: producers with and without acks=all, consumers, members of a group that commit offsets, and
-//! the operator who makes topics and moves replicas.
+//! Clients of simulated brokers: producers with and without acks=all, consumers, and members of a group that commit offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use broker::group::effect::{
     CommitRequest, CommittedOffset, Identity, JoinReply, JoinRequest, Reply, SyncReply, SyncRequest,
 };
 use broker::log::Isolation;
 use broker::names::TopicPartition;
-use broker::zk::json::{Assignment, TopicAssignment, encode_reassignment};
-use broker::zk::paths;
 use bytes::Bytes;
-use proto::kafka::{ErrorCode, Uuid};
+use proto::kafka::ErrorCode;
 use proto::records::{BatchBuilder, BatchOptions};
-use service_common::pause::pause;
-use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::asks::{Answer, Ask, Records};
 use super::disk::entries;
@@ -24,9 +18,7 @@ use super::facts::{Entry, Seen};
 use super::groups::OFFSETS;
 use super::net::{ConnectOutcome, Party};
 use super::plan::{MS, Plan, SECOND, TOPIC};
-use super::session::{Input, Shared};
 use super::transactional::{Transactional, committed};
-use super::transactions::TRANSACTIONS;
 use super::world::{Event, World};
 
 const GROUP: &str = "g";
@@ -195,8 +187,15 @@ impl Client {
         }
     }
 
-    /// Whether this is the leader epoch of its partition, as far as it knows.
+    /// Whether this is the leader epoch of its partition, as far as it knows. The producer with acks=1 believes any broker,
+    /// as clients before Kafka 2.1 do.
     fn learns(&mut self, epoch: i32) -> bool {
+        if let Role::Producer {
+            needs_all: false, ..
+        } = self.role
+        {
+            return true;
+        }
         let known = self.epochs.entry(self.partition.clone()).or_insert(epoch);
         *known = epoch.max(*known);
         *known == epoch
@@ -433,6 +432,9 @@ impl World {
                     value,
                 });
             }
+        } else if self.rng.chance(15) {
+            // its metadata has expired, and the next may come from a broker that was replaced
+            return self.restart_session(at);
         }
         self.plan_turn(at, pause);
     }
@@ -626,67 +628,5 @@ fn commit(member_id: &str, generation: i32, offset: i64) -> CommitRequest {
         },
         producer: None,
         offsets: vec![(partition, CommittedOffset::from_offset(offset))],
-    }
-}
-
-/// Makes the topics once all brokers are there, and then does what is asked.
-pub(super) async fn operator(shared: Shared, plan: Plan) {
-    let client = shared.open(plan.seed ^ 0x0E, 40_000, None);
-    loop {
-        let there = client.get_children(paths::BROKER_IDS, false).await;
-        if there.is_ok_and(|(ids, _)| ids.len() == plan.brokers) {
-            break;
-        }
-        pause(Duration::from_millis(50)).await;
-    }
-    create(
-        &client,
-        plan.topic,
-        plan.partitions,
-        plan.replicas,
-        plan.brokers,
-    )
-    .await;
-    create(&client, OFFSETS, 1, 3, plan.brokers).await;
-    if plan.transactional > 0 {
-        create(&client, TRANSACTIONS, 1, 3, plan.brokers).await;
-    }
-    loop {
-        if let Input::Reassign(moves) = shared.next().await {
-            let (data, acl) = (encode_reassignment(&moves), [OwnedAcl::OPEN]);
-            // one at a time: the znode is there while the last is under way
-            let path = paths::REASSIGN_PARTITIONS;
-            let _ = client
-                .create(path, Some(&data), &acl, CreateMode::Persistent)
-                .await;
-        }
-    }
-}
-
-async fn create(client: &ZkClient, topic: &str, partitions: i32, copies: usize, brokers: usize) {
-    let replicas = |index: i32| {
-        let ids = (0..copies as i32).map(|n| (index + n) % brokers as i32 + 1);
-        let assignment = Assignment {
-            replicas: ids.collect(),
-            ..Assignment::default()
-        };
-        (index, assignment)
-    };
-    let mut id = [7; 16];
-    id[0] = topic.len() as u8;
-    let assignment = TopicAssignment {
-        id: Some(Uuid(id)),
-        partitions: (0..partitions).map(replicas).collect::<BTreeMap<_, _>>(),
-    };
-    let (data, acl) = (assignment.encode(), [OwnedAcl::OPEN]);
-    let path = paths::topic(topic);
-    loop {
-        let made = client
-            .create(&path, Some(&data), &acl, CreateMode::Persistent)
-            .await;
-        match made {
-            Err(e) if e.is_connection_loss() => pause(Duration::from_millis(50)).await,
-            _ => return,
-        }
     }
 }

@@ -16,7 +16,7 @@
 //! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `disk`, `space` | a broker's files; full disks and retention |
-//! | `clients`, `transactional` | producers, consumers, members of groups; producers of transactions |
+//! | `clients`, `transactional`, `operator` | producers, consumers, members of groups; producers of transactions; topics |
 //! | `facts`, `leaders`, `invariants` | what was seen, and what must never be |
 //! | `scenarios` | the situations of known bugs |
 
@@ -36,6 +36,7 @@ mod lease;
 pub mod limits;
 mod net;
 mod observe;
+mod operator;
 mod packets;
 pub mod plan;
 mod replication;

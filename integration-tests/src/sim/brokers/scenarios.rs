@@ -138,10 +138,10 @@ pub const SCENARIOS: &[Scenario] = &[
         prepare: |plan, rng| {
             in_turn(plan, rng, &[Kind::CutOff], 10 * SECOND);
             // ZooKeeper is back before the peers
-            for mut planned in plan.faults.clone() {
-                (planned.fault.kind, planned.fault.lasts) = (Kind::CutFromPeers, 12 * SECOND);
-                plan.faults.push(planned);
-            }
+            let cuts = plan.faults.clone();
+            precede(plan, &cuts, 0, |node| {
+                aimed(Kind::CutFromPeers, node, 13 * SECOND, rng)
+            });
         },
     },
     Scenario {
@@ -158,8 +158,14 @@ pub const SCENARIOS: &[Scenario] = &[
             plan.max_lag_ms = 500;
             plan.limits.min_insync_replicas = 1;
             plan.lease_ms = *rng.pick(&[0, 1000]);
-            let kinds = [Kind::CutFromPeers, Kind::CutOff, Kind::Reject, Kind::Pause];
-            often(plan, rng, &kinds, SECOND);
+            in_turn(plan, rng, &[Kind::CutFromPeers, Kind::CutOff], 3500 * MS);
+            // the followers come back during the cut
+            let cuts = plan.faults.clone();
+            for follower in 1..3 {
+                precede(plan, &cuts, 1500 * MS, |node| {
+                    aimed(Kind::Kill, node + follower, 1600 * MS, rng)
+                });
+            }
         },
     },
     Scenario {
@@ -217,8 +223,18 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &["full-leader"],
         prepare: |plan, rng| {
             plan.max_lag_ms = 3000;
-            let kinds = [Kind::FillDisk, Kind::OneWay, Kind::SlowNet, Kind::Kill];
-            often(plan, rng, &kinds, SECOND);
+            in_turn(plan, rng, &[Kind::FillDisk], 3 * SECOND);
+            let fills = plan.faults.clone();
+            precede(plan, &fills, 300 * MS, |node| {
+                aimed(Kind::CutFromPeers, node, 2 * SECOND, rng)
+            });
+            let kinds = [
+                Kind::FillDisk,
+                Kind::CutFromZooKeeper,
+                Kind::SlowNet,
+                Kind::Kill,
+            ];
+            often(plan, rng, &kinds, 4 * SECOND);
         },
     },
     Scenario {
@@ -245,14 +261,29 @@ impl Scenario {
     }
 }
 
-/// Adds these faults one at a time, with time to recover between them.
+/// Adds one of these faults for one broker after the other, with time to recover between them.
 fn in_turn(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) {
-    let mut at = 4 * SECOND + rng.next_u64() % SECOND;
+    let (mut at, mut node) = (4 * SECOND + rng.next_u64() % SECOND, plan.seed);
     while at < plan.heal_at {
-        let (kind, pick) = (*rng.pick(kinds), rng.next_u64());
-        let fault = Fault { kind, pick, lasts };
+        let kind = *rng.pick(kinds);
+        let fault = aimed(kind, node, lasts, rng);
         plan.faults.push(Planned { at, fault });
-        at += lasts + 3 * SECOND;
+        (at, node) = (at + lasts + 3 * SECOND, node + 1);
+    }
+}
+
+/// A fault of one of three brokers. A process that it kills stays away for as long as the fault lasts.
+fn aimed(kind: Kind, node: u64, lasts: u64, rng: &mut Rng) -> Fault {
+    let pick = rng.next_u64() >> 1 | u64::from(kind == Kind::Kill) << 40 | 4;
+    let pick = pick - pick % 3 + node % 3;
+    Fault { kind, pick, lasts }
+}
+
+/// Adds a fault `before` each of `faults`. `make` gets the broker of that one.
+fn precede(plan: &mut Plan, faults: &[Planned], before: u64, mut make: impl FnMut(u64) -> Fault) {
+    for planned in faults {
+        let (at, fault) = (planned.at - before, make(planned.fault.pick % 3));
+        plan.faults.push(Planned { at, fault });
     }
 }
 

@@ -18,12 +18,13 @@ use crate::sim::{Coverage, Failure, Verdict};
 
 use super::asks::Asker;
 use super::broker::{Node, Process};
-use super::clients::{Client, operator};
+use super::clients::Client;
 use super::coordinators::Which;
 use super::facts::{Facts, Seen};
 use super::faults::Fault;
 use super::invariants::INVARIANTS;
 use super::net::{Conn, ConnectOutcome, Message};
+use super::operator::operator;
 use super::packets::Loss;
 use super::plan::{MS, Plan, SECOND};
 use super::session::{Input, Output, Shared};

@@ -223,7 +223,7 @@ fn replaced_coordinator_answers() {
     is_found_with(
         Some(Mutant::ServeWithoutLease),
         "two-coordinators",
-        |plan| (plan.producers, plan.transactional) = (0, 0),
+        |plan| (plan.producers, plan.transactional, plan.commits) = (0, 0, false),
         &["ReplacedCoordinatorIsSilent"],
     );
 }

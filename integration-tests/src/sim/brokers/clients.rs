@@ -377,7 +377,9 @@ impl World {
             }
             Answer::Heartbeat(error) => {
                 let next = match self.clients[at].role {
-                    Role::Member { generation, .. } if self.committer == (at, generation) => {
+                    Role::Member { generation, .. }
+                        if self.plan.commits && self.committer == (at, generation) =>
+                    {
                         Step::Commit
                     }
                     _ => Step::Live,

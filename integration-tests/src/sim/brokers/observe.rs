@@ -21,8 +21,9 @@ use super::zookeeper::{Change, Op};
 /// Number of records below the committed offset that are compared when a broker begins to lead.
 const TAIL: i64 = 8;
 
-/// Time in which a cluster without faults has to recover.
+/// Time in which a cluster without faults has to recover, with a session of 6 s at most.
 const HEALS_WITHIN: u64 = 12 * SECOND;
+const SESSION_IN_THAT: u64 = 6 * SECOND;
 
 impl World {
     /// Records what leaders on this node have committed since the last look.
@@ -409,7 +410,15 @@ impl World {
             }
             self.schedule(now + SECOND, Event::Start { node });
         }
-        self.schedule(now + HEALS_WITHIN, Event::Healed);
+        // the session of a process that could not close it has to expire first
+        let mut brokers = 0..self.nodes.len();
+        let is_orphan = |at| self.nodes[at].registered_by.is_some() && !self.is_registered(at);
+        let longer = match brokers.any(is_orphan) {
+            true => (self.plan.session_timeout_ms() * MS).saturating_sub(SESSION_IN_THAT),
+            false => 0,
+        };
+        self.plan.end_at += longer;
+        self.schedule(now + HEALS_WITHIN + longer, Event::Healed);
     }
 
     /// The cluster has to be whole by now: all replicas in sync, equal, and everything committed.

@@ -62,6 +62,8 @@ pub struct Plan {
     /// between two requests of a producer
     pub pause: u64,
     pub members: usize,
+    /// `false`: members only send heartbeats, which need no write that could fail
+    pub commits: bool,
     /// producers of transactions; without any there is no coordinator for them
     pub transactional: usize,
     pub faults: Vec<Planned>,
@@ -93,6 +95,7 @@ impl Plan {
             producers: 3,
             pause: *rng.pick(&[60 * MS, 120 * MS]),
             members: 2,
+            commits: true,
             transactional: 0,
             faults: Vec::new(),
             heal_at: 22 * SECOND,
@@ -172,6 +175,10 @@ impl Plan {
             4..6 => plan.with_retention(),
             6 => plan.with_small_limits(&mut rng, 25),
             7 => Self {
+                commits: false,
+                ..plan
+            },
+            8 => Self {
                 replicas: 1,
                 ..plan
             },

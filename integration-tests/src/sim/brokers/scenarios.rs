@@ -136,6 +136,7 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "a broker keeps its clients, and loses its session",
         issues: &["replaced-leader", "two-coordinators"],
         prepare: |plan, rng| {
+            plan.commits = rng.chance(50);
             in_turn(plan, rng, &[Kind::CutOff], 10 * SECOND);
             // ZooKeeper is back before the peers
             let cuts = plan.faults.clone();

@@ -21,6 +21,7 @@ use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
 use broker::names::TopicPartition;
+use broker::zk::access::retry;
 use broker::zk::json::{BrokerInfo, LeaderAndIsr, LeaseTerms, Standing};
 use broker::zk::paths;
 use proto::kafka::{ErrorCode, Uuid};
@@ -279,7 +280,7 @@ impl Member {
                 (Next::CloseOld, _) => {
                     let old = self.shared.open(self.seed, self.session_ms, former.take());
                     // one that has expired is over
-                    if old.exists("/", false).await.is_ok() {
+                    if retry(|| old.exists("/", false)).await.is_ok() {
                         old.close().await;
                     }
                     Seen::OldClosed

@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::libc::{EINVAL, EOPNOTSUPP};
@@ -35,9 +35,82 @@ pub fn is_tmpfs(folder: &Path) -> bool {
     found.is_some_and(|found| found.filesystem_type() == TMPFS_MAGIC)
 }
 
+/// Returns the folder that the user gave to `option`. Refuses a name that is legal, but means something else to its user:
+/// a folder of another machine, or a word that the shell did not expand.
+pub fn parse_option(option: &str, name: &str) -> Result<PathBuf, String> {
+    let why = match name.chars().next() {
+        None => return Err(format!("{option} needs the name of a folder")),
+        Some(sign @ ('~' | '$')) => {
+            format!("the shell did not expand the {sign}. Write the full path")
+        }
+        Some('-') => "this is not the name of a folder. Write the full path".to_owned(),
+        Some(_) if is_remote(name) => {
+            "this is not a folder of this machine. Name a local or mounted folder".to_owned()
+        }
+        Some(_) => return Ok(PathBuf::from(name)),
+    };
+    Err(format!(
+        "{option} {name}: {why}, or begin with ./ for a folder that has this very name"
+    ))
+}
+
+/// Whether a name has the form of a URL, of a network share, or of `HOST:PATH`.
+fn is_remote(name: &str) -> bool {
+    let first_part = |path: &str| path.split('/').next().unwrap_or_default().to_owned();
+    if let Some(share) = name.strip_prefix("//") {
+        return !Path::new("/").join(first_part(share)).exists();
+    }
+    let first = first_part(name);
+    let is_in_time_of_day = |colon: usize| {
+        let after = first[colon + 1..].bytes().take_while(u8::is_ascii_digit);
+        first[..colon].ends_with(|c: char| c.is_ascii_digit()) && after.count() == 2
+    };
+    name.starts_with("\\\\") || first.find(':').is_some_and(|at| !is_in_time_of_day(at))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn remote_and_unexpanded_folders_are_refused() {
+        for name in [
+            "",
+            "~",
+            "~/backup",
+            "~kafka/backup",
+            "$HOME/backup",
+            "-",
+            "nas:",
+            "nas:/backup",
+            "root@nas:backup",
+            "10.0.0.5:/backup",
+            "nas1:2026/backup",
+            "[::1]:/backup",
+            "s3://bucket/backup",
+            "//no-such-host/share",
+            r"\\nas\share",
+            r"C:\backup",
+        ] {
+            let refused = parse_option("--to", name).unwrap_err();
+            assert!(refused.starts_with(&format!("--to {name}")), "{refused}");
+        }
+    }
+
+    #[test]
+    fn local_folders_are_accepted() {
+        for name in [
+            "backup",
+            "backup~",
+            "./~",
+            "./nas:/backup",
+            "/mnt/nas:/backup",
+            "//proc/backup",
+            "backup-2026-12-24T14:30:05+01:00/kafka",
+        ] {
+            assert_eq!(parse_option("--to", name), Ok(PathBuf::from(name)));
+        }
+    }
 
     #[test]
     fn a_folder_that_cannot_be_synced_is_used() {

@@ -20,6 +20,7 @@ pub mod page;
 pub mod pause;
 pub mod port_holder;
 pub mod process;
+pub mod progress;
 pub mod resolver;
 pub mod signals;
 pub mod silence;

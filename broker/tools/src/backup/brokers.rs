@@ -31,6 +31,17 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 const BROKER_TIMEOUT_MS: i32 = 30_000;
 /// The last version of Fetch that names topics.
 const MAX_FETCH_VERSION: i16 = 12;
+/// Source of a key that is set for the topic itself (Java: `ConfigSource.TOPIC_CONFIG`).
+const TOPIC_CONFIG: i8 = 1;
+
+pub(super) fn is_set_for_topic(config: &DescribeConfigsResourceResult) -> bool {
+    // Brokers before 1.1 name no source.
+    config.config_source == TOPIC_CONFIG || config.config_source < 0 && !config.is_default
+}
+
+pub(super) fn no_whole_batch_error() -> Failure {
+    Failure::new("the leader sent no whole batch")
+}
 
 /// Failure of one attempt.
 struct Setback {
@@ -159,6 +170,9 @@ impl Brokers {
         topic: &str,
         changes: Vec<(&str, Option<String>)>,
     ) -> Result<(), Failure> {
+        if changes.is_empty() {
+            return Ok(());
+        }
         resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await
     }
 

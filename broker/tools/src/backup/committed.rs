@@ -1,18 +1,22 @@
-//! The records of a partition that a restore produces: all but those of aborted and unfinished transactions.
+//! The records of a partition that a restore produces: all but deleted ones, and those of aborted and unfinished
+//! transactions.
 //!
 //! A first pass finds these transactions and checks every batch, so a damaged backup fails before anything is written.
 
 use std::collections::{HashMap, HashSet};
-use std::path::Path;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
 
-use proto::records::{Batch, ControlType, Record, RecordsError};
+use proto::records::{Batch, Compression, ControlType, Record, RecordsError};
 
 use super::manifest::Partition;
-use super::segments::Reader;
+use super::reader::Reader;
 use crate::Failure;
 
 /// Bytes of a batch after decompression.
 const MAX_BATCH_BYTES: usize = 1 << 30;
+/// Bytes of a record or a header apart from its key and value.
+const RECORD_OVERHEAD_BYTES: usize = 32;
 
 impl From<RecordsError> for Failure {
     fn from(error: RecordsError) -> Self {
@@ -30,23 +34,50 @@ pub(super) fn records<'a>(
     Ok(records.filter(move |record| !record.as_ref().is_ok_and(|record| record.offset < start)))
 }
 
+/// Returns an upper bound of the bytes of a record in a batch, before compression.
+pub(super) fn record_bytes(record: &Record<'_>) -> usize {
+    let len = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
+    let headers = record.headers.iter();
+    let headers = headers.map(|one| one.key.len() + len(one.value) + RECORD_OVERHEAD_BYTES);
+    len(record.key) + len(record.value) + headers.sum::<usize>() + RECORD_OVERHEAD_BYTES
+}
+
+/// The properties of a partition's records that the settings of a topic may refuse.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Demands {
+    pub(super) max_record_bytes: usize,
+    pub(super) has_keyless_record: bool,
+    pub(super) oldest_timestamp: Option<i64>,
+    pub(super) stored_bytes: u64,
+}
+
 /// Result of the first pass.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
+    dir: PathBuf,
+    partition: Partition,
+    /// offset below which records count as deleted
+    start: i64,
     pub(super) records: u64,
     pub(super) left_out: u64,
-    pub(super) oldest_timestamp: Option<i64>,
+    pub(super) deleted: u64,
+    pub(super) demands: Demands,
     /// offsets of the first batches of the transactions that are left out
     aborted: HashSet<i64>,
 }
 
 impl Survey {
-    pub(super) fn scan(dir: &Path, partition: &Partition) -> Result<Self, Failure> {
-        let mut survey = Self::default();
+    pub(super) fn scan(dir: PathBuf, partition: &Partition, start: i64) -> Result<Self, Failure> {
+        let mut survey = Self {
+            dir: dir.clone(),
+            partition: partition.clone(),
+            start,
+            ..Self::default()
+        };
         // first offset and number of records, by producer
         let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
         let mut scratch = Vec::new();
-        let mut reader = Reader::open(dir, partition)?;
+        let mut reader = Reader::open(&dir, partition)?;
         while let Some(batch) = reader.next_batch()? {
             let header = batch.header;
             if header.is_control() {
@@ -58,13 +89,22 @@ impl Survey {
                 }
                 continue;
             }
-            let start = partition.start_offset;
-            let count = match header.magic >= 2 && header.offset >= start {
-                true => u64::try_from(header.count).unwrap_or_default(),
-                false => records(&batch, start, &mut scratch)?.count() as u64,
-            };
-            let timestamp = Some(header.max_timestamp).filter(|time| *time >= 0);
-            survey.oldest_timestamp = survey.oldest_timestamp.into_iter().chain(timestamp).min();
+            let (mut count, demands) = (0, &mut survey.demands);
+            for record in records(&batch, partition.start_offset, &mut scratch)? {
+                let record = record?;
+                if record.offset < start {
+                    survey.deleted += 1;
+                    continue;
+                }
+                count += 1;
+                demands.max_record_bytes = demands.max_record_bytes.max(record_bytes(&record));
+                demands.has_keyless_record |= record.key.is_none();
+                let time = Some(record.timestamp).filter(|time| *time >= 0);
+                demands.oldest_timestamp = demands.oldest_timestamp.into_iter().chain(time).min();
+            }
+            if count > 0 {
+                demands.stored_bytes += batch.bytes.len() as u64;
+            }
             if header.is_transactional() {
                 let transaction = open.entry(header.producer_id).or_insert((header.offset, 0));
                 transaction.1 += count;
@@ -87,31 +127,35 @@ impl Survey {
         }
     }
 
-    pub(super) fn filter(&self) -> Filter<'_> {
-        Filter {
-            aborted: &self.aborted,
-            aborting: HashSet::new(),
+    /// Makes the second pass: gives `visit` each record that is restored, until it breaks.
+    pub(super) async fn for_each_record(
+        &self,
+        mut visit: impl AsyncFnMut(&Record<'_>, Compression) -> Result<ControlFlow<()>, Failure>,
+    ) -> Result<(), Failure> {
+        // producers within a transaction that is left out
+        let mut aborting = HashSet::new();
+        let mut scratch = Vec::new();
+        let mut reader = Reader::open(&self.dir, &self.partition)?;
+        while let Some(batch) = reader.next_batch()? {
+            let header = batch.header;
+            if header.is_control() {
+                aborting.remove(&header.producer_id);
+                continue;
+            }
+            if self.aborted.contains(&header.offset) {
+                aborting.insert(header.producer_id);
+            }
+            let is_aborted = header.is_transactional() && aborting.contains(&header.producer_id);
+            if is_aborted || header.next_offset() <= self.start {
+                continue;
+            }
+            let compression = header.compression()?;
+            for record in records(&batch, self.start, &mut scratch)? {
+                if visit(&record?, compression).await?.is_break() {
+                    return Ok(());
+                }
+            }
         }
-    }
-}
-
-/// Judges the batches of the second pass, in their order.
-pub(super) struct Filter<'a> {
-    aborted: &'a HashSet<i64>,
-    /// producers within a transaction that is left out
-    aborting: HashSet<i64>,
-}
-
-impl Filter<'_> {
-    pub(super) fn is_restored(&mut self, batch: &Batch<'_>) -> bool {
-        let header = &batch.header;
-        if header.is_control() {
-            self.aborting.remove(&header.producer_id);
-            return false;
-        }
-        if self.aborted.contains(&header.offset) {
-            self.aborting.insert(header.producer_id);
-        }
-        !(header.is_transactional() && self.aborting.contains(&header.producer_id))
+        Ok(())
     }
 }

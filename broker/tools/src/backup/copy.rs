@@ -11,18 +11,18 @@ use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{Batch, Batches};
 use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use service_common::progress::{self, Unit};
 
-use super::brokers::Brokers;
+use super::brokers::{Brokers, is_set_for_topic, no_whole_batch_error};
 use super::manifest::{Backup, Partition, State, Topic};
-use super::segments::Writer;
+use super::segments::{self, Writer};
+use super::{topic_list, verify};
 use crate::Failure;
 use crate::options::TopicFilter;
 
 const MAX_FETCH_BYTES: i32 = 4 << 20;
 /// Time after which the finished topics are written to the manifest. An interrupted run loses the others.
 const SAVE_INTERVAL_MS: u64 = 5_000;
-/// Source of a key that is set for the topic itself (Java: `ConfigSource.TOPIC_CONFIG`).
-const TOPIC_CONFIG: i8 = 1;
 
 /// Committed offsets by group and partition.
 type GroupOffsets = BTreeMap<String, BTreeMap<usize, i64>>;
@@ -34,6 +34,8 @@ struct Source {
     time_ms: i64,
     configs: BTreeMap<String, String>,
     is_compacted: bool,
+    /// `delete.retention.ms`
+    tombstone_retention_ms: i64,
     replicas: Vec<Vec<i32>>,
     /// log start offset to high watermark; `None` for a partition that has failed
     ranges: Vec<Option<Range<i64>>>,
@@ -58,10 +60,35 @@ struct Run<'a> {
 pub(super) async fn run(
     brokers: &mut Brokers,
     backup: &mut Backup,
-    filter: Option<&TopicFilter>,
+    list: Option<&str>,
 ) -> Result<i32, Failure> {
+    let filter = list.map(TopicFilter::new).transpose()?;
+    let filter = filter.as_ref();
+    let findings = verify::scan(backup, |_| true);
+    findings.refuse_damage(
+        "A damaged backup is not continued, and nothing was changed. Keep it, and name a new folder.",
+    )?;
     let metadata = brokers.fetch_metadata(None).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
+    backup.begin_run()?;
+    for (at, index) in findings.untidy {
+        let topic = &backup.manifest.topics[at];
+        let dir = backup.partition_dir(topic, index);
+        segments::reset(&dir, &topic.partitions[index], topic.id.as_deref())?;
+    }
+    for path in findings.wrong_files {
+        eprintln!(
+            "{} was damaged or missing, and is written again.",
+            path.display()
+        );
+    }
+    let known = backup
+        .manifest
+        .topics
+        .iter()
+        .map(|topic| topic.name.as_str());
+    let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
+    let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
     let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
@@ -82,11 +109,18 @@ pub(super) async fn run(
         topics: 0,
         bytes: 0,
     };
-    if topics.is_empty() && filter.is_some() {
+    for part in &unmatched {
+        let failure = Failure(format!("no topic matches {part}"));
+        match topic_list::is_name(part) || topics.is_empty() {
+            true => run.report_failure("--topic", &failure),
+            false => eprintln!("--topic: {failure}"),
+        }
+    }
+    if topics.is_empty() && filter.is_some() && unmatched.is_empty() {
         run.report_failure("--topic", &Failure::new("no topic matches it"));
     }
     run.copy_all(&topics).await?;
-    run.backup.save()?;
+    run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
     if run.failures > 0 {
@@ -122,7 +156,7 @@ fn check_cluster(backup: &mut Backup, id: Option<&str>) -> Result<(), Failure> {
 
 impl Run<'_> {
     fn report_failure(&mut self, part: &str, failure: &Failure) {
-        eprintln!("{part}: {failure}");
+        progress::suspend(|| eprintln!("{part}: {failure}"));
         self.failures += 1;
     }
 
@@ -134,6 +168,8 @@ impl Run<'_> {
     }
 
     async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), Failure> {
+        let total = Some(topics.len() as u64);
+        let step = progress::begin("Reading the offsets", total, Unit::Items("topics"));
         let mut offsets_topic = None;
         if let Some(topic) = topics.iter().find(|topic| name_of(topic) == OFFSETS_TOPIC) {
             let source = self.inspect(topic).await;
@@ -141,12 +177,19 @@ impl Run<'_> {
         }
         self.read_groups().await;
         let earlier_failures = self.failures;
-        let mut since_save = Clock::start();
+        let mut sources = Vec::new();
         for topic in topics.iter().filter(|one| name_of(one) != OFFSETS_TOPIC) {
             let source = self.inspect(topic).await;
-            if let Some(source) = self.ok_or_report(name_of(topic), source) {
-                self.copy_topic(source).await?;
-            }
+            sources.extend(self.ok_or_report(name_of(topic), source));
+            progress::advance(1);
+        }
+        drop(step);
+        let all = sources.iter().chain(&offsets_topic);
+        let total = all.map(|source| self.count_new_offsets(source)).sum();
+        let _step = progress::begin("Backing up", Some(total), Unit::Items("records"));
+        let mut since_save = Clock::start();
+        for source in sources {
+            self.copy_topic(source).await?;
             if since_save.uptime_ms() >= SAVE_INTERVAL_MS {
                 self.backup.save()?;
                 since_save = Clock::start();
@@ -158,6 +201,21 @@ impl Run<'_> {
             self.copy_topic(source).await?;
         }
         Ok(())
+    }
+
+    /// Estimates the offsets that this run adds to a topic.
+    fn count_new_offsets(&self, source: &Source) -> u64 {
+        let known = self.backup.newest_generation(&source.name);
+        let known = known.filter(|known| known.id == source.id);
+        let count = |(index, range): (usize, &Option<Range<i64>>)| {
+            let (range, known) = (
+                range.as_ref()?,
+                known.and_then(|one| one.partitions.get(index)),
+            );
+            let position = known.map_or(0, |partition| partition.end_offset);
+            u64::try_from(range.end - range.start.max(position)).ok()
+        };
+        source.ranges.iter().enumerate().filter_map(count).sum()
     }
 
     async fn read_groups(&mut self) {
@@ -192,15 +250,18 @@ impl Run<'_> {
             time_ms: now_ms(),
             configs: BTreeMap::new(),
             is_compacted: false,
+            tombstone_retention_ms: i64::MAX,
             replicas: partitions.iter().map(|p| p.replica_nodes.clone()).collect(),
             ranges: Vec::new(),
         };
         for config in self.brokers.fetch_configs(name).await? {
+            let is_set = is_set_for_topic(&config);
             let Some(value) = config.value else { continue };
             source.is_compacted |= config.name == "cleanup.policy" && value.contains("compact");
-            // Brokers before 1.1 name no source.
-            let is_set = config.config_source < 0 && !config.is_default;
-            if is_set || config.config_source == TOPIC_CONFIG {
+            if config.name == "delete.retention.ms" {
+                source.tombstone_retention_ms = value.parse().unwrap_or(i64::MAX);
+            }
+            if is_set {
                 source.configs.insert(config.name.into(), value.into());
             }
         }
@@ -226,10 +287,12 @@ impl Run<'_> {
                 let Some(why) = self.mismatch_reason(&known, source).await else {
                     return Ok(known);
                 };
-                println!(
-                    "{} {why}. The backup keeps its former records as generation {}.",
-                    known.name, known.generation
-                );
+                progress::suspend(|| {
+                    println!(
+                        "{} {why}. The backup keeps its former records as generation {}.",
+                        known.name, known.generation
+                    );
+                });
                 self.backup.retire_topic(known)?;
             }
         }
@@ -300,7 +363,9 @@ impl Run<'_> {
         for (index, range) in source.ranges.iter().enumerate() {
             let mut copied = None;
             if let Some(range) = range {
-                let result = self.copy_partition(&before, index, range.clone()).await;
+                let result = self
+                    .copy_partition(&source, &before, index, range.clone())
+                    .await;
                 copied = self.ok_or_report(&format!("{}-{index}", source.name), result);
             }
             if copied.is_none() {
@@ -349,33 +414,39 @@ impl Run<'_> {
     /// Removes the records of this run. If that fails too, the manifest does not count them.
     fn roll_back(&self, topic: &Topic, index: usize) {
         let dir = self.backup.partition_dir(topic, index);
-        let partition = topic.partitions[index].clone();
-        let _ = Writer::open(&dir, partition, topic.id.as_deref()).and_then(Writer::finish);
+        let _ = segments::reset(&dir, &topic.partitions[index], topic.id.as_deref());
     }
 
     async fn copy_partition(
         &mut self,
+        source: &Source,
         topic: &Topic,
         index: usize,
         mut range: Range<i64>,
     ) -> Result<Partition, Failure> {
-        let partition = (Str::from(&topic.name), index as i32);
+        let partition = source.partition(index);
         let dir = self.backup.partition_dir(topic, index);
         let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
+        let mut may_miss_tombstones = source.is_compacted
+            && writer.partition.tail.is_some()
+            && now_ms() - topic.time_ms > source.tombstone_retention_ms;
         loop {
             let position = writer.partition.end_offset;
             if position < range.start {
                 if writer.partition.tail.is_some() {
-                    eprintln!(
-                        "{}-{index}: the offsets {position} to {} were deleted before a backup had them",
-                        topic.name,
-                        range.start - 1
-                    );
+                    progress::suspend(|| {
+                        eprintln!(
+                            "{}-{index}: the offsets {position} to {} were deleted before a backup had them",
+                            topic.name,
+                            range.start - 1
+                        );
+                    });
                 }
                 writer.skip_to(range.start)?;
                 continue;
             }
             if position >= range.end {
+                writer.partition.deleted_below = range.start;
                 return writer.finish();
             }
             let fetched = self.brokers.fetch(&partition, position, MAX_FETCH_BYTES);
@@ -386,20 +457,28 @@ impl Run<'_> {
                 }
                 continue;
             };
-            append(&mut writer, &bytes, range.end)?;
-            if writer.partition.end_offset == position {
+            let records = append(&mut writer, &bytes, range.end)?;
+            let offsets = writer.partition.end_offset - position;
+            if offsets == 0 {
                 return Err(no_whole_batch_error());
+            }
+            progress::advance(offsets as u64);
+            if records < offsets && std::mem::take(&mut may_miss_tombstones) {
+                progress::suspend(|| {
+                    eprintln!(
+                        "{}-{index}: the previous run is older than delete.retention.ms, so the backup may miss \
+                         tombstones, and a restore may revive deleted keys. A backup in a new folder does not have them",
+                        topic.name
+                    );
+                });
             }
         }
     }
 }
 
-fn no_whole_batch_error() -> Failure {
-    Failure::new("the leader sent no whole batch")
-}
-
-/// Appends the fetched batches below `end`.
-fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<(), Failure> {
+/// Appends the fetched batches below `end`. Returns the number of their records.
+fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, Failure> {
+    let mut records = 0;
     for batch in Batches::new(bytes) {
         let position = writer.partition.end_offset;
         let damaged = |why: String| Failure(format!("the batch at offset {position}: {why}"));
@@ -419,6 +498,7 @@ fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<(), Failure
             return Err(damaged("it overlaps the previous one".to_owned()));
         }
         writer.append(&batch)?;
+        records += i64::from(header.count);
     }
-    Ok(())
+    Ok(records)
 }

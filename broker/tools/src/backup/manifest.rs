@@ -1,21 +1,24 @@
 //! The folder of a backup: `manifest.json`, `logs` as a broker has it, and `replaced` for former topics of a name.
 //!
 //! The manifest is replaced atomically after the records are synced. Bytes that it does not count are not part of the
-//! backup.
+//! backup. It has a checksum of each partition and one of itself, unless an earlier version wrote it.
 #![allow(
     clippy::disallowed_methods,
     reason = "owns the folder that the user names"
 )]
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use broker_common::log_files::checkpoint::format_lines;
 use broker_common::names::TopicPartition;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::stat::{Mode, umask};
+use proto::records::Batch;
 use serde::{Deserialize, Serialize};
 use service_common::folders;
 
@@ -23,16 +26,55 @@ use crate::Failure;
 
 const VERSION: u32 = 1;
 const MANIFEST: &str = "manifest.json";
-const UNFINISHED_MANIFEST: &str = "manifest.json.tmp";
+const UNFINISHED_FILE: &str = "manifest.json.tmp";
 const LOGS: &str = "logs";
 const REPLACED: &str = "replaced";
+/// The file in which a broker finds the offsets below which records are deleted.
+pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
+/// Text between the checksum of the manifest and the text that it covers.
+const CHECKSUM_KEY: &str = ",\n  \"checksum\": ";
 
+// Unknown fields are refused, as a damaged key would otherwise read as an absent one.
 #[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
     version: u32,
     pub(super) cluster_id: Option<String>,
+    /// A run has begun and not ended, so the files may be ahead of the manifest.
+    #[serde(default)]
+    pub(super) is_running: bool,
+    /// No run has ended, or the last one that ended had failures.
+    #[serde(default)]
+    is_incomplete: bool,
     /// sorted by name and generation
     pub(super) topics: Vec<Topic>,
+    /// CRC-32C of the text before this field, as it was read
+    #[serde(skip_serializing)]
+    checksum: Option<u32>,
+}
+
+impl Manifest {
+    pub(super) fn has_checksums(&self) -> bool {
+        self.checksum.is_some()
+    }
+
+    /// Returns why the backup does not have all that its runs were to copy.
+    pub(super) fn incomplete_reason(&self) -> Option<String> {
+        let mut current = self.topics.iter().filter(|one| one.state == State::Current);
+        match current.find(|topic| topic.failed_partitions() > 0) {
+            Some(topic) => Some(format!("its last run could not copy all of {}", topic.name)),
+            None => self
+                .is_incomplete
+                .then(|| "its last run has failed or was interrupted".to_owned()),
+        }
+    }
+
+    fn to_text(&self) -> io::Result<String> {
+        let text = serde_json::to_string_pretty(self)?;
+        let covered = text.strip_suffix("\n}").unwrap_or(&text);
+        let checksum = crc32c::crc32c(covered.as_bytes());
+        Ok(format!("{covered}{CHECKSUM_KEY}{checksum}\n}}\n"))
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +91,7 @@ pub(super) enum State {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Topic {
     pub(super) name: String,
     /// counts the topics of this name, from 1 on
@@ -69,24 +112,86 @@ impl Topic {
     pub(super) fn bytes(&self) -> u64 {
         self.partitions.iter().map(|one| one.bytes).sum()
     }
+
+    pub(super) fn failed_partitions(&self) -> usize {
+        self.partitions.iter().filter(|one| one.has_failed).count()
+    }
+}
+
+/// Returns the text of [`LOG_STARTS`] for these topics.
+pub(super) fn log_starts_text<'a>(
+    topics: impl Iterator<Item = &'a Topic>,
+    includes_deleted: bool,
+) -> String {
+    let mut lines = Vec::new();
+    for topic in topics {
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            let start = partition.first_restored_offset(includes_deleted);
+            lines.push(format!("{} {index} {start}", topic.name));
+        }
+    }
+    format_lines(lines.into_iter())
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Partition {
     pub(super) replicas: Vec<i32>,
     /// The topic's last backup could not copy it.
     pub(super) has_failed: bool,
+    /// the leader's log start offset when the backup got its first record
     pub(super) start_offset: i64,
+    /// the leader's log start offset in the last run
+    #[serde(default)]
+    pub(super) deleted_below: i64,
     pub(super) end_offset: i64,
     /// of all segments
     pub(super) bytes: u64,
+    /// CRC-32C of all segments. That of a batch covers neither its offset nor its leader epoch.
+    pub(super) checksum: Option<u32>,
     pub(super) tail: Option<Tail>,
     /// producer ids and epochs of the transactions that are open at the end
     pub(super) open_transactions: BTreeMap<i64, i16>,
 }
 
+impl Partition {
+    pub(super) fn first_restored_offset(&self, includes_deleted: bool) -> i64 {
+        match includes_deleted {
+            true => self.start_offset,
+            false => self.start_offset.max(self.deleted_below),
+        }
+    }
+
+    /// Counts a batch at the end of the segment with this base offset.
+    pub(super) fn count(&mut self, batch: &Batch<'_>, segment: i64) {
+        let (header, size) = (&batch.header, batch.bytes.len() as u64);
+        let same_segment = self.tail.filter(|tail| tail.segment == segment);
+        self.bytes += size;
+        self.checksum = Some(crc32c::crc32c_append(
+            self.checksum.unwrap_or(0),
+            batch.bytes,
+        ));
+        self.end_offset = header.next_offset();
+        self.tail = Some(Tail {
+            segment,
+            segment_bytes: same_segment.map_or(0, |tail| tail.segment_bytes) + size,
+            next_offset: header.next_offset(),
+            leader_epoch: header.leader_epoch,
+            timestamp: header.max_timestamp,
+            crc: header.crc,
+        });
+        let open = &mut self.open_transactions;
+        if header.is_control() {
+            open.remove(&header.producer_id);
+        } else if header.is_transactional() {
+            open.insert(header.producer_id, header.producer_epoch);
+        }
+    }
+}
+
 /// The last segment and the last batch of a partition.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Tail {
     pub(super) segment: i64,
     pub(super) segment_bytes: u64,
@@ -122,15 +227,15 @@ impl Backup {
         })
     }
 
-    /// Opens a backup, or begins one in an empty folder. From here on, only their owner can read new files.
+    /// Opens a backup, or an empty folder. Its files stay unchanged until [`Self::begin_run`].
     pub(super) fn open_to_write(dir: &Path) -> Result<Self, Failure> {
-        umask(Mode::S_IRWXG | Mode::S_IRWXO);
+        make_new_files_private();
         fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
         let found = read(dir)?;
         if found.is_none() {
             let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
-            let is_foreign = |name: &str| !["lost+found", UNFINISHED_MANIFEST].contains(&name);
+            let is_foreign = |name: &str| !["lost+found", UNFINISHED_FILE].contains(&name);
             if entries.any(|entry| is_foreign(&entry.file_name().to_string_lossy())) {
                 return Err(Failure(format!(
                     "{} has files, but no {MANIFEST}. Name a backup, or a new folder",
@@ -144,35 +249,65 @@ impl Backup {
                 dir.join(LOGS).display()
             )));
         }
-        let mut backup = Self {
+        Ok(Self {
             dir: dir.to_owned(),
             manifest: found.unwrap_or(Manifest {
                 version: VERSION,
                 cluster_id: None,
+                is_running: false,
+                is_incomplete: true,
                 topics: Vec::new(),
+                checksum: None,
             }),
             _lock: lock,
-        };
-        backup.save()?;
-        backup.finish_moves()?;
-        Ok(backup)
+        })
+    }
+
+    pub(super) fn begin_run(&mut self) -> Result<(), Failure> {
+        self.manifest.is_running = true;
+        self.save()?;
+        self.finish_moves()
+    }
+
+    pub(super) fn end_run(&mut self, is_complete: bool) -> Result<(), Failure> {
+        self.save()?;
+        self.manifest.is_running = false;
+        self.manifest.is_incomplete = !is_complete;
+        self.save_manifest()
     }
 
     pub(super) fn dir(&self) -> &Path {
         &self.dir
     }
 
+    /// Writes the manifest, and then the log start offsets for a broker that gets a plain copy of `logs`.
     pub(super) fn save(&self) -> Result<(), Failure> {
-        let (unfinished, path) = (self.dir.join(UNFINISHED_MANIFEST), self.dir.join(MANIFEST));
-        let write = || -> io::Result<()> {
-            let mut file = io::BufWriter::new(File::create(&unfinished)?);
-            serde_json::to_writer_pretty(&mut file, &self.manifest)?;
-            writeln!(file)?;
-            file.into_inner()?.sync_all()?;
-            fs::rename(&unfinished, &path)?;
-            folders::sync(&self.dir)
-        };
-        write().map_err(error_at(&path))
+        self.save_manifest()?;
+        let logs = self.dir.join(LOGS);
+        fs::create_dir_all(&logs).map_err(error_at(&logs))?;
+        let (path, text) = self.log_starts_file();
+        self.replace(&path, &text).map_err(error_at(&path))
+    }
+
+    fn save_manifest(&self) -> Result<(), Failure> {
+        let path = self.dir.join(MANIFEST);
+        let text = self.manifest.to_text().map_err(error_at(&path))?;
+        self.replace(&path, &text).map_err(error_at(&path))
+    }
+
+    fn replace(&self, path: &Path, text: &str) -> io::Result<()> {
+        let unfinished = self.dir.join(UNFINISHED_FILE);
+        write_synced(&unfinished, text.as_bytes())?;
+        fs::rename(&unfinished, path)?;
+        folders::sync(path.parent().unwrap_or(&self.dir))
+    }
+
+    /// Returns the path of [`LOG_STARTS`], and the text that it must have.
+    pub(super) fn log_starts_file(&self) -> (PathBuf, String) {
+        let topics = self.manifest.topics.iter();
+        let in_logs = topics.filter(|topic| matches!(topic.state, State::Current | State::Deleted));
+        let text = log_starts_text(in_logs, false);
+        (self.dir.join(LOGS).join(LOG_STARTS), text)
     }
 
     /// Returns the newest generation of a topic.
@@ -245,7 +380,18 @@ impl Backup {
     }
 }
 
-fn lock(dir: &Path, kind: FlockArg) -> Result<Option<Flock<File>>, Failure> {
+/// From here on, only their owner can read new files.
+pub(super) fn make_new_files_private() {
+    umask(Mode::S_IRWXG | Mode::S_IRWXO);
+}
+
+pub(super) fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    file.write_all(bytes)?;
+    file.sync_all()
+}
+
+pub(super) fn lock(dir: &Path, kind: FlockArg) -> Result<Option<Flock<File>>, Failure> {
     match Flock::lock(File::open(dir).map_err(error_at(dir))?, kind) {
         Ok(lock) => Ok(Some(lock)),
         Err((_, Errno::EWOULDBLOCK)) => Err(Failure(format!(
@@ -269,15 +415,19 @@ fn read(dir: &Path) -> Result<Option<Manifest>, Failure> {
         read => read.map_err(error_at(&path))?,
     };
     let refused = |why: String| Failure(format!("{}: {why}", path.display()));
-    let damaged = |error: serde_json::Error| refused(error.to_string());
+    let damaged = |why: &dyn Display| Failure(format!("{} is damaged: {why}", path.display()));
     let text = proto::text::decode(&bytes);
-    let Versioned { version } = serde_json::from_str(&text).map_err(damaged)?;
+    let Versioned { version } = serde_json::from_str(&text).map_err(|why| damaged(&why))?;
     if version != VERSION {
         return Err(refused(format!(
             "it has version {version}, and this program reads version {VERSION}"
         )));
     }
-    let manifest: Manifest = serde_json::from_str(&text).map_err(damaged)?;
+    let manifest: Manifest = serde_json::from_str(&text).map_err(|why| damaged(&why))?;
+    let covered = text.rsplit_once(CHECKSUM_KEY).map(|(covered, _)| covered);
+    if covered.map(|text| crc32c::crc32c(text.as_bytes())) != manifest.checksum {
+        return Err(damaged(&"its checksum differs"));
+    }
     let mut names = manifest.topics.iter().map(|topic| &topic.name);
     match names.find(|name| !TopicPartition::new(name, 0).is_valid_folder_name()) {
         Some(name) => Err(refused(format!("{name:?} is not the name of a topic"))),

@@ -1,27 +1,40 @@
-//! `kafka-backup`: backs up the topics of a running cluster with their groups' offsets, and restores a topic. Apache's
-//! has no such tool.
+//! `kafka-backup`: backs up the topics of a running cluster with their groups' offsets, and restores a topic or the logs
+//! of a broker. Apache's has no such tool.
 //!
 //! | file | what it is |
 //! | --- | --- |
 //! | `manifest` | the backup's folder and its `manifest.json` |
 //! | `segments` | the log of one partition in the backup |
+//! | `reader` | the batches of that log, checked against the manifest |
+//! | `verify` | the check of a whole backup |
 //! | `brokers` | requests to the cluster, with retries |
+//! | `topic_list` | the parts of `--topic` that match nothing |
 //! | `copy` | one incremental backup |
-//! | `committed` | the records of a partition, without those of aborted transactions |
-//! | `restore` | the plan of a restore, and its execution |
+//! | `committed` | the records of a partition, without deleted ones and those of aborted transactions |
+//! | `suspended` | the settings that a topic has during its restore |
+//! | `resume` | the check of a half-restored topic |
+//! | `restore` | the plan to restore a topic, and its execution |
+//! | `log_dir` | the restore into a broker's log directory |
 
 mod brokers;
 mod committed;
 mod copy;
+mod log_dir;
 mod manifest;
+mod reader;
 mod restore;
+mod resume;
 mod segments;
+mod suspended;
+mod topic_list;
+mod verify;
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
 use service_common::local_time::LocalTime;
+use service_common::{folders, progress};
 
 use super::Failure;
 use super::options::{
@@ -31,14 +44,18 @@ use brokers::Brokers;
 use manifest::{Backup, State};
 
 const ABOUT: &str =
-    "Backs up the topics of a running cluster with their groups' offsets, and restores a topic.
+    "Backs up the topics of a running cluster with their groups' offsets, and restores them.
   kafka-backup.sh --bootstrap-server HOST:9092 --to DIR
   kafka-backup.sh --from DIR --list
-  kafka-backup.sh --bootstrap-server HOST:9092 --from DIR --restore TOPIC [--as NAME] [--execute]";
+  kafka-backup.sh --from DIR --verify
+  kafka-backup.sh --bootstrap-server HOST:9092 --from DIR --restore TOPIC [--as NAME] [--execute]
+  kafka-backup.sh --from DIR --restore-logs LOG_DIR [--broker-id ID] [--execute]";
 
 const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 const CONNECTING: &[&str] = &["to", "restore"];
 const RESTORE: &[&str] = &["restore"];
+const RESTORING: &[&str] = &["restore", "restore-logs"];
+const READING: &[&str] = &["list", "verify", "restore", "restore-logs"];
 
 options! {
     Options {
@@ -47,8 +64,9 @@ options! {
         timeout: Option<u64> = takes_value("ms", "Time to wait for a leader or coordinator (default: 60000)"),
         to: Option<String> = takes_value("folder", "Add the new records to the backup in this folder"),
         topic: Option<String> = takes_value("regex", "Back up only these topics").only_with(&["to"]),
-        from: Option<String> = takes_value("folder", "Backup to read").needed_with(&["list", "restore"]),
+        from: Option<String> = takes_value("folder", "Backup to read").needed_with(READING),
         list: bool = flag("List the topics of the backup"),
+        verify: bool = flag("Read the whole backup, and check that it is complete"),
         restore: Option<String> = takes_value("topic", "Print the plan to restore this topic"),
         new_name: Option<String> = takes_value("topic", "Restore under this name").named("as").only_with(RESTORE),
         generation: Option<u32> = takes_value(
@@ -63,7 +81,17 @@ options! {
             "name=value",
             "Configuration of the restored topic, in the place of the backup's",
         ).only_with(RESTORE),
-        execute: bool = flag("Carry out the restore").only_with(RESTORE),
+        resume: bool = flag("Continue an interrupted restore of the topic").only_with(RESTORE),
+        restore_logs: Option<String> = takes_value(
+            "folder",
+            "Print the plan to restore all logs into this empty log directory of a stopped broker",
+        ),
+        broker_id: Option<i32> = takes_value(
+            "id",
+            "Restore only the partitions that have a replica on this broker",
+        ).only_with(&["restore-logs"]),
+        include_deleted: bool = flag("Also restore what the brokers have deleted since the backup got it").only_with(RESTORING),
+        execute: bool = flag("Carry out the restore").only_with(RESTORING),
     }
 }
 
@@ -76,32 +104,52 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
-    let actions = [("to", ()), ("list", ()), ("restore", ())];
+    let actions = ["to", "list", "verify", "restore", "restore-logs"].map(|name| (name, ()));
     let Some((action, ())) = options.action(&actions) else {
-        return Err(Failure::new("Name one of --to, --list and --restore"));
+        return Err(Failure::new(
+            "Name one of --to, --list, --verify, --restore and --restore-logs",
+        ));
     };
     if let Some(missing) = options.missing_with(action) {
         return Err(Failure(format!("--{action} needs --{missing}")));
     }
-    // A list needs no broker, and accepts the address that the other commands have.
+    // A command that needs no broker accepts the address that the other commands have.
     let unfit = options.unfit_with(action);
     if let Some(unfit) = unfit.filter(|name| name != "bootstrap-server") {
         return Err(Failure(format!("--{action} takes no --{unfit}")));
     }
-    if let Some(to) = &options.to {
-        let filter = options.topic.as_deref().map(TopicFilter::new).transpose()?;
+    let to = parse_folder("--to", options.to.as_deref())?;
+    let from = parse_folder("--from", options.from.as_deref())?;
+    let log_dir = parse_folder("--restore-logs", options.restore_logs.as_deref())?;
+    let advice = match to {
+        Some(_) => "The previous backup stays usable. Run the same command again to continue.",
+        None => "This run has changed nothing. Run the same command again to start over.",
+    };
+    progress::start(advice).map_err(|why| Failure(format!("Cannot listen for signals: {why}")))?;
+    if let Some(to) = to {
+        // A wrong pattern fails before the folder is created.
+        options.topic.as_deref().map(TopicFilter::new).transpose()?;
         let mut brokers = connect(options).await?;
-        let mut backup = Backup::open_to_write(Path::new(to))?;
-        return copy::run(&mut brokers, &mut backup, filter.as_ref()).await;
+        let mut backup = Backup::open_to_write(&to)?;
+        return copy::run(&mut brokers, &mut backup, options.topic.as_deref()).await;
     }
-    let backup = Backup::open_to_read(Path::new(options.from.as_deref().unwrap_or_default()))?;
-    match &options.restore {
-        Some(name) => restore::run(&backup, name, options).await,
-        None => {
-            list(&backup);
-            Ok(0)
-        }
+    let mut backup = Backup::open_to_read(&from.unwrap_or_default())?;
+    if let Some(name) = &options.restore {
+        return restore::run(&backup, name, options).await;
     }
+    if let Some(log_dir) = log_dir {
+        return log_dir::run(&mut backup, &log_dir, options);
+    }
+    match options.verify {
+        true => println!("{}", verify::run(&mut backup)?.join("\n")),
+        false => list(&backup),
+    }
+    Ok(0)
+}
+
+fn parse_folder(option: &str, name: Option<&str>) -> Result<Option<PathBuf>, Failure> {
+    let parsed = name.map(|name| folders::parse_option(option, name));
+    parsed.transpose().map_err(Failure)
 }
 
 async fn connect(options: &Options) -> Result<Brokers, Failure> {
@@ -124,7 +172,7 @@ fn describe(topic: &manifest::Topic) -> String {
         State::Deleted => ", deleted since",
         State::Moving | State::Replaced => ", replaced since",
     };
-    let failed = match topic.partitions.iter().filter(|one| one.has_failed).count() {
+    let failed = match topic.failed_partitions() {
         0 => String::new(),
         count => format!(", INCOMPLETE in {count} partition(s)"),
     };

@@ -3,6 +3,7 @@
 //! The new topic has no gaps, so a record's new offset is the number of restored records before it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use broker_common::clock::now_ms;
 use broker_common::names::is_internal;
@@ -12,39 +13,38 @@ use proto::kafka::messages::create_topics::{
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{BatchBuilder, BatchOptions, Compression, Record};
 use service_common::kafka_client::offsets::{LATEST, TopicPartition};
+use service_common::progress::{self, Unit};
 
-use super::brokers::Brokers;
-use super::committed::{Survey, records};
+use super::brokers::{Brokers, is_set_for_topic};
+use super::committed::{Survey, record_bytes};
 use super::manifest::{Backup, Topic};
-use super::segments::Reader;
-use super::{Options, connect, describe};
+use super::suspended::{self, Suspended};
+use super::{Options, connect, describe, resume};
 use crate::Failure;
 use crate::settings::parse_key_values;
 
-/// Bytes of a produced batch before compression, unless one record is larger.
-const MAX_BATCH_BYTES: usize = 512 << 10;
-/// Bytes of a record apart from its key, value and headers.
-const RECORD_OVERHEAD_BYTES: usize = 32;
-const UNLIMITED: &str = "9223372036854775807";
-/// Values with which a topic accepts records with their original timestamps.
-const WHILE_RESTORING: [(&str, &str); 4] = [
-    ("message.timestamp.type", "CreateTime"),
-    ("message.timestamp.before.max.ms", UNLIMITED),
-    ("message.timestamp.after.max.ms", UNLIMITED),
-    ("message.timestamp.difference.max.ms", UNLIMITED),
-];
+const OTHER_WRITER: &str = "another client has written to the partition, so the topic stays incomplete. Stop its producers, \
+                            and restore under another name with --as";
 
 struct Plan<'a> {
-    backup: &'a Backup,
     topic: &'a Topic,
     /// of the new topic
     name: Str,
     replication_factor: i16,
     configs: BTreeMap<String, String>,
-    /// `configs` with the brokers' defaults
-    effective: BTreeMap<String, String>,
+    suspended: Suspended,
     /// one for each partition
     surveys: Vec<Survey>,
+    /// the topic that `--resume` continues
+    begun: Option<Begun>,
+}
+
+#[derive(Default)]
+struct Begun {
+    /// the keys that are set for the topic itself
+    configs: BTreeMap<String, String>,
+    /// one for each partition
+    end_offsets: Vec<i64>,
 }
 
 pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Result<i32, Failure> {
@@ -59,21 +59,41 @@ pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Resul
     let replicas = topic.partitions.iter().map(|one| one.replicas.len()).min();
     let replicas = i16::try_from(replicas.unwrap_or(1)).unwrap_or(i16::MAX);
     let mut plan = Plan {
-        backup,
         topic,
         name: name.into(),
         replication_factor: options.replication_factor.unwrap_or(replicas),
         configs: topic.configs.clone(),
-        effective: BTreeMap::new(),
+        suspended: Suspended::default(),
         surveys: Vec::new(),
+        begun: None,
     };
     plan.configs.extend(parse_key_values(&options.config)?);
     let mut brokers = connect(options).await?;
-    plan.validate(&mut brokers).await?;
+    let mut effective = BTreeMap::new();
+    if options.resume {
+        plan.find_begun(&mut brokers, &mut effective).await?;
+    }
+    if plan.begun.is_none() {
+        plan.validate(&mut brokers, &mut effective).await?;
+    }
+    effective.extend(plan.configs.clone());
+    let step = progress::begin("Verifying the backup", Some(topic.bytes()), Unit::Bytes);
     for (index, partition) in topic.partitions.iter().enumerate() {
         let dir = backup.partition_dir(topic, index);
-        plan.surveys.push(Survey::scan(&dir, partition)?);
+        let start = partition.first_restored_offset(options.include_deleted);
+        plan.surveys.push(Survey::scan(dir, partition, start)?);
     }
+    drop(step);
+    if let Some(begun) = &mut plan.begun {
+        let _step = progress::begin("Comparing the restored records", None, Unit::Bytes);
+        for (index, survey) in plan.surveys.iter().enumerate() {
+            let partition = (plan.name.clone(), index as i32);
+            let end = resume::count_restored(&mut brokers, &partition, survey).await?;
+            begun.end_offsets.push(end);
+        }
+    }
+    let demands: Vec<_> = plan.surveys.iter().map(|one| one.demands).collect();
+    plan.suspended = Suspended::new(&effective, &demands, plan.replication_factor, now_ms());
     plan.print();
     if !options.execute {
         println!("Nothing was changed. Add --execute to restore.");
@@ -109,15 +129,11 @@ fn choose_topic<'a>(
 }
 
 impl Plan<'_> {
-    fn config_number(&self, key: &str) -> Option<i64> {
-        self.effective.get(key)?.trim().parse().ok()
-    }
-
-    /// Returns the keys that have another value during the restore.
-    fn suspended_keys(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let differs =
-            |(key, value): &(&str, &str)| self.effective.get(*key).is_some_and(|set| set != *value);
-        WHILE_RESTORING.into_iter().filter(differs)
+    /// Returns the number of records that the partition has from an interrupted restore.
+    fn restored_before(&self, index: usize) -> i64 {
+        self.begun
+            .as_ref()
+            .map_or(0, |begun| begun.end_offsets[index])
     }
 
     async fn create(
@@ -142,7 +158,7 @@ impl Plan<'_> {
         let advice = match result.error_code {
             ErrorCode::NONE => return Ok(result),
             ErrorCode::TOPIC_ALREADY_EXISTS => {
-                " A restore writes only into a new topic: name one with --as."
+                " A restore writes only into a new topic: name one with --as. --resume continues an interrupted restore."
             }
             ErrorCode::INVALID_REPLICATION_FACTOR => " Set another with --replication-factor.",
             _ => "",
@@ -156,37 +172,82 @@ impl Plan<'_> {
     }
 
     /// Has the controller check the topic, and learns its effective configuration.
-    async fn validate(&mut self, brokers: &mut Brokers) -> Result<(), Failure> {
+    async fn validate(
+        &mut self,
+        brokers: &mut Brokers,
+        effective: &mut BTreeMap<String, String>,
+    ) -> Result<(), Failure> {
         let result = self.create(brokers, &self.configs, true).await?;
         for config in result.configs.unwrap_or_default() {
             if let Some(value) = config.value {
-                self.effective.insert(config.name.into(), value.into());
+                effective.insert(config.name.into(), value.into());
             }
         }
-        self.effective.extend(self.configs.clone());
-        let replicas = i64::from(self.replication_factor);
-        match self.config_number("min.insync.replicas") {
-            Some(needed) if needed > replicas && replicas > 0 => Err(Failure(format!(
-                "{replicas} replica(s) accept no records with min.insync.replicas={needed}. Add --config \
-                 min.insync.replicas={replicas}"
-            ))),
-            _ => Ok(()),
+        if result.replication_factor > 0 {
+            self.replication_factor = result.replication_factor;
         }
+        Ok(())
+    }
+
+    /// Looks for the topic of an interrupted restore, and learns its effective configuration.
+    async fn find_begun(
+        &mut self,
+        brokers: &mut Brokers,
+        effective: &mut BTreeMap<String, String>,
+    ) -> Result<(), Failure> {
+        // A request that names the topic makes old brokers create it.
+        let topics = brokers.fetch_metadata(None).await?.topics;
+        let Some(found) = topics
+            .iter()
+            .find(|one| one.name.as_ref() == Some(&self.name))
+        else {
+            return Ok(());
+        };
+        let (partitions, expected) = (found.partitions.len(), self.topic.partitions.len());
+        if partitions != expected {
+            return Err(Failure(format!(
+                "{} is not an interrupted restore from this backup: it has {partitions} partition(s), not {expected}",
+                self.name
+            )));
+        }
+        let replicas = found.partitions.iter().map(|one| one.replica_nodes.len());
+        self.replication_factor = i16::try_from(replicas.min().unwrap_or(1)).unwrap_or(i16::MAX);
+        let mut begun = Begun::default();
+        for config in brokers.fetch_configs(&self.name).await? {
+            let is_set = is_set_for_topic(&config);
+            let Some(value) = config.value else { continue };
+            if is_set {
+                begun
+                    .configs
+                    .insert(config.name.to_string(), value.to_string());
+            }
+            effective.insert(config.name.into(), value.into());
+        }
+        self.begun = Some(begun);
+        Ok(())
     }
 
     fn print(&self) {
         let name = &self.name;
         println!("Restore of {}", describe(self.topic));
         let (partitions, replicas) = (self.surveys.len(), self.replication_factor);
-        println!("create {name} with {partitions} partition(s) and {replicas} replica(s)");
+        let verb = self.begun.as_ref().map_or("create", |_| "continue");
+        println!("{verb} {name} with {partitions} partition(s) and {replicas} replica(s)");
         for (key, value) in &self.configs {
             println!("set {key}={value}");
         }
-        for (key, value) in self.suspended_keys() {
+        for (key, value) in &self.suspended.values {
             println!("set {key}={value} until the records are restored");
         }
         for (index, survey) in self.surveys.iter().enumerate() {
-            println!("produce {} record(s) to {name}-{index}", survey.records);
+            let records = survey.records - self.restored_before(index) as u64;
+            println!("produce {records} record(s) to {name}-{index}");
+        }
+        let deleted: u64 = self.surveys.iter().map(|survey| survey.deleted).sum();
+        if deleted > 0 {
+            println!(
+                "leave out {deleted} record(s) that the brokers had deleted. Add --include-deleted to restore them"
+            );
         }
         let left_out: u64 = self.surveys.iter().map(|survey| survey.left_out).sum();
         if left_out > 0 {
@@ -195,56 +256,77 @@ impl Plan<'_> {
         for group in self.topic.groups.keys() {
             println!("commit the offsets of the group {group:?}, which must have no members");
         }
-        let policy = self.effective.get("cleanup.policy");
-        if policy.is_some_and(|policy| !policy.contains("delete")) {
-            return;
-        }
-        let limit = |key| self.config_number(key).filter(|limit| *limit >= 0);
-        let oldest = self.surveys.iter().filter_map(|s| s.oldest_timestamp).min();
-        let largest = self.topic.partitions.iter().map(|p| p.bytes as i64).max();
-        for (key, reached) in [
-            ("retention.ms", oldest.map(|time| now_ms() - time)),
-            ("retention.bytes", largest),
-        ] {
-            if let Some(limit) = limit(key).filter(|limit| reached > Some(*limit)) {
-                println!(
-                    "Warning: the brokers will delete the restored records beyond {key}={limit}. Add --config {key}=-1 \
-                     to keep them."
-                );
-            }
+        for warning in &self.suspended.warnings {
+            println!("Warning: {warning}");
         }
     }
 
     async fn execute(&self, brokers: &mut Brokers) -> Result<i32, Failure> {
         let producer = brokers.producer_id().await?;
-        let mut configs = self.configs.clone();
-        for (key, value) in self.suspended_keys() {
-            configs.insert(key.to_owned(), value.to_owned());
-        }
-        self.create(brokers, &configs, false).await?;
         let name = &self.name;
+        let advice = format!(
+            "The restore of {name} is incomplete. Run the same command again with --resume to continue."
+        );
+        progress::set_advice(&advice);
+        self.prepare_topic(brokers).await?;
+        let step = progress::begin("Restoring", Some(self.topic.bytes()), Unit::Bytes);
         let mut translated = Vec::new();
         for index in 0..self.surveys.len() {
             let produced = self.produce(brokers, producer, index).await;
-            translated.push(produced.map_err(|why| {
-                Failure(format!(
-                    "{name}-{index}: {why}\nThe topic {name} is incomplete, and the backup is unchanged. Restore again \
-                     under another name with --as."
-                ))
+            translated.push(produced.map_err(|why| match why.0 == OTHER_WRITER {
+                true => Failure(format!("{name}-{index}: {why}")),
+                false => Failure(format!("{name}-{index}: {why}\n{advice}")),
             })?);
         }
+        drop(step);
         let total: u64 = self.surveys.iter().map(|survey| survey.records).sum();
         println!("Restored {total} record(s) to {name}.");
         let mut code = self.commit_groups(brokers, &translated).await;
-        let original = |(key, _): (&'static str, _)| (key, self.configs.get(key).cloned());
-        let changes: Vec<_> = self.suspended_keys().map(original).collect();
-        if !changes.is_empty() {
-            if let Err(why) = brokers.alter_configs(name, changes).await {
-                eprintln!("{name} still has the timestamp keys of the restore: {why}");
-                code = 1;
-            }
+        if let Err(why) = self.set_own_configs(brokers).await {
+            eprintln!("{name} still has the configs of the restore: {why}\n{advice}");
+            code = 1;
+        }
+        if let failed @ 1.. = self.topic.failed_partitions() {
+            eprintln!(
+                "The backup is incomplete: its last run could not copy {failed} partition(s). {name} has only what the \
+                 backup has."
+            );
+            code = 1;
         }
         Ok(code)
+    }
+
+    /// Creates the topic with the suspended configs, or gives them to the topic of an interrupted restore.
+    async fn prepare_topic(&self, brokers: &mut Brokers) -> Result<(), Failure> {
+        let suspended = self.suspended.values.iter();
+        let Some(begun) = &self.begun else {
+            let mut configs = self.configs.clone();
+            configs.extend(suspended.map(|(key, value)| ((*key).to_owned(), value.clone())));
+            return self.create(brokers, &configs, false).await.map(drop);
+        };
+        let missing = suspended.filter(|(key, value)| begun.configs.get(**key) != Some(value));
+        let changes = missing.map(|(key, value)| (*key, Some(value.clone())));
+        brokers.alter_configs(&self.name, changes.collect()).await
+    }
+
+    async fn set_own_configs(&self, brokers: &mut Brokers) -> Result<(), Failure> {
+        let mut keys: BTreeSet<&str> = self.suspended.values.keys().copied().collect();
+        if let Some(begun) = &self.begun {
+            for key in self
+                .configs
+                .keys()
+                .map(String::as_str)
+                .chain(suspended::keys().map(|key| -> &str { key }))
+            {
+                if begun.configs.get(key) != self.configs.get(key) {
+                    keys.insert(key);
+                }
+            }
+        }
+        let own = keys
+            .into_iter()
+            .map(|key| (key, self.configs.get(key).cloned()));
+        brokers.alter_configs(&self.name, own.collect()).await
     }
 
     /// Produces the records of a partition. Returns the new offset for each committed one.
@@ -254,39 +336,28 @@ impl Plan<'_> {
         producer: (i64, i16),
         index: usize,
     ) -> Result<BTreeMap<i64, i64>, Failure> {
-        let partition = &self.topic.partitions[index];
         let groups = self.topic.groups.values();
         let committed = groups.filter_map(|offsets| offsets.get(&index));
         let mut committed: BTreeSet<i64> = committed.copied().collect();
         let mut translated = BTreeMap::new();
-        // Half of the limits leaves room for records that grow by compression.
-        let limits = ["max.message.bytes", "segment.bytes"].into_iter();
-        let limits = limits.filter_map(|key| usize::try_from(self.config_number(key)? / 2).ok());
         let mut sender = Sender {
             brokers,
             partition: (self.name.clone(), index as i32),
             producer,
-            max_bytes: limits.fold(MAX_BATCH_BYTES, usize::min),
+            max_bytes: self.suspended.max_batch_bytes,
             batch: None,
+            first_offset: self.restored_before(index),
             next_offset: 0,
         };
-        let mut filter = self.surveys[index].filter();
-        let mut reader = Reader::open(&self.backup.partition_dir(self.topic, index), partition)?;
-        let mut scratch = Vec::new();
-        while let Some(batch) = reader.next_batch()? {
-            if !filter.is_restored(&batch) {
-                continue;
+        let send = async |record: &Record<'_>, compression| {
+            while let Some(offset) = committed.first().filter(|at| **at <= record.offset) {
+                translated.insert(*offset, sender.next_offset);
+                committed.pop_first();
             }
-            let compression = batch.header.compression()?;
-            for record in records(&batch, partition.start_offset, &mut scratch)? {
-                let record = record?;
-                while let Some(offset) = committed.first().filter(|at| **at <= record.offset) {
-                    translated.insert(*offset, sender.next_offset);
-                    committed.pop_first();
-                }
-                sender.push(&record, compression).await?;
-            }
-        }
+            sender.push(record, compression).await?;
+            Ok(ControlFlow::Continue(()))
+        };
+        self.surveys[index].for_each_record(send).await?;
         sender.flush().await?;
         let end = sender.next_offset;
         if sender
@@ -295,7 +366,7 @@ impl Plan<'_> {
             .await?
             > end
         {
-            return Err(other_writer_error());
+            return Err(Failure::new(OTHER_WRITER));
         }
         translated.extend(committed.into_iter().map(|offset| (offset, end)));
         Ok(translated)
@@ -309,7 +380,14 @@ impl Plan<'_> {
                 let new = translated.get(*index)?.get(offset)?;
                 Some(((self.name.clone(), *index as i32), *new))
             };
-            let offsets = offsets.iter().filter_map(translate).collect();
+            let mut offsets: BTreeMap<_, _> = offsets.iter().filter_map(translate).collect();
+            if self.begun.is_some() {
+                // The group may have read on since the interrupted restore committed its offsets.
+                let present = brokers.fetch_committed(group).await.unwrap_or_default();
+                for (partition, offset) in &mut offsets {
+                    *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
+                }
+            }
             match brokers.commit(group, &offsets).await {
                 Ok(()) => println!("Committed the offsets of the group {group:?}."),
                 Err(why) => {
@@ -329,10 +407,6 @@ impl Plan<'_> {
     }
 }
 
-fn other_writer_error() -> Failure {
-    Failure::new("another client has written to the partition. Stop the topic's producers")
-}
-
 /// Gathers the records of a partition into batches, and produces them as an idempotent producer.
 struct Sender<'a> {
     brokers: &'a mut Brokers,
@@ -341,17 +415,19 @@ struct Sender<'a> {
     producer: (i64, i16),
     max_bytes: usize,
     batch: Option<(BatchBuilder, Compression)>,
+    /// offset of the first record that the partition does not have yet
+    first_offset: i64,
     /// offset of the next record that is pushed
     next_offset: i64,
 }
 
 impl Sender<'_> {
     async fn push(&mut self, record: &Record<'_>, compression: Compression) -> Result<(), Failure> {
-        let len = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
-        let headers = record.headers.iter();
-        let headers = headers.map(|one| one.key.len() + len(one.value) + RECORD_OVERHEAD_BYTES);
-        let size =
-            len(record.key) + len(record.value) + headers.sum::<usize>() + RECORD_OVERHEAD_BYTES;
+        if self.next_offset < self.first_offset {
+            self.next_offset += 1;
+            return Ok(());
+        }
+        let size = record_bytes(record);
         let is_full = |(builder, codec): &(BatchBuilder, Compression)| {
             *codec != compression || builder.size() + size > self.max_bytes
         };
@@ -363,7 +439,8 @@ impl Sender<'_> {
                 compression,
                 producer_id: self.producer.0,
                 producer_epoch: self.producer.1,
-                base_sequence: (self.next_offset & i64::from(i32::MAX)) as i32,
+                base_sequence: ((self.next_offset - self.first_offset) & i64::from(i32::MAX))
+                    as i32,
                 ..BatchOptions::default()
             };
             (BatchBuilder::new(options), compression)
@@ -381,7 +458,7 @@ impl Sender<'_> {
         let expected = self.next_offset - i64::from(builder.count());
         let batch = builder.build()?.into();
         match self.brokers.produce(&self.partition, batch).await? {
-            Some(offset) if offset != expected => Err(other_writer_error()),
+            Some(offset) if offset != expected => Err(Failure::new(OTHER_WRITER)),
             _ => Ok(()),
         }
     }

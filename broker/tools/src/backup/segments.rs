@@ -9,22 +9,20 @@
 )]
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, Read, Take, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use proto::records::{
-    Batch, BatchHeader, EndTxnMarker, HEADER_PREFIX_V2, control_batch, set_base_offset,
-    set_leader_epoch,
-};
+use proto::records::{Batch, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
 use service_common::folders;
 
-use super::manifest::{Partition, Tail, error_at};
+use super::manifest::{Partition, Tail, error_at, write_synced};
 use crate::Failure;
 
 const MAX_SEGMENT_BYTES: u64 = 128 << 20;
-const BUFFER_BYTES: usize = 1 << 18;
+pub(super) const BUFFER_BYTES: usize = 1 << 18;
+pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
-fn segment_path(dir: &Path, base_offset: i64) -> PathBuf {
+pub(super) fn segment_path(dir: &Path, base_offset: i64) -> PathBuf {
     dir.join(format!("{base_offset:020}.log"))
 }
 
@@ -40,34 +38,108 @@ fn base_offsets(dir: &Path) -> io::Result<Vec<i64>> {
     Ok(bases)
 }
 
-/// Returns the segments that the manifest counts, with their sizes. Fails if bytes are missing.
-fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<Vec<(PathBuf, u64)>> {
-    let Some(tail) = partition.tail else {
-        return Ok(Vec::new());
-    };
+/// Returns the base offsets and sizes of the segments that the manifest counts. Fails if bytes are missing.
+pub(super) fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<Vec<(i64, u64)>> {
     let mut segments = Vec::new();
-    for base in base_offsets(dir)? {
-        let path = segment_path(dir, base);
-        let size = fs::metadata(&path)?.len();
-        if base < tail.segment {
-            segments.push((path, size));
-        } else if base == tail.segment {
-            segments.push((path, size.min(tail.segment_bytes)));
+    if let Some(tail) = partition.tail {
+        for base in base_offsets(dir)? {
+            let size = fs::metadata(segment_path(dir, base))?.len();
+            if base < tail.segment {
+                segments.push((base, size));
+            } else if base == tail.segment {
+                segments.push((base, size.min(tail.segment_bytes)));
+            }
         }
     }
     let found: u64 = segments.iter().map(|(_, size)| size).sum();
     if found != partition.bytes {
         return Err(io::Error::other(format!(
-            "the backup is damaged: the segments have {found} bytes, and manifest.json counts {}",
+            "the segments have {found} bytes, and manifest.json counts {}",
             partition.bytes
         )));
     }
     Ok(segments)
 }
 
+/// Whether the folder has segments or bytes after those that the manifest counts, apart from the closing segment.
+pub(super) fn has_uncounted_bytes(dir: &Path, partition: &Partition) -> io::Result<bool> {
+    let closing = closing_segment(partition)?.map(|_| partition.end_offset);
+    for base in base_offsets(dir)? {
+        let is_uncounted = match partition.tail {
+            Some(tail) if base < tail.segment => false,
+            Some(tail) if base == tail.segment => {
+                fs::metadata(segment_path(dir, base))?.len() > tail.segment_bytes
+            }
+            _ => Some(base) != closing,
+        };
+        if is_uncounted {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the files of a partition that follow from the manifest, with their content.
+pub(super) fn derived_files(
+    dir: &Path,
+    partition: &Partition,
+    topic_id: Option<&str>,
+) -> io::Result<Vec<(PathBuf, Vec<u8>)>> {
+    let metadata = topic_id.map(|id| {
+        let text = format!("version: 0\ntopic_id: {id}");
+        (dir.join(PARTITION_METADATA), text.into_bytes())
+    });
+    let closing = closing_segment(partition)?;
+    let closing = closing.map(|bytes| (segment_path(dir, partition.end_offset), bytes));
+    Ok(metadata.into_iter().chain(closing).collect())
+}
+
+pub(super) fn has_content(path: &Path, bytes: &[u8]) -> bool {
+    fs::metadata(path).is_ok_and(|found| found.len() == bytes.len() as u64)
+        && fs::read(path).is_ok_and(|found| found == bytes)
+}
+
+fn closing_segment(partition: &Partition) -> io::Result<Option<Vec<u8>>> {
+    let markers = abort_markers(partition)?.concat();
+    let has_gap = partition.end_offset > partition.tail.map_or(0, |tail| tail.next_offset);
+    Ok((has_gap || !markers.is_empty()).then_some(markers))
+}
+
+fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
+    let Some(tail) = partition.tail else {
+        return Ok(Vec::new());
+    };
+    let abort = EndTxnMarker {
+        commit: false,
+        coordinator_epoch: 0,
+    };
+    let mut markers = Vec::new();
+    let offsets = partition.end_offset..i64::MAX;
+    for ((id, epoch), offset) in partition.open_transactions.iter().zip(offsets) {
+        let marker = control_batch(abort, tail.timestamp, *id, *epoch);
+        let mut marker = marker.map_err(io::Error::other)?;
+        set_base_offset(&mut marker, offset);
+        set_leader_epoch(&mut marker, tail.leader_epoch);
+        markers.push(marker);
+    }
+    Ok(markers)
+}
+
+/// Makes a folder agree with the manifest: removes the bytes that it does not count, and writes the derived files.
+pub(super) fn reset(
+    dir: &Path,
+    partition: &Partition,
+    topic_id: Option<&str>,
+) -> Result<(), Failure> {
+    Writer::open(dir, partition.clone(), topic_id)?
+        .finish()
+        .map(drop)
+}
+
 pub(super) struct Writer<'a> {
     dir: &'a Path,
     pub(super) partition: Partition,
+    topic_id: Option<&'a str>,
     file: Option<BufWriter<File>>,
     has_new_files: bool,
 }
@@ -77,25 +149,27 @@ impl<'a> Writer<'a> {
     pub(super) fn open(
         dir: &'a Path,
         partition: Partition,
-        topic_id: Option<&str>,
+        topic_id: Option<&'a str>,
     ) -> Result<Self, Failure> {
         let mut writer = Self {
             dir,
             partition,
+            topic_id,
             file: None,
             has_new_files: false,
         };
-        writer.roll_back(topic_id).map_err(error_at(dir))?;
+        writer.roll_back().map_err(error_at(dir))?;
         Ok(writer)
     }
 
-    fn roll_back(&mut self, topic_id: Option<&str>) -> io::Result<()> {
+    fn roll_back(&mut self) -> io::Result<()> {
         let (dir, tail) = (self.dir, self.partition.tail);
         if !dir.exists() {
             fs::create_dir_all(dir)?;
             folders::sync(dir.parent().unwrap_or(dir))?;
         }
-        if let Some((path, size)) = counted_segments(dir, &self.partition)?.last() {
+        if let Some((base, size)) = counted_segments(dir, &self.partition)?.last() {
+            let path = &segment_path(dir, *base);
             if fs::metadata(path)?.len() > *size {
                 OpenOptions::new().write(true).open(path)?.set_len(*size)?;
             }
@@ -106,21 +180,7 @@ impl<'a> Writer<'a> {
                 self.has_new_files = true;
             }
         }
-        if let Some(id) = topic_id {
-            let path = dir.join("partition.metadata");
-            let text = format!("version: 0\ntopic_id: {id}");
-            if !fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
-                self.create(&path, text.as_bytes())?;
-            }
-        }
         Ok(())
-    }
-
-    fn create(&mut self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        self.has_new_files = true;
-        let mut file = File::create(path)?;
-        file.write_all(bytes)?;
-        file.sync_all()
     }
 
     pub(super) fn append(&mut self, batch: &Batch<'_>) -> Result<(), Failure> {
@@ -133,15 +193,15 @@ impl<'a> Writer<'a> {
             tail.segment_bytes < MAX_SEGMENT_BYTES
                 && header.last_offset() - tail.segment <= i64::from(i32::MAX)
         };
-        let (segment, segment_bytes) = match self.partition.tail.filter(has_room) {
-            Some(tail) => (tail.segment, tail.segment_bytes),
+        let segment = match self.partition.tail.filter(has_room) {
+            Some(tail) => tail.segment,
             None => {
                 self.sync()?;
                 self.has_new_files = true;
                 // A compressed message of the old formats has the offset of its last record.
                 match header.magic < 2 && header.is_compressed() {
-                    true => (self.partition.end_offset, 0),
-                    false => (header.offset, 0),
+                    true => self.partition.end_offset,
+                    false => header.offset,
                 }
             }
         };
@@ -154,30 +214,14 @@ impl<'a> Writer<'a> {
             }
         };
         file.write_all(batch.bytes)?;
-        let partition = &mut self.partition;
-        partition.bytes += batch.bytes.len() as u64;
-        partition.end_offset = header.next_offset();
-        partition.tail = Some(Tail {
-            segment,
-            segment_bytes: segment_bytes + batch.bytes.len() as u64,
-            next_offset: header.next_offset(),
-            leader_epoch: header.leader_epoch,
-            timestamp: header.max_timestamp,
-            crc: header.crc,
-        });
-        let open = &mut partition.open_transactions;
-        if header.is_control() {
-            open.remove(&header.producer_id);
-        } else if header.is_transactional() {
-            open.insert(header.producer_id, header.producer_epoch);
-        }
+        self.partition.count(batch, segment);
         Ok(())
     }
 
     /// Continues at `offset`, as the leader has deleted the records before it.
     pub(super) fn skip_to(&mut self, offset: i64) -> Result<(), Failure> {
         // The markers of open transactions may be among those records. A later one must not commit them.
-        for marker in self.abort_markers().map_err(error_at(self.dir))? {
+        for marker in abort_markers(&self.partition).map_err(error_at(self.dir))? {
             match Batch::first(&marker) {
                 Ok(Some(batch)) if batch.header.offset < offset => self.append(&batch)?,
                 _ => break,
@@ -190,26 +234,6 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn abort_markers(&self) -> io::Result<Vec<Vec<u8>>> {
-        let Some(tail) = self.partition.tail else {
-            return Ok(Vec::new());
-        };
-        let abort = EndTxnMarker {
-            commit: false,
-            coordinator_epoch: 0,
-        };
-        let mut markers = Vec::new();
-        let offsets = self.partition.end_offset..;
-        for ((id, epoch), offset) in self.partition.open_transactions.iter().zip(offsets) {
-            let marker = control_batch(abort, tail.timestamp, *id, *epoch);
-            let mut marker = marker.map_err(io::Error::other)?;
-            set_base_offset(&mut marker, offset);
-            set_leader_epoch(&mut marker, tail.leader_epoch);
-            markers.push(marker);
-        }
-        Ok(markers)
-    }
-
     fn sync(&mut self) -> io::Result<()> {
         match self.file.take() {
             Some(file) => file.into_inner()?.sync_data(),
@@ -217,7 +241,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Syncs, writes the closing segment, and returns the entry for the manifest.
+    /// Syncs, writes the derived files, and returns the entry for the manifest.
     pub(super) fn finish(mut self) -> Result<Partition, Failure> {
         self.close().map_err(error_at(self.dir))?;
         Ok(self.partition)
@@ -225,71 +249,15 @@ impl<'a> Writer<'a> {
 
     fn close(&mut self) -> io::Result<()> {
         self.sync()?;
-        let markers = self.abort_markers()?.concat();
-        let end = self.partition.end_offset;
-        if !markers.is_empty() || end > self.partition.tail.map_or(0, |tail| tail.next_offset) {
-            self.create(&segment_path(self.dir, end), &markers)?;
+        for (path, bytes) in derived_files(self.dir, &self.partition, self.topic_id)? {
+            if !has_content(&path, &bytes) {
+                self.has_new_files = true;
+                write_synced(&path, &bytes)?;
+            }
         }
         match self.has_new_files {
             true => folders::sync(self.dir),
             false => Ok(()),
-        }
-    }
-}
-
-/// Reads the batches that the manifest counts, one at a time, and checks their checksums.
-pub(super) struct Reader {
-    /// the next one last
-    segments: Vec<(PathBuf, u64)>,
-    path: PathBuf,
-    file: Option<Take<BufReader<File>>>,
-    buffer: Vec<u8>,
-}
-
-impl Reader {
-    pub(super) fn open(dir: &Path, partition: &Partition) -> Result<Self, Failure> {
-        let mut segments = counted_segments(dir, partition).map_err(error_at(dir))?;
-        segments.reverse();
-        Ok(Self {
-            segments,
-            path: dir.to_owned(),
-            file: None,
-            buffer: Vec::new(),
-        })
-    }
-
-    pub(super) fn next_batch(&mut self) -> Result<Option<Batch<'_>>, Failure> {
-        let filled = self.read_batch_bytes();
-        if !filled.map_err(error_at(&self.path))? {
-            return Ok(None);
-        }
-        let path = self.path.display();
-        let damaged = |why: String| Failure(format!("{path} is damaged: {why}"));
-        let batch = Batch::first(&self.buffer).map_err(|why| damaged(why.to_string()))?;
-        let batch = batch.ok_or_else(|| damaged("a batch is cut off".to_owned()))?;
-        batch.check_crc().map_err(|why| damaged(why.to_string()))?;
-        Ok(Some(batch))
-    }
-
-    /// Reads the bytes of the next batch. Returns false after the last one.
-    fn read_batch_bytes(&mut self) -> io::Result<bool> {
-        loop {
-            if let Some(file) = self.file.as_mut().filter(|file| file.limit() > 0) {
-                self.buffer.clear();
-                let prefix = HEADER_PREFIX_V2 as u64;
-                file.take(prefix).read_to_end(&mut self.buffer)?;
-                if let Ok(Some(size)) = BatchHeader::peek_size(&self.buffer) {
-                    let rest = size as u64 - prefix;
-                    file.take(rest).read_to_end(&mut self.buffer)?;
-                }
-                return Ok(true);
-            }
-            let Some((path, size)) = self.segments.pop() else {
-                return Ok(false);
-            };
-            self.path = path;
-            let file = BufReader::with_capacity(BUFFER_BYTES, File::open(&self.path)?);
-            self.file = Some(file.take(size));
         }
     }
 }

@@ -1,0 +1,249 @@
+//! Restores the logs of a backup into the empty log directory of a stopped broker, with their offsets.
+//!
+//! The copy grows in a folder whose name is not that of a partition. A broker refuses to start next to such a folder, so
+//! it never serves half of a restore.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "owns the folder that the user names"
+)]
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::Path;
+
+use nix::fcntl::FlockArg;
+use nix::unistd::geteuid;
+use service_common::folders;
+use service_common::progress::{self, Unit};
+
+use super::Options;
+use super::manifest::{
+    Backup, LOG_STARTS, Partition, State, Topic, error_at, lock, log_starts_text,
+    make_new_files_private, write_synced,
+};
+use super::reader::Reader;
+use super::segments::{self, BUFFER_BYTES, counted_segments, segment_path};
+use super::verify;
+use crate::Failure;
+
+/// The folder in which the copy grows.
+const COPYING: &str = "restore.copying";
+/// The name of that folder once it is whole, while its entries move up.
+const COPIED: &str = "restore.copied";
+const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
+
+/// Topics and partition indexes, by the name of their folder.
+type Chosen<'a> = BTreeMap<String, (&'a Topic, usize)>;
+
+pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i32, Failure> {
+    check_target(to)?;
+    let is_restored = |topic: &Topic| {
+        topic.state == State::Current || topic.state == State::Deleted && options.include_deleted
+    };
+    verify::scan(backup, is_restored).refuse_damage(
+        "Nothing was changed. Use another copy of the backup, or restore its other topics with --restore.",
+    )?;
+    let topics = || backup.manifest.topics.iter().filter(|one| is_restored(one));
+    let chosen = choose_partitions(topics(), options.broker_id)?;
+    let partitions = chosen.values().map(|(topic, at)| &topic.partitions[*at]);
+    let bytes: u64 = partitions.map(|partition| partition.bytes).sum();
+    let summary = format!(
+        "{} partition(s) with {bytes} bytes to {}",
+        chosen.len(),
+        to.display()
+    );
+    println!("copy {summary}");
+    if !options.include_deleted {
+        print_deleted(backup);
+    }
+    if options.execute {
+        let log_starts = log_starts_text(topics(), options.include_deleted);
+        make_new_files_private();
+        fs::create_dir_all(to).map_err(error_at(to))?;
+        let _lock = lock(to, FlockArg::LockExclusiveNonblock)?;
+        check_target(to)?;
+        progress::set_advice(CONTINUE);
+        let step = progress::begin("Restoring the logs", Some(bytes), Unit::Bytes);
+        execute(backup, &chosen, &log_starts, to)
+            .map_err(|why| Failure(format!("{why}\n{CONTINUE}")))?;
+        drop(step);
+        println!("Restored {summary}.");
+    } else {
+        println!("Nothing was changed. Add --execute to restore.");
+    }
+    match backup.manifest.incomplete_reason() {
+        Some(why) => Err(Failure(format!(
+            "The backup is incomplete: {why}. The restore has only what the backup has."
+        ))),
+        None => Ok(0),
+    }
+}
+
+fn choose_partitions<'a>(
+    topics: impl Iterator<Item = &'a Topic>,
+    broker_id: Option<i32>,
+) -> Result<Chosen<'a>, Failure> {
+    let mut chosen = Chosen::new();
+    for topic in topics {
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            if broker_id.is_none_or(|id| partition.replicas.contains(&id)) {
+                chosen.insert(format!("{}-{index}", topic.name), (topic, index));
+            }
+        }
+    }
+    match broker_id.filter(|_| chosen.is_empty()) {
+        Some(id) => Err(Failure(format!(
+            "No partition of the backup has a replica on the broker {id}"
+        ))),
+        None => Ok(chosen),
+    }
+}
+
+fn print_deleted(backup: &Backup) {
+    for topic in &backup.manifest.topics {
+        let has_deleted = |one: &Partition| one.deleted_below > one.start_offset;
+        let what = match topic.state {
+            State::Deleted => "the deleted topic",
+            State::Current if topic.partitions.iter().any(has_deleted) => "the deleted records of",
+            _ => continue,
+        };
+        println!("leave out {what} {} (see --include-deleted)", topic.name);
+    }
+}
+
+fn entry_names(dir: &Path) -> io::Result<Vec<String>> {
+    let entries = fs::read_dir(dir)?;
+    entries
+        .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+        .collect()
+}
+
+/// Refuses a folder that has anything but an interrupted restore.
+fn check_target(to: &Path) -> Result<(), Failure> {
+    if to.to_string_lossy().contains(',') {
+        return Err(Failure::new("--restore-logs takes one folder of log.dirs"));
+    }
+    let mut names = match entry_names(to) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        names => names.map_err(error_at(to))?,
+    };
+    if names.iter().any(|name| name == COPIED) {
+        return Ok(());
+    }
+    names.retain(|name| name != COPYING && name != "lost+found");
+    match names.iter().min() {
+        Some(name) => Err(Failure(format!(
+            "{} is not empty: it has {name}. A restore overwrites nothing. Stop the broker, move the folder's content \
+             away and keep it, or name another folder",
+            to.display()
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn execute(
+    backup: &Backup,
+    chosen: &Chosen<'_>,
+    log_starts: &str,
+    to: &Path,
+) -> Result<(), Failure> {
+    let (copying, copied) = (to.join(COPYING), to.join(COPIED));
+    if copied.exists() {
+        // The interrupted restore may have been that of another backup.
+        for (name, (topic, index)) in chosen {
+            let home = if copied.join(name).exists() {
+                &copied
+            } else {
+                to
+            };
+            Reader::verify(&home.join(name), &topic.partitions[*index])?;
+        }
+    } else {
+        fs::create_dir_all(&copying).map_err(error_at(&copying))?;
+        remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
+        for (name, (topic, index)) in chosen {
+            let (partition, dir) = (&topic.partitions[*index], copying.join(name));
+            if !dir.exists() || Reader::verify(&dir, partition).is_err() {
+                let from = backup.partition_dir(topic, *index);
+                copy_segments(&from, &dir, partition).map_err(error_at(&dir))?;
+            }
+            segments::reset(&dir, partition, topic.id.as_deref())?;
+        }
+        let seal = || {
+            write_synced(&copying.join(LOG_STARTS), log_starts.as_bytes())?;
+            sync_and_hand_over(&copying, &fs::metadata(to)?)?;
+            fs::rename(&copying, &copied)?;
+            folders::sync(to)
+        };
+        seal().map_err(error_at(&copying))?;
+    }
+    move_up(&copied, to).map_err(error_at(to))
+}
+
+/// Removes the partitions that an interrupted restore with other options has copied.
+fn remove_unchosen(copying: &Path, chosen: &Chosen<'_>) -> io::Result<()> {
+    for name in entry_names(copying)? {
+        if name != LOG_STARTS && !chosen.contains_key(&name) {
+            fs::remove_dir_all(copying.join(name))?;
+        }
+    }
+    Ok(())
+}
+
+fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()> {
+    if to.exists() {
+        fs::remove_dir_all(to)?;
+    }
+    fs::create_dir(to)?;
+    let mut checksum = None;
+    for (base, size) in counted_segments(from, partition)? {
+        let source = File::open(segment_path(from, base))?.take(size);
+        let mut source = BufReader::with_capacity(BUFFER_BYTES, source);
+        let mut target = File::create_new(segment_path(to, base))?;
+        loop {
+            let bytes = source.fill_buf()?;
+            let size = bytes.len();
+            if size == 0 {
+                break;
+            }
+            checksum = Some(crc32c::crc32c_append(checksum.unwrap_or(0), bytes));
+            target.write_all(bytes)?;
+            source.consume(size);
+            progress::advance(size as u64);
+        }
+    }
+    match checksum == partition.checksum {
+        true => Ok(()),
+        false => Err(io::Error::other(
+            "the backup has changed since it was verified",
+        )),
+    }
+}
+
+/// Syncs a tree. A restore by root also gives it to the owner of the log directory.
+fn sync_and_hand_over(path: &Path, log_dir: &fs::Metadata) -> io::Result<()> {
+    if geteuid().is_root() && log_dir.uid() != 0 {
+        lchown(path, Some(log_dir.uid()), Some(log_dir.gid()))?;
+    }
+    if !path.is_dir() {
+        return File::open(path)?.sync_all();
+    }
+    for name in entry_names(path)? {
+        sync_and_hand_over(&path.join(name), log_dir)?;
+    }
+    folders::sync(path)
+}
+
+fn move_up(copied: &Path, to: &Path) -> io::Result<()> {
+    for name in entry_names(copied)? {
+        if to.join(&name).exists() {
+            return Err(io::Error::other(format!("it has {name} already")));
+        }
+        fs::rename(copied.join(&name), to.join(&name))?;
+    }
+    folders::sync(to)?;
+    fs::remove_dir(copied)?;
+    folders::sync(to)
+}

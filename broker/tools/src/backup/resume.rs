@@ -1,0 +1,80 @@
+//! Checks that a topic is the beginning of a restore, so that `--resume` never appends to another topic.
+
+use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::ControlFlow;
+
+use proto::records::{Batches, Record};
+use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+
+use super::brokers::{Brokers, no_whole_batch_error};
+use super::committed::{Survey, records};
+use crate::Failure;
+
+const MAX_FETCH_BYTES: i32 = 1 << 20;
+
+/// Compares the records of a partition with the first ones of the backup. Returns its end offset.
+pub(super) async fn count_restored(
+    brokers: &mut Brokers,
+    partition: &TopicPartition,
+    survey: &Survey,
+) -> Result<i64, Failure> {
+    let differs = |why: &str| {
+        Failure(format!(
+            "{}-{} is not an interrupted restore from this backup: {why}. Nothing was changed. Restore under another \
+             name with --as.",
+            partition.0, partition.1
+        ))
+    };
+    let end = brokers.fetch_offset(partition, LATEST).await?;
+    if end as u64 > survey.records {
+        return Err(differs("it has more records"));
+    }
+    if brokers.fetch_offset(partition, EARLIEST).await? > 0 {
+        return Err(differs("its first records are deleted"));
+    }
+    // offsets and digests of the fetched records. Compaction may have left gaps.
+    let mut fetched = VecDeque::new();
+    let (mut offset, mut position, mut scratch) = (0, 0, Vec::new());
+    let compare = async |record: &Record<'_>, _| {
+        if offset >= end {
+            return Ok(ControlFlow::Break(()));
+        }
+        while position <= offset {
+            let bytes = brokers.fetch(partition, position, MAX_FETCH_BYTES).await?;
+            let (bytes, start) = (bytes.unwrap_or_default(), position);
+            for batch in Batches::new(&bytes) {
+                let batch = batch?;
+                for found in records(&batch, start, &mut scratch)? {
+                    let found = found?;
+                    fetched.push_back((found.offset, digest(&found)));
+                }
+                position = batch.header.next_offset();
+            }
+            if position <= start {
+                return Err(no_whole_batch_error());
+            }
+        }
+        if let Some((_, found)) = fetched.front().copied().filter(|(at, _)| *at == offset) {
+            if found != digest(record) {
+                return Err(differs(&format!(
+                    "it has another record at offset {offset}"
+                )));
+            }
+            fetched.pop_front();
+        }
+        offset += 1;
+        Ok(ControlFlow::Continue(()))
+    };
+    survey.for_each_record(compare).await?;
+    Ok(end)
+}
+
+fn digest(record: &Record<'_>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (record.timestamp, record.key, record.value).hash(&mut hasher);
+    for header in record.headers.iter() {
+        (header.key, header.value).hash(&mut hasher);
+    }
+    hasher.finish()
+}

@@ -1,0 +1,129 @@
+//! Reads a whole backup: for `--verify`, before a run continues it, and before its logs are restored.
+
+use std::path::PathBuf;
+
+use service_common::progress::{self, Unit};
+
+use super::manifest::{Backup, Topic, error_at};
+use super::reader::Reader;
+use super::segments::{PARTITION_METADATA, derived_files, has_content, has_uncounted_bytes};
+use crate::Failure;
+
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// one message for each partition that cannot be restored
+    pub(super) damage: Vec<String>,
+    /// files that follow from the manifest and differ from it. Only a plain copy of `logs` needs them.
+    pub(super) wrong_files: Vec<PathBuf>,
+    /// topics and partitions, by index, whose folders have such files or bytes that the manifest does not count
+    pub(super) untidy: Vec<(usize, usize)>,
+}
+
+impl Findings {
+    /// Fails with the damage and the consequence, if there is damage.
+    pub(super) fn refuse_damage(&self, consequence: &str) -> Result<(), Failure> {
+        match self.damage.is_empty() {
+            true => Ok(()),
+            false => Err(Failure(format!(
+                "{}\n{consequence}",
+                self.damage.join("\n")
+            ))),
+        }
+    }
+}
+
+/// Reads the chosen topics. The manifest in memory gets the checksums that an earlier version did not write.
+pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> Findings {
+    let chosen = backup.manifest.topics.iter().filter(|one| is_chosen(one));
+    let total = chosen.map(Topic::bytes).sum();
+    let _step = progress::begin("Verifying the backup", Some(total), Unit::Bytes);
+    let mut findings = Findings::default();
+    for at in 0..backup.manifest.topics.len() {
+        if !is_chosen(&backup.manifest.topics[at]) {
+            continue;
+        }
+        for index in 0..backup.manifest.topics[at].partitions.len() {
+            match scan_partition(backup, (at, index), &mut findings) {
+                Ok(checksum) => backup.manifest.topics[at].partitions[index].checksum = checksum,
+                Err(failure) => findings.damage.push(failure.0),
+            }
+        }
+    }
+    let (path, text) = backup.log_starts_file();
+    if backup.manifest.has_checksums() && !has_content(&path, text.as_bytes()) {
+        findings.wrong_files.push(path);
+    }
+    // An interrupted run has changed these files on purpose.
+    if backup.manifest.is_running {
+        findings.wrong_files.clear();
+    }
+    findings
+}
+
+fn scan_partition(
+    backup: &Backup,
+    (at, index): (usize, usize),
+    findings: &mut Findings,
+) -> Result<Option<u32>, Failure> {
+    let topic = &backup.manifest.topics[at];
+    let (dir, partition) = (backup.partition_dir(topic, index), &topic.partitions[index]);
+    let checksum = Reader::verify(&dir, partition)?;
+    let mut is_untidy = has_uncounted_bytes(&dir, partition).unwrap_or(true);
+    let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
+    for (path, _) in files
+        .iter()
+        .filter(|(path, bytes)| !has_content(path, bytes))
+    {
+        if !backup.manifest.has_checksums() && path.ends_with(PARTITION_METADATA) && path.exists() {
+            return Err(Failure(format!(
+                "{} or manifest.json is damaged: they have different topic ids",
+                path.display()
+            )));
+        }
+        findings.wrong_files.push(path.clone());
+        is_untidy = true;
+    }
+    if is_untidy {
+        findings.untidy.push((at, index));
+    }
+    Ok(checksum)
+}
+
+/// Carries out `--verify`. Returns the lines of its report.
+pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, Failure> {
+    let findings = scan(backup, |_| true);
+    let (manifest, dir) = (&backup.manifest, backup.dir().display());
+    findings.refuse_damage(&format!(
+        "{dir} cannot be restored whole. --restore still works for its other topics."
+    ))?;
+    if let Some(path) = findings.wrong_files.first() {
+        return Err(Failure(format!(
+            "{} is damaged or missing ({} such file(s)). The records are whole: --restore and --restore-logs do not need \
+             that file, and the next backup writes it again.",
+            path.display(),
+            findings.wrong_files.len()
+        )));
+    }
+    if let Some(why) = manifest.incomplete_reason() {
+        return Err(Failure(format!(
+            "{dir} has no damage, but it is incomplete: {why}. Run the backup again."
+        )));
+    }
+    let mut lines = Vec::new();
+    if manifest.is_running || !findings.untidy.is_empty() {
+        lines.push(
+            "A later run was interrupted. A restore leaves out what it has not finished.".into(),
+        );
+    }
+    if !manifest.has_checksums() {
+        lines.push(
+            "An earlier version wrote this backup, so only its batches have checksums. The next run adds the others.".into(),
+        );
+    }
+    let bytes: u64 = manifest.topics.iter().map(Topic::bytes).sum();
+    let topics = manifest.topics.len();
+    lines.push(format!(
+        "Verified {bytes} bytes of {topics} topic(s): {dir} is complete."
+    ));
+    Ok(lines)
+}

@@ -48,6 +48,11 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// Where coordinators of transactions keep these.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
+/// The folder of a log directory in which `kafka-backup.sh --restore-logs` builds its copy.
+pub const RESTORE_COPYING: &str = "restore.copying";
+/// The name of that folder once it is whole, while its entries move up.
+pub const RESTORE_COPIED: &str = "restore.copied";
+
 /// Topics that only the coordinators write to (Java: `Topic.isInternal`).
 pub fn is_internal(topic: &str) -> bool {
     matches!(topic, OFFSETS_TOPIC | TRANSACTIONS_TOPIC)

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use broker_common::names::{RESTORE_COPIED, RESTORE_COPYING};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use proto::properties::Properties;
@@ -174,6 +175,15 @@ impl LogDirs {
         if self.dirs.iter().any(|(other, _)| *other == path) {
             return Err(StartError::Meta(format!(
                 "Duplicate log directory found: {} (log.dirs)",
+                path.display()
+            )));
+        }
+        if [RESTORE_COPYING, RESTORE_COPIED]
+            .iter()
+            .any(|name| path.join(name).is_dir())
+        {
+            return Err(StartError::Load(format!(
+                "{} has an unfinished restore. Run kafka-backup.sh --restore-logs again to finish it",
                 path.display()
             )));
         }

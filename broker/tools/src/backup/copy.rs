@@ -21,7 +21,7 @@ use crate::Failure;
 use crate::options::TopicFilter;
 
 const MAX_FETCH_BYTES: i32 = 4 << 20;
-/// Time after which the finished topics are written to the manifest. An interrupted run loses the others.
+/// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
 const SAVE_INTERVAL_MS: u64 = 5_000;
 
 /// Committed offsets by group and partition.
@@ -52,6 +52,7 @@ struct Run<'a> {
     backup: &'a mut Backup,
     /// by topic
     groups: BTreeMap<Str, GroupOffsets>,
+    since_save: Clock,
     failures: usize,
     topics: usize,
     bytes: u64,
@@ -105,6 +106,7 @@ pub(super) async fn run(
         brokers,
         backup,
         groups: BTreeMap::new(),
+        since_save: Clock::start(),
         failures: 0,
         topics: 0,
         bytes: 0,
@@ -125,7 +127,7 @@ pub(super) async fn run(
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
     if run.failures > 0 {
         return Err(Failure(format!(
-            "The backup is incomplete: {} part(s) have failed, and stay as the previous run left them.",
+            "The backup is incomplete: {} part(s) have failed, and keep the records that the backup had of them.",
             run.failures
         )));
     }
@@ -187,19 +189,24 @@ impl Run<'_> {
         let all = sources.iter().chain(&offsets_topic);
         let total = all.map(|source| self.count_new_offsets(source)).sum();
         let _step = progress::begin("Backing up", Some(total), Unit::Items("records"));
-        let mut since_save = Clock::start();
         for source in sources {
             self.copy_topic(source).await?;
-            if since_save.uptime_ms() >= SAVE_INTERVAL_MS {
-                self.backup.save()?;
-                since_save = Clock::start();
-            }
         }
         // Its commits may name any offset of the other topics, so it waits until the backup has them all.
         if let Some(source) = offsets_topic.filter(|_| self.failures == earlier_failures) {
-            self.backup.save()?;
+            self.save()?;
             self.copy_topic(source).await?;
         }
+        Ok(())
+    }
+
+    fn is_save_due(&self) -> bool {
+        self.since_save.uptime_ms() >= SAVE_INTERVAL_MS
+    }
+
+    fn save(&mut self) -> Result<(), Failure> {
+        self.backup.save()?;
+        self.since_save = Clock::start();
         Ok(())
     }
 
@@ -299,6 +306,8 @@ impl Run<'_> {
         Ok(Topic {
             name: source.name.to_string(),
             generation,
+            time_ms: source.time_ms,
+            configs: source.configs.clone(),
             ..Topic::default()
         })
     }
@@ -355,32 +364,30 @@ impl Run<'_> {
     }
 
     async fn copy_topic(&mut self, mut source: Source) -> Result<(), Failure> {
-        let mut before = self.generation_of(&mut source).await?;
-        before.id.clone_from(&source.id);
+        let mut saved = self.generation_of(&mut source).await?;
+        saved.id.clone_from(&source.id);
         let count = source.ranges.len();
-        before.partitions.resize_with(count, Partition::default);
-        let mut topic = before.clone();
-        for (index, range) in source.ranges.iter().enumerate() {
-            let mut copied = None;
-            if let Some(range) = range {
-                let result = self
-                    .copy_partition(&source, &before, index, range.clone())
-                    .await;
-                copied = self.ok_or_report(&format!("{}-{index}", source.name), result);
-            }
-            if copied.is_none() {
-                self.roll_back(&before, index);
-            }
-            topic.partitions[index] = Partition {
-                replicas: source.replicas[index].clone(),
-                has_failed: copied.is_none(),
-                ..copied.unwrap_or_else(|| before.partitions[index].clone())
-            };
+        for replicas in &source.replicas[saved.partitions.len()..] {
+            saved.partitions.push(Partition {
+                replicas: replicas.clone(),
+                has_failed: true,
+                ..Partition::default()
+            });
         }
-        // Fetches name the topic, so they may have reached a new topic of that name.
-        let is_unchanged = self.check_unchanged(&source).await;
-        if self.ok_or_report(&source.name, is_unchanged).is_none() {
-            (0..count).for_each(|index| self.roll_back(&before, index));
+        let (mut topic, bytes_before) = (saved.clone(), saved.bytes());
+        let mut index = 0;
+        while index < count {
+            index += usize::from(self.copy_piece(&mut source, &mut topic, index).await);
+            if index < count && self.is_save_due() {
+                if !self.is_unchanged(&source, &saved).await {
+                    return Ok(());
+                }
+                saved = topic.clone();
+                self.backup.put_topic(saved.clone());
+                self.save()?;
+            }
+        }
+        if !self.is_unchanged(&source, &saved).await {
             return Ok(());
         }
         // Groups that the cluster no longer lists stay: their coordinator may be offline.
@@ -392,14 +399,51 @@ impl Run<'_> {
             topic.groups.insert(group, offsets);
         }
         self.topics += 1;
-        self.bytes += topic.bytes() - before.bytes();
+        self.bytes += topic.bytes() - bytes_before;
         self.backup.put_topic(Topic {
             state: State::Current,
             time_ms: source.time_ms,
             configs: source.configs,
             ..topic
         });
-        Ok(())
+        match self.is_save_due() {
+            true => self.save(),
+            false => Ok(()),
+        }
+    }
+
+    /// Copies records of a partition into `topic` until a save is due. Returns whether the partition is finished.
+    async fn copy_piece(&mut self, source: &mut Source, topic: &mut Topic, index: usize) -> bool {
+        topic.partitions[index]
+            .replicas
+            .clone_from(&source.replicas[index]);
+        if let Some(range) = source.ranges[index].clone() {
+            let result = self
+                .copy_partition(source, topic, index, range.clone())
+                .await;
+            if let Some(mut copied) = self.ok_or_report(&format!("{}-{index}", source.name), result)
+            {
+                let is_finished = copied.end_offset >= range.end;
+                copied.has_failed &= !is_finished;
+                source.ranges[index] = Some(copied.deleted_below..range.end);
+                topic.partitions[index] = copied;
+                return is_finished;
+            }
+        }
+        self.roll_back(topic, index);
+        topic.partitions[index].has_failed = true;
+        true
+    }
+
+    /// Whether the name still means the same topic: fetches name it, so they may have reached a new one. If not, the logs
+    /// return to `saved`.
+    async fn is_unchanged(&mut self, source: &Source, saved: &Topic) -> bool {
+        let result = self.check_unchanged(source).await;
+        let is_unchanged = self.ok_or_report(&source.name, result).is_some();
+        if !is_unchanged {
+            (0..saved.partitions.len()).for_each(|index| self.roll_back(saved, index));
+        }
+        is_unchanged
     }
 
     async fn check_unchanged(&mut self, source: &Source) -> Result<(), Failure> {
@@ -427,6 +471,7 @@ impl Run<'_> {
         let partition = source.partition(index);
         let dir = self.backup.partition_dir(topic, index);
         let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
+        let mut has_fetched = false;
         let mut may_miss_tombstones = source.is_compacted
             && writer.partition.tail.is_some()
             && now_ms() - topic.time_ms > source.tombstone_retention_ms;
@@ -445,7 +490,7 @@ impl Run<'_> {
                 writer.skip_to(range.start)?;
                 continue;
             }
-            if position >= range.end {
+            if position >= range.end || has_fetched && self.is_save_due() {
                 writer.partition.deleted_below = range.start;
                 return writer.finish();
             }
@@ -463,6 +508,7 @@ impl Run<'_> {
                 return Err(no_whole_batch_error());
             }
             progress::advance(offsets as u64);
+            has_fetched = true;
             if records < offsets && std::mem::take(&mut may_miss_tombstones) {
                 progress::suspend(|| {
                     eprintln!(

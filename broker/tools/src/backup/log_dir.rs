@@ -1,7 +1,7 @@
 //! Restores the logs of a backup into the empty log directory of a stopped broker, with their offsets.
 //!
-//! The copy grows in a folder whose name is not that of a partition. A broker refuses to start next to such a folder, so
-//! it never serves half of a restore.
+//! The copy grows in a folder whose name is not that of a partition. Our broker and Apache's refuse to start next to it,
+//! so they never serve half of a restore.
 #![allow(
     clippy::disallowed_methods,
     reason = "owns the folder that the user names"
@@ -13,6 +13,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
+use broker_common::names::{RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING};
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
 use service_common::folders;
@@ -28,10 +29,6 @@ use super::segments::{self, BUFFER_BYTES, counted_segments, segment_path};
 use super::verify;
 use crate::Failure;
 
-/// The folder in which the copy grows.
-const COPYING: &str = "restore.copying";
-/// The name of that folder once it is whole, while its entries move up.
-const COPIED: &str = "restore.copied";
 const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
 
 /// Topics and partition indexes, by the name of their folder.

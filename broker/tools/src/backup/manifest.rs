@@ -43,7 +43,7 @@ pub(super) struct Manifest {
     /// A run has begun and not ended, so the files may be ahead of the manifest.
     #[serde(default)]
     pub(super) is_running: bool,
-    /// No run has ended, or the last one that ended had failures.
+    /// No run has ended, the last one that ended had failures, or a later one has moved a topic away.
     #[serde(default)]
     is_incomplete: bool,
     /// sorted by name and generation
@@ -62,7 +62,7 @@ impl Manifest {
     pub(super) fn incomplete_reason(&self) -> Option<String> {
         let mut current = self.topics.iter().filter(|one| one.state == State::Current);
         match current.find(|topic| topic.failed_partitions() > 0) {
-            Some(topic) => Some(format!("its last run could not copy all of {}", topic.name)),
+            Some(topic) => Some(format!("its last run has not copied all of {}", topic.name)),
             None => self
                 .is_incomplete
                 .then(|| "its last run has failed or was interrupted".to_owned()),
@@ -137,7 +137,7 @@ pub(super) fn log_starts_text<'a>(
 #[serde(deny_unknown_fields)]
 pub(super) struct Partition {
     pub(super) replicas: Vec<i32>,
-    /// The topic's last backup could not copy it.
+    /// The topic's last backup could not copy it, or its first one has not ended.
     pub(super) has_failed: bool,
     /// the leader's log start offset when the backup got its first record
     pub(super) start_offset: i64,
@@ -329,6 +329,7 @@ impl Backup {
 
     /// Moves the logs of a topic to `replaced`, which frees its name.
     pub(super) fn retire_topic(&mut self, mut topic: Topic) -> Result<(), Failure> {
+        self.manifest.is_incomplete = true;
         topic.state = State::Moving;
         self.put_topic(topic);
         self.save()?;

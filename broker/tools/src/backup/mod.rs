@@ -26,6 +26,8 @@ mod restore;
 mod resume;
 mod segments;
 mod suspended;
+#[cfg(test)]
+mod tests;
 mod topic_list;
 mod verify;
 

@@ -45,6 +45,8 @@ struct Begun {
     configs: BTreeMap<String, String>,
     /// one for each partition
     end_offsets: Vec<i64>,
+    /// id and epoch of the producer of its records
+    producer: Option<(i64, i16)>,
 }
 
 pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Result<i32, Failure> {
@@ -88,7 +90,8 @@ pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Resul
         let _step = progress::begin("Comparing the restored records", None, Unit::Bytes);
         for (index, survey) in plan.surveys.iter().enumerate() {
             let partition = (plan.name.clone(), index as i32);
-            let end = resume::count_restored(&mut brokers, &partition, survey).await?;
+            let end = resume::count_restored(&mut brokers, &partition, survey, &mut begun.producer)
+                .await?;
             begun.end_offsets.push(end);
         }
     }
@@ -262,7 +265,10 @@ impl Plan<'_> {
     }
 
     async fn execute(&self, brokers: &mut Brokers) -> Result<i32, Failure> {
-        let producer = brokers.producer_id().await?;
+        let producer = match self.begun.as_ref().and_then(|begun| begun.producer) {
+            Some(producer) => producer,
+            None => brokers.producer_id().await?,
+        };
         let name = &self.name;
         let advice = format!(
             "The restore of {name} is incomplete. Run the same command again with --resume to continue."
@@ -288,7 +294,7 @@ impl Plan<'_> {
         }
         if let failed @ 1.. = self.topic.failed_partitions() {
             eprintln!(
-                "The backup is incomplete: its last run could not copy {failed} partition(s). {name} has only what the \
+                "The backup is incomplete: its last run has not copied all of {failed} partition(s). {name} has only what the \
                  backup has."
             );
             code = 1;
@@ -439,8 +445,7 @@ impl Sender<'_> {
                 compression,
                 producer_id: self.producer.0,
                 producer_epoch: self.producer.1,
-                base_sequence: ((self.next_offset - self.first_offset) & i64::from(i32::MAX))
-                    as i32,
+                base_sequence: resume::sequence_of(self.next_offset),
                 ..BatchOptions::default()
             };
             (BatchBuilder::new(options), compression)

@@ -13,11 +13,13 @@ use crate::Failure;
 
 const MAX_FETCH_BYTES: i32 = 1 << 20;
 
-/// Compares the records of a partition with the first ones of the backup. Returns its end offset.
+/// Compares the records of a partition with the first ones of the backup. Returns its end offset, and sets `producer` to
+/// the id and epoch that wrote them.
 pub(super) async fn count_restored(
     brokers: &mut Brokers,
     partition: &TopicPartition,
     survey: &Survey,
+    producer: &mut Option<(i64, i16)>,
 ) -> Result<i64, Failure> {
     let differs = |why: &str| {
         Failure(format!(
@@ -45,6 +47,13 @@ pub(super) async fn count_restored(
             let (bytes, start) = (bytes.unwrap_or_default(), position);
             for batch in Batches::new(&bytes) {
                 let batch = batch?;
+                let header = &batch.header;
+                let writer = (header.producer_id, header.producer_epoch);
+                if *producer.get_or_insert(writer) != writer
+                    || header.base_sequence != sequence_of(header.offset)
+                {
+                    return Err(differs("another client has written to it"));
+                }
                 for found in records(&batch, start, &mut scratch)? {
                     let found = found?;
                     fetched.push_back((found.offset, digest(&found)));
@@ -68,6 +77,12 @@ pub(super) async fn count_restored(
     };
     survey.for_each_record(compare).await?;
     Ok(end)
+}
+
+/// Returns the sequence number of a restored record. A resumed restore has the same producer and the same numbers, so a
+/// broker drops a batch of the interrupted one that arrives late.
+pub(super) fn sequence_of(offset: i64) -> i32 {
+    (offset & i64::from(i32::MAX)) as i32
 }
 
 fn digest(record: &Record<'_>) -> u64 {

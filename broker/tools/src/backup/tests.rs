@@ -1,0 +1,112 @@
+//! A small backup, cut at every byte and with every bit flipped.
+#![allow(clippy::disallowed_methods, reason = "a test with files")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use proto::records::{Batch, BatchBuilder, BatchOptions, set_leader_epoch};
+
+use super::manifest::{Backup, Partition, Topic};
+use super::segments::Writer;
+use super::verify;
+
+/// Writes a partition with a gap, rising epochs, two segments, deleted records and an open transaction.
+fn write_backup(dir: &Path) {
+    let mut backup = Backup::open_to_write(dir).unwrap();
+    backup.begin_run().unwrap();
+    let mut topic = Topic {
+        name: "t".to_owned(),
+        generation: 1,
+        id: Some("QC2J3VuwQ1Wy_w4Lth3wdg".to_owned()),
+        ..Topic::default()
+    };
+    let folder = backup.partition_dir(&topic, 0);
+    let mut writer = Writer::open(&folder, Partition::default(), topic.id.as_deref()).unwrap();
+    for (base_offset, epoch) in [(0, 0), (16, 2), (64, 7), (1 << 32, 7)] {
+        let mut builder = BatchBuilder::new(BatchOptions {
+            base_offset,
+            producer_id: 5,
+            producer_epoch: 0,
+            base_sequence: 0,
+            transactional: base_offset >= 64,
+            ..BatchOptions::default()
+        });
+        builder.append(1_000, None, Some(b"value"), [].into_iter());
+        let mut bytes = builder.build().unwrap();
+        set_leader_epoch(&mut bytes, epoch);
+        writer
+            .append(&Batch::first(&bytes).unwrap().unwrap())
+            .unwrap();
+    }
+    writer.partition.deleted_below = 16;
+    topic.partitions.push(writer.finish().unwrap());
+    backup.put_topic(topic);
+    backup.end_run(true).unwrap();
+}
+
+fn files(path: &Path) -> Vec<PathBuf> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries
+            .flat_map(|one| files(&one.unwrap().path()))
+            .collect(),
+        Err(_) => vec![path.to_owned()],
+    }
+}
+
+fn is_verified(dir: &Path) -> bool {
+    Backup::open_to_read(dir).is_ok_and(|mut backup| verify::run(&mut backup).is_ok())
+}
+
+#[test]
+fn every_cut_flip_and_missing_file_is_found() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    write_backup(dir);
+    let files = files(dir);
+    assert_eq!(files.len(), 6, "{files:?}");
+    for path in files {
+        assert!(is_verified(dir));
+        let whole = fs::read(&path).unwrap();
+        // The last newline of the manifest has no meaning.
+        let size = whole.len() - usize::from(path.ends_with("manifest.json"));
+        for at in 0..size {
+            fs::write(&path, &whole[..at]).unwrap();
+            assert!(!is_verified(dir), "{path:?} cut at {at}");
+            for bit in 0..8 {
+                let mut flipped = whole.clone();
+                flipped[at] ^= 1 << bit;
+                fs::write(&path, flipped).unwrap();
+                assert!(!is_verified(dir), "{path:?}, bit {bit} of byte {at}");
+            }
+        }
+        fs::remove_file(&path).unwrap();
+        assert!(!is_verified(dir), "{path:?} is missing");
+        fs::write(&path, whole).unwrap();
+    }
+}
+
+#[test]
+fn interrupted_run_leaves_previous_backup_complete() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    write_backup(dir);
+    let mut backup = Backup::open_to_write(dir).unwrap();
+    backup.begin_run().unwrap();
+    let topic = backup.manifest.topics[0].clone();
+    let folder = backup.partition_dir(&topic, 0);
+    drop(Writer::open(&folder, topic.partitions[0].clone(), None).unwrap());
+    drop(backup);
+    assert_eq!(files(dir).len(), 5, "the closing segment is gone");
+    assert!(is_verified(dir));
+}
+
+#[test]
+fn interrupted_first_run_is_incomplete() {
+    let dir = tempfile::tempdir().unwrap();
+    Backup::open_to_write(dir.path())
+        .unwrap()
+        .begin_run()
+        .unwrap();
+    let refused = verify::run(&mut Backup::open_to_read(dir.path()).unwrap()).unwrap_err();
+    assert!(refused.0.contains("incomplete"), "{refused}");
+}

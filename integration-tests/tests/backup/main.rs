@@ -5,6 +5,7 @@
     reason = "a test with real processes and files"
 )]
 
+mod topic_faults;
 mod topics;
 mod znode_files;
 mod znodes;

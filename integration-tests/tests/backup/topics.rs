@@ -348,6 +348,15 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     assert_refused(foreign, "has files, but no manifest.json");
 
     load.finish();
+    cluster.create("trimmed", &[1], &[]);
+    cluster.append("trimmed", &["a", "b", "c"], BatchOptions::default());
+    cluster.back_up(&backup);
+    let json = dir.join("delete.json");
+    let partitions = r#"{"version":1,"partitions":[{"topic":"trimmed","partition":0,"offset":2}]}"#;
+    fs::write(&json, partitions).unwrap();
+    cluster
+        .tool("kafka-delete-records", &["--offset-json-file", text(&json)])
+        .success();
     wait_until("a backup without new records", || {
         cluster.back_up(&backup).contains("Added 0 bytes")
     });
@@ -365,11 +374,15 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     let wanted = partitions.map(|(topic, index)| (topic, index, cluster.read(topic, index)));
 
     let damaged = backup.join("replaced/test.1/test-0/00000000000000000000.log");
-    let mut bytes = fs::read(&damaged).unwrap();
-    bytes[70] ^= 1;
-    fs::write(&damaged, bytes).unwrap();
+    let flip_bit = || {
+        let mut bytes = fs::read(&damaged).unwrap();
+        bytes[70] ^= 1;
+        fs::write(&damaged, bytes).unwrap();
+    };
+    flip_bit();
     let refused = restore(&cluster, "test --as test3 --generation 1 --execute");
     assert_refused(refused, "is damaged");
+    flip_bit();
 
     // A partition without a leader fails alone.
     let alone = ["--create", "--topic", "alone", "--replica-assignment", "3"];
@@ -396,7 +409,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
     start_from_backup(&dir.join("apache"), java, [&zk_folder, &backup], &wanted);
 }
 
-/// Starts new servers on copies of the folders. With `java`, broker 1 is Apache's.
+/// Restores the backups, and starts new servers on them. With `java`, broker 1 is Apache's.
 fn start_from_backup(
     dir: &Path,
     java: Option<Java>,
@@ -411,18 +424,29 @@ fn start_from_backup(
         let mut ids = (1..=3).map(|id| format!("/brokers/ids/{id}"));
         ids.all(|path| client.synced(&path).unwrap().is_none())
     });
-    let (logs, connect) = (backup.join("logs"), zk.connect_string());
+    let connect = zk.connect_string();
+    let restore_logs = |id: i32, log_dir: &Path| {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args(["kafka-backup", "--from", text(backup), "--execute"]);
+        command.args([
+            "--restore-logs",
+            text(log_dir),
+            "--broker-id",
+            &id.to_string(),
+        ]);
+        run(command, b"").success();
+    };
     let (mut addrs, mut ours, mut apache) = (BTreeMap::new(), Vec::new(), Vec::new());
     for id in 1..=3 {
         let dir = dir.join(format!("{id}"));
         if let Some(java) = java.filter(|_| id == 1) {
-            copy(&logs, &dir.join("kafka-logs"));
+            restore_logs(id, &dir.join("kafka-logs"));
             let broker = JavaBroker::start(java, "3.9.2", &dir, id, &connect, &LINES);
             addrs.insert(id, broker.addr());
             apache.push(broker);
         } else {
             let config = BrokerConfig::new(&dir, id, &connect, &LINES);
-            copy(&logs, &config.log_dir());
+            restore_logs(id, &config.log_dir());
             addrs.insert(id, config.addr());
             ours.push((config.start(), config));
         }
@@ -438,6 +462,10 @@ fn start_from_backup(
         // Apache's broker has started alone, so it serves its own copy.
         assert_eq!(cluster.client.leader("kept", 0).unwrap(), 1);
     }
+    wait_until("the start of the log after its deleted records", || {
+        let starts = cluster.tool("kafka-get-offsets", &["--topic", "trimmed", "--time", "-2"]);
+        starts.stdout.contains("trimmed:0:2")
+    });
     wait_until("the group's offset", || {
         cluster.committed("billing", "kept") == Some(7)
     });

@@ -6,7 +6,10 @@
 )]
 
 mod topics;
+mod znode_damage;
 mod znode_files;
+mod znode_kafka;
+mod znode_restores;
 mod znodes;
 
 use std::fs;

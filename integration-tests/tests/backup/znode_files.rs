@@ -12,7 +12,7 @@ use zk_server::store::{Compression, DatabaseSettings, RealDisk, Snapshots};
 
 use super::{assert_lines, assert_refused, text, zk_backup};
 
-const EPOCH: i64 = 1 << 32;
+pub(super) const EPOCH: i64 = 1 << 32;
 
 /// A transaction that sets the data of `/` to its zxid.
 fn record(zxid: i64, client_id: i64) -> Vec<u8> {
@@ -32,7 +32,7 @@ fn record(zxid: i64, client_id: i64) -> Vec<u8> {
     [header.to_vec(), body.to_vec()].concat()
 }
 
-fn log(zxids: &[i64], client_id: i64) -> Vec<u8> {
+pub(super) fn log(zxids: &[i64], client_id: i64) -> Vec<u8> {
     let mut bytes = b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0".to_vec();
     for zxid in zxids {
         push_record(&mut bytes, &record(*zxid, client_id));
@@ -40,7 +40,7 @@ fn log(zxids: &[i64], client_id: i64) -> Vec<u8> {
     bytes
 }
 
-fn write_snapshot(dir: &Path, zxid: i64) {
+pub(super) fn write_snapshot(dir: &Path, zxid: i64) {
     let mut database = DatabaseSettings::default().new_database();
     database.apply_logged(&record(zxid, 1)).unwrap();
     let snapshots = Snapshots::new(Arc::new(RealDisk), dir.to_owned(), Compression::Gzip, true);
@@ -62,7 +62,11 @@ fn backup_never_mixes_histories() {
 
     let zxids: Vec<i64> = (EPOCH + 1..=EPOCH + 6).collect();
     let whole = log(&zxids[..4], 1);
-    fs::write(&first_log, &whole[..whole.len() - 5]).unwrap();
+    let torn = &whole[..whole.len() - 5];
+    fs::write(&first_log, torn).unwrap();
+    assert_refused(back_up(), "past the end of the file");
+    // A server writes into zeros that it has reserved.
+    fs::write(&first_log, [torn, &[0; 4096]].concat()).unwrap();
     assert_lines(
         &back_up().success(),
         &["1 snapshot(s) and 3 transaction(s)"],
@@ -74,7 +78,7 @@ fn backup_never_mixes_histories() {
 
     let mut damaged = log(&zxids, 1);
     damaged[whole.len() + 20] ^= 1;
-    fs::write(&first_log, damaged).unwrap();
+    fs::write(&first_log, [damaged, vec![0; 4096]].concat()).unwrap();
     assert_refused(back_up(), "is damaged at offset");
     for other in [log(&zxids, 2), log(&zxids[..2], 1)] {
         fs::write(&first_log, other).unwrap();

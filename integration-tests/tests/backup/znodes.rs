@@ -20,16 +20,22 @@ use service_common::local_time::LocalTime;
 use super::{assert_lines, assert_private, assert_refused, copy, text, zk_backup};
 
 const EPHEMERAL: i32 = 1;
-const SEQUENTIAL: i32 = 2;
-const OWNER: Acl<'static> = Acl::new(perms::ALL, Id::new("auth", ""));
+pub(super) const SEQUENTIAL: i32 = 2;
+pub(super) const OWNER: Acl<'static> = Acl::new(perms::ALL, Id::new("auth", ""));
 
-fn connect(addr: SocketAddr) -> ZkClient {
+pub(super) fn connect(addr: SocketAddr) -> ZkClient {
     let mut client = ZkClient::connect(addr, 60_000).unwrap();
     client.authenticate("digest", b"admin:secret");
     client
 }
 
-fn create(client: &mut ZkClient, path: &str, data: &[u8], acl: Acl<'_>, flags: i32) -> String {
+pub(super) fn create(
+    client: &mut ZkClient,
+    path: &str,
+    data: &[u8],
+    acl: Acl<'_>,
+    flags: i32,
+) -> String {
     let request = CreateRequest {
         path,
         data: Some(data),
@@ -40,7 +46,7 @@ fn create(client: &mut ZkClient, path: &str, data: &[u8], acl: Acl<'_>, flags: i
     PathResponse::from_bytes(&reply).unwrap().path.to_owned()
 }
 
-fn set(client: &mut ZkClient, path: &str, data: &str) {
+pub(super) fn set(client: &mut ZkClient, path: &str, data: &str) {
     let (data, version) = (Some(data.as_bytes()), -1);
     client.must(
         OpCode::SetData,
@@ -52,17 +58,17 @@ fn set(client: &mut ZkClient, path: &str, data: &str) {
     );
 }
 
-fn set_acl(client: &mut ZkClient, path: &str, acl: Vec<Acl<'_>>) {
+pub(super) fn set_acl(client: &mut ZkClient, path: &str, acl: Vec<Acl<'_>>) {
     let version = -1;
     client.must(OpCode::SetAcl, &SetAclRequest { path, acl, version });
 }
 
-fn delete(client: &mut ZkClient, path: &str) {
+pub(super) fn delete(client: &mut ZkClient, path: &str) {
     client.must(OpCode::Delete, &DeleteRequest { path, version: -1 });
 }
 
 /// Returns path, data and ACL of the persistent znodes of a subtree.
-fn content(client: &mut ZkClient, root: &str) -> Vec<(String, Option<Vec<u8>>, String)> {
+pub(super) fn content(client: &mut ZkClient, root: &str) -> Vec<(String, Option<Vec<u8>>, String)> {
     client.synced(root).unwrap();
     let nodes = client.below(root).into_iter();
     let persistent = nodes.filter(|node| node.stat.ephemeral_owner == 0);
@@ -216,7 +222,16 @@ fn deleted_subtree_and_lost_ensemble_are_restored() {
     };
     let mut ensemble = Ensemble::local(&dir.join("new"), 3, 0);
     for id in ensemble.ids() {
-        copy(&backup, &ensemble.member_dir(id).join("data"));
+        let zoo_cfg = dir.join("restore.cfg");
+        let data_dir = ensemble.member_dir(id).join("data");
+        fs::write(&zoo_cfg, format!("dataDir={}", text(&data_dir))).unwrap();
+        let args = [
+            "--zoo-cfg",
+            text(&zoo_cfg),
+            "--restore-data-dir",
+            "--execute",
+        ];
+        zk_backup(&backup, &args).success();
     }
     ensemble.start_all(&[Kind::Ours; 3]);
     check(ensemble.addr(2), "a new ensemble");

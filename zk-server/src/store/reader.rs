@@ -21,6 +21,8 @@ use crate::ids::Zxid;
 pub const CHECKSUM: &str = "the record's checksum is wrong";
 /// A file that begins with other bytes than a log does.
 pub const FOREIGN: &str = "this is not a transaction log";
+/// A record whose length exceeds the rest of the file.
+pub const PAST_END: &str = "the record goes on past the end of the file";
 const CHUNK: usize = 1 << 20;
 /// The unit that a disk writes whole or not at all.
 const SECTOR: u64 = 512;
@@ -182,7 +184,7 @@ impl LogReader {
             return Ok(Err("the record's length is negative"));
         };
         if (len as u64) >= left - PREFIX_LEN as u64 {
-            return Ok(Err("the record goes on past the end of the file"));
+            return Ok(Err(PAST_END));
         }
         if len < HEADER_LEN {
             return Ok(Err("the record is too short for a transaction"));

@@ -6,26 +6,35 @@
 //! | `arguments` | the command line |
 //! | `moment` | times as people type them |
 //! | `show` | get, ls, diff, history, export |
-//! | `restore` | the plan of a restore, and its execution |
+//! | `restore` | the connection and the messages of a subtree's restore |
+//! | `plan` | the differences between the past and the ensemble |
+//! | `execute` | the writes of a plan |
+//! | `kafka` | the znodes that Kafka's brokers own, and their notifications |
 
 mod arguments;
+mod execute;
+mod kafka;
 mod moment;
+mod plan;
 mod restore;
 mod show;
 
 use std::io;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use jiff::Zoned;
 use nix::sys::stat::{Mode, umask};
+use service_common::progress;
 
 use super::fail::Failure;
 use crate::config;
-use crate::store::backup::{BackupError, Folders, Moment, Past, Scope, back_up};
+use crate::store::StoreConfig;
+use crate::store::backup::{
+    BackupError, DataDirRestore, Folders, Moment, Past, Scope, Verified, back_up, check_source,
+    verify,
+};
 use crate::store::facade::VERSION_DIR;
-use crate::store::{RealDisk, Store, StoreConfig};
 use arguments::{Action, Options, USAGE};
 
 const INVALID_INVOCATION: u8 = 2;
@@ -54,20 +63,40 @@ pub fn run(args: &[String]) -> ExitCode {
 }
 
 fn execute(action: Action, options: &Options) -> Result<(), Failure> {
-    match action {
+    let advice = match &action {
         Action::Help => {
             out!("{USAGE}");
-            Ok(())
+            return Ok(());
         }
-        Action::BackUp { to, keep } => copy(&source_folders(options)?, Path::new(&to), keep),
+        Action::BackUp { .. } => {
+            "The backup keeps what earlier runs have written. Run the same command again to complete this run."
+        }
+        _ => "Nothing was changed. Run the same command to begin again.",
+    };
+    progress::start(advice).map_err(|error| Failure::new(format!("no signal handler: {error}")))?;
+    let source = source_folders(options)?;
+    if options.from.is_some() && !matches!(action, Action::Verify | Action::RestoreDataDir) {
+        print_notes(&check_source(&source)?);
+    }
+    match action {
+        Action::Help => Ok(()),
+        Action::BackUp { to, keep } => copy(&source, &to, keep),
         Action::Show(view, path) => {
             let mut out = io::BufWriter::new(io::stdout().lock());
-            show::print(&source_folders(options)?, options.at, view, &path, &mut out)
+            show::print(&source, options.at, view, &path, &mut out)
         }
         Action::Restore(path) => {
-            let past = load_existing(&source_folders(options)?, options.at, &path, usize::MAX)?;
-            restore::run(&past, &path, options)
+            let past = load_existing(&source, options.at, &path, usize::MAX)?;
+            restore::run(&source, &past, &path, options)
         }
+        Action::Verify => verify_and_report(&source).map(drop),
+        Action::RestoreDataDir => restore_data_dir(&source, options),
+    }
+}
+
+fn print_notes(notes: &[String]) {
+    for note in notes {
+        err!("{note}");
     }
 }
 
@@ -81,16 +110,24 @@ fn configured_value(options: &Options, key: &str) -> Result<Option<String>, Fail
     Ok(value.filter(|value| !value.is_empty()))
 }
 
+/// Reads the data folders from `zoo.cfg`. `advice` follows the error for a missing `dataDir`.
+fn configured_folders(options: &Options, advice: &str) -> Result<StoreConfig, Failure> {
+    let data_dir = configured_value(options, "dataDir")?;
+    let data_dir =
+        data_dir.ok_or_else(|| Failure::new(format!("zoo.cfg has no dataDir. {advice}")))?;
+    let mut config = StoreConfig::new(Path::new(&data_dir));
+    if let Some(log_dir) = configured_value(options, "dataLogDir")? {
+        config.log_dir = log_dir.into();
+    }
+    Ok(config)
+}
+
 fn source_folders(options: &Options) -> Result<Folders, Failure> {
     if let Some(dir) = &options.from {
-        return Ok(Folders::new(Path::new(dir), Path::new(dir)));
+        return Ok(Folders::new(dir, dir));
     }
-    let data_dir = configured_value(options, "dataDir")?;
-    let data_dir = data_dir
-        .ok_or_else(|| Failure::new("zoo.cfg has no dataDir. Name the folder with --from DIR"))?;
-    let log_dir = configured_value(options, "dataLogDir")?;
-    let log_dir = log_dir.as_ref().unwrap_or(&data_dir);
-    Ok(Folders::new(Path::new(&data_dir), Path::new(log_dir)))
+    let config = configured_folders(options, "Name the folder with --from DIR")?;
+    Ok(Folders::new(&config.data_dir, &config.log_dir))
 }
 
 /// Loads `root` and `levels` levels below it. Fails if the znode did not exist at that moment.
@@ -117,10 +154,8 @@ fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), Failure>
         true => crate::store::cut::folder_of(to),
         false => to,
     };
-    let copied = back_up(source, to)?;
-    for note in &copied.notes {
-        err!("{note}");
-    }
+    let copied = back_up(source, to, keep)?;
+    print_notes(&copied.notes);
     out!(
         "Added {} snapshot(s) and {} transaction(s) to {}. The backup ends with zxid {:#x}.",
         copied.snapshots,
@@ -128,12 +163,48 @@ fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), Failure>
         to.display(),
         copied.end.0
     );
-    if let Some(count) = keep {
-        let store = Store::open(Arc::new(RealDisk), StoreConfig::new(to));
-        let purged = store.and_then(|store| {
-            store.purge(count, &mut |file| out!("Removed {}", file.path.display()))
-        });
-        purged.map_err(BackupError::from)?;
+    for path in &copied.removed {
+        out!("Removed {}", path.display());
     }
+    Ok(())
+}
+
+fn verify_and_report(backup: &Folders) -> Result<Verified, Failure> {
+    let verified = verify(backup)?;
+    print_notes(&verified.notes);
+    out!(
+        "Verified {} snapshot(s) and {} transaction(s) in {}. The backup ends with zxid {:#x}.",
+        verified.snapshots,
+        verified.transactions,
+        backup.log_dir.display(),
+        verified.end.0
+    );
+    Ok(verified)
+}
+
+fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), Failure> {
+    let config = configured_folders(options, "Name the server's configuration with --config DIR")?;
+    let verified = verify_and_report(backup)?;
+    let restore = DataDirRestore::new(backup, &verified, config);
+    let files = restore.plan()?.len();
+    out!(
+        "copy the snapshots to {}",
+        restore.target.snapshot_dir.display()
+    );
+    out!("copy the logs to {}", restore.target.log_dir.display());
+    if !options.is_executing {
+        out!("Nothing was changed. Add --execute to copy {files} file(s).");
+        return Ok(());
+    }
+    let advice =
+        "The data folders are incomplete. Run the same command again before you start the server.";
+    progress::set_advice(advice);
+    restore
+        .execute()
+        .map_err(|error| Failure::new(format!("{error}. {advice}")))?;
+    out!(
+        "Restored {files} file(s). The server starts with zxid {:#x}.",
+        verified.end.0
+    );
     Ok(())
 }

@@ -1,23 +1,26 @@
 //! An incremental backup into a `version-2` folder.
 //!
 //! Each run adds the new snapshots, and the new transactions as logs of their own. Files are written as `writing.*`,
-//! synced, and renamed in an order in which a server can start from the folder after each step.
+//! synced, and renamed in an order in which a server can start from the folder after each step. The manifest lists them last.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use proto::zk::txn::TxnHeader;
+use service_common::progress::{self, Unit};
 
+use super::manifest::{LOG_MARK, Manifest};
 use super::transactions::{Transactions, find_boundary};
-use super::{BackupError, Folders};
+use super::verify::{Depth, check, find_manifest};
+use super::{BackupError, Folders, copy_content, file_name, remove_staged, staging_path, sync_dir};
 use crate::ids::Zxid;
-use crate::store::disk::Disk;
 use crate::store::epochs::{self, Epoch};
 use crate::store::error::StoreError;
 use crate::store::facade::VERSION_DIR;
 use crate::store::lock::FolderLock;
-use crate::store::names::{self, Named, WRITING};
+use crate::store::names::{self, Named};
+use crate::store::purge::files_to_purge;
 use crate::store::reader::Entry;
 use crate::store::real::RealDisk;
 use crate::store::{cut, snapshot, txnlog};
@@ -33,20 +36,24 @@ pub struct Copied {
     pub end: Zxid,
     /// remarks for the operator
     pub notes: Vec<String>,
+    pub removed: Vec<PathBuf>,
 }
 
-/// Brings the backup in `dir` up to date with `source`.
-pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
+/// Brings the backup in `dir` up to date with `source`. With `keep`, only that number of snapshots remains.
+pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copied, BackupError> {
+    let (backup, mut manifest, _lock) = open(source, dir)?;
     // Listed before the logs are read: a fuzzy snapshot needs the transactions that were applied while it was written.
     let mut snapshots = source.snapshots()?;
     let mut copied = Copied::default();
-    let (backup, _lock) = open(source, dir)?;
     let had = backup.snapshots()?;
     let had_newest = had.last().map(|file| file.zxid);
     let tail = find_boundary(&backup, &|_| true)?.last;
 
     let resumed = match tail {
-        Some(tail) => find_resume_zxid(source, &snapshots, &backup, tail, &mut copied.notes)?,
+        Some(tail) => {
+            let notes = &mut copied.notes;
+            find_resume_zxid(source, &snapshots, &backup, &mut manifest, tail, notes)?
+        }
         None => None,
     };
     let after = match resumed {
@@ -73,6 +80,8 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
             && !kept.iter().any(|other| other.zxid == file.zxid)
     });
     let mut staged = Vec::new();
+    let total = snapshots.iter().map(|file| file.len).sum();
+    let step = progress::begin("Copying snapshots", Some(total), Unit::Bytes);
     for file in &snapshots {
         match stage_snapshot(file, &backup.snapshot_dir)? {
             Ok(path) => {
@@ -85,6 +94,7 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
             )),
         }
     }
+    drop(step);
     let newest = newest.ok_or_else(|| no_snapshot_error(source))?;
     copied.snapshots = staged.len();
     copied.end = newest.max(after);
@@ -92,7 +102,9 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
     let mut logs = LogWriter::new(&backup.log_dir);
     let mut logged = Vec::new();
     let mut transactions = Transactions::open_after(source, after)?;
+    let step = progress::begin("Copying logs", None, Unit::Items("transactions"));
     while let Some(entry) = transactions.next_record()? {
+        progress::advance(1);
         logs.append(&entry)?;
         copied.transactions += 1;
         copied.end = copied.end.max(entry.zxid());
@@ -110,8 +122,9 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
         )));
     }
     let logs = logs.finish()?;
+    drop(step);
 
-    copy_epoch(source, &backup, copied.end)?;
+    copy_epoch(source, &backup, &mut manifest, copied.end)?;
     // A snapshot that the log does not lead to is the base of the transactions after it. The others need their log.
     let (later, bases): (Vec<_>, Vec<_>) = staged
         .into_iter()
@@ -122,31 +135,49 @@ pub fn back_up(source: &Folders, dir: &Path) -> Result<Copied, BackupError> {
         fs::rename(staging_path(&path), &path).map_err(StoreError::io("create", &path))?;
         sync_dir(&backup.log_dir)?;
     }
+    manifest.list_new_files(&backup.log_dir)?;
+    if let Some(count) = keep {
+        copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
+    }
     Ok(copied)
 }
 
-/// Creates and locks the folder, and removes the remains of an interrupted run.
-fn open(source: &Folders, dir: &Path) -> Result<(Folders, FolderLock), BackupError> {
+/// Creates, locks and verifies the folder, and removes the remains of an interrupted run.
+fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock), BackupError> {
     let inner = dir.join(VERSION_DIR);
+    let real = |path: &Path| path.canonicalize().map_err(StoreError::io("find", path));
+    let sources = [real(&source.snapshot_dir)?, real(&source.log_dir)?];
     fs::create_dir_all(&inner).map_err(StoreError::io("create", &inner))?;
     sync_dir(dir)?;
-    let real = |path: &Path| path.canonicalize().map_err(StoreError::io("find", path));
     let refused = |why: &str| BackupError::Refused(format!("{} {why}", inner.display()));
-    if [real(&source.snapshot_dir)?, real(&source.log_dir)?].contains(&real(&inner)?) {
+    if sources.contains(&real(&inner)?) {
         return Err(refused("is the folder to back up. Name another one"));
     }
     let lock = FolderLock::acquire_folder(&inner).map_err(|error| match error {
         StoreError::InUse { .. } => refused("is in use by a server or by another backup"),
         other => other.into(),
     })?;
-    let entries = RealDisk.list(&inner);
-    for entry in entries.map_err(StoreError::io("list", &inner))? {
-        if entry.name.starts_with(WRITING) {
-            let path = inner.join(entry.name);
-            fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
-        }
+    let backup = Folders::new(&inner, &inner);
+    let manifest = find_manifest(&backup)?;
+    check(&backup, manifest.as_ref(), Depth::Checksums)?;
+    remove_staged(&inner)?;
+    let mut manifest = manifest.unwrap_or_default();
+    manifest.list_new_files(&inner)?;
+    Ok((backup, manifest, lock))
+}
+
+/// Removes all but the newest `count` snapshots, and their logs. Returns the removed paths.
+fn purge(dir: &Path, manifest: &mut Manifest, count: usize) -> Result<Vec<PathBuf>, StoreError> {
+    let files = files_to_purge(&RealDisk, dir, dir, count)?;
+    let mut paths: Vec<PathBuf> = files.into_iter().map(|file| file.path).collect();
+    manifest.unlist(dir, paths.iter().map(|path| file_name(path)))?;
+    // Snapshots go first: one without its logs would look like damage.
+    paths.sort_by_key(|path| names::has_prefix(&file_name(path), names::LOG));
+    for path in &paths {
+        fs::remove_file(path).map_err(StoreError::io("remove", path))?;
+        sync_dir(dir)?;
     }
-    Ok((Folders::new(&inner, &inner), lock))
+    Ok(paths)
 }
 
 /// Returns the zxid after which the logs of `source` continue those of the backup, if they do.
@@ -154,6 +185,7 @@ fn find_resume_zxid(
     source: &Folders,
     snapshots: &[Named],
     backup: &Folders,
+    manifest: &mut Manifest,
     tail: TxnHeader,
     notes: &mut Vec<String>,
 ) -> Result<Option<Zxid>, BackupError> {
@@ -182,7 +214,12 @@ fn find_resume_zxid(
     if !backup.snapshots()?.iter().any(|file| file.zxid <= common) {
         return Err(other_history_error(source, backup, Zxid(tail.zxid)));
     }
-    cut::truncate(&RealDisk, &backup.log_dir, &backup.snapshot_dir, common)?;
+    let (dir, logs, kept) = (&backup.log_dir, backup.logs()?, backup.snapshots()?);
+    let newer = kept.iter().filter(|file| file.zxid > common);
+    let changed = newer.chain(names::logs_after(&logs, common));
+    manifest.unlist(dir, changed.map(|file| file_name(&file.path)))?;
+    cut::truncate(&RealDisk, dir, dir, common)?;
+    manifest.list_new_files(dir)?;
     notes.push(format!(
         "The server has dropped the transactions after {:#x} up to {:#x}. The backup keeps them as dropped.*",
         common.0, tail.zxid
@@ -223,15 +260,6 @@ fn other_history_error(source: &Folders, backup: &Folders, end: Zxid) -> BackupE
     ))
 }
 
-fn staging_path(path: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    path.with_file_name(format!("{WRITING}{name}"))
-}
-
-fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    RealDisk.sync_dir(dir).map_err(StoreError::io("sync", dir))
-}
-
 /// Copies a snapshot to its staging path, and returns its final path. The inner error says why it is not whole.
 fn stage_snapshot(file: &Named, dir: &Path) -> Result<Result<PathBuf, String>, StoreError> {
     let path = dir.join(file.path.file_name().unwrap_or_default());
@@ -239,7 +267,7 @@ fn stage_snapshot(file: &Named, dir: &Path) -> Result<Result<PathBuf, String>, S
     let mut from = File::open(&file.path).map_err(StoreError::io("open", &file.path))?;
     let mut copy = || -> io::Result<()> {
         let mut to = File::create(&staged)?;
-        io::copy(&mut from, &mut to)?;
+        copy_content(&mut from, &mut to)?;
         // The time of the file dates a snapshot whose transaction is in no log.
         to.set_modified(from.metadata()?.modified()?)?;
         to.sync_all()
@@ -253,12 +281,19 @@ fn stage_snapshot(file: &Named, dir: &Path) -> Result<Result<PathBuf, String>, S
 }
 
 /// Writes the epochs of a member. They are never older than the last transaction.
-fn copy_epoch(source: &Folders, backup: &Folders, end: Zxid) -> Result<(), StoreError> {
+fn copy_epoch(
+    source: &Folders,
+    backup: &Folders,
+    manifest: &mut Manifest,
+    end: Zxid,
+) -> Result<(), StoreError> {
     let dir = &backup.snapshot_dir;
     let had = epochs::read(&RealDisk, dir, Epoch::Current)?;
     let current = epochs::read(&RealDisk, &source.snapshot_dir, Epoch::Current)?;
     let wanted = current.max(had).map(|epoch| epoch.max(end.0 >> 32));
     if let Some(epoch) = wanted.filter(|_| wanted != had) {
+        let changed = [Epoch::Accepted, Epoch::Current];
+        manifest.unlist(dir, changed.map(|file| file.file_name().to_owned()))?;
         epochs::write(&RealDisk, dir, Epoch::Accepted, epoch)?;
         epochs::write(&RealDisk, dir, Epoch::Current, epoch)?;
     }
@@ -304,7 +339,7 @@ impl<'a> LogWriter<'a> {
                 self.paths.push(path);
                 self.buffer.extend(txnlog::MAGIC);
                 self.buffer.extend(txnlog::VERSION.to_be_bytes());
-                self.buffer.resize(txnlog::FILE_HEADER_LEN, 0);
+                self.buffer.extend(LOG_MARK);
                 empty.insert(BufWriter::with_capacity(1 << 18, file))
             }
         };

@@ -4,23 +4,40 @@
 //! | --- | --- |
 //! | `transactions` | the records of logs that may still grow |
 //! | `copy` | an incremental backup |
+//! | `manifest` | the sizes and checksums of a backup's files |
+//! | `verify` | whether a backup is whole |
 //! | `past` | the znodes of a subtree at a moment |
+//! | `counters` | the highest sequence numbers of these znodes |
+//! | `data_dir` | the data folders of a server, from a backup |
 
 mod copy;
+mod counters;
+mod data_dir;
+mod manifest;
 mod past;
 mod transactions;
+mod verify;
 
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+
+use service_common::progress;
 
 use super::disk::Disk;
 use super::error::StoreError;
 use super::facade::VERSION_DIR;
-use super::names::{self, LOG, Named, SNAPSHOT};
+use super::names::{self, LOG, Named, SNAPSHOT, WRITING};
 use super::real::RealDisk;
 
 pub use copy::{Copied, back_up};
+pub use counters::Counters;
+pub use data_dir::DataDirRestore;
 pub use past::{Moment, Past, Scope, Znode, format_time, is_within};
 pub use transactions::{Transactions, operations};
+pub use verify::{Verified, check_source, verify};
+
+const COPY_CHUNK_BYTES: u64 = 4 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -68,4 +85,45 @@ impl Folders {
 fn list(dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
     let entries = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
     Ok(names::sorted_by_zxid(dir, &entries, prefix))
+}
+
+fn damaged_error(dir: &Path, why: &str) -> BackupError {
+    BackupError::Refused(format!(
+        "The backup in {} is damaged: {why}. Use another copy of it, and write new backups to a new folder",
+        dir.display()
+    ))
+}
+
+fn file_name(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
+fn staging_path(path: &Path) -> PathBuf {
+    path.with_file_name(format!("{WRITING}{}", file_name(path)))
+}
+
+/// Copies the rest of a file, and counts the bytes as progress.
+fn copy_content(from: &mut File, to: &mut File) -> io::Result<()> {
+    loop {
+        match io::copy(&mut from.by_ref().take(COPY_CHUNK_BYTES), to)? {
+            0 => return Ok(()),
+            count => progress::advance(count),
+        }
+    }
+}
+
+/// Removes the remains of an interrupted run.
+fn remove_staged(dir: &Path) -> Result<(), StoreError> {
+    for entry in RealDisk.list(dir).map_err(StoreError::io("list", dir))? {
+        if entry.name.starts_with(WRITING) {
+            let path = dir.join(entry.name);
+            fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
+        }
+    }
+    Ok(())
+}
+
+fn sync_dir(dir: &Path) -> Result<(), StoreError> {
+    RealDisk.sync_dir(dir).map_err(StoreError::io("sync", dir))
 }

@@ -2,11 +2,16 @@
 //!
 //! Only the subtree and its ancestors are kept in memory.
 
+use std::sync::LazyLock;
+
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use proto::zk::acl::Acl;
 use proto::zk::client::OwnedAcl;
 use proto::zk::stat::StatPersisted;
 use proto::zk::txn::TxnHeader;
 use service_common::local_time::LocalTime;
+use service_common::progress::{self, Unit};
 
 use super::transactions::{Transactions, find_boundary, operations, unreadable_error};
 use super::{BackupError, Folders};
@@ -52,11 +57,15 @@ impl Moment {
     }
 }
 
-/// Formats milliseconds since 1970 as local time, in a form that `--at` reads.
+/// Formats milliseconds since 1970 as local time, in a form that `--at` reads. A time that occurs twice gets its offset.
 pub fn format_time(time_ms: i64) -> String {
-    LocalTime::from_millis(time_ms)
-        .to_string()
-        .replace(',', ".")
+    static ZONE: LazyLock<TimeZone> = LazyLock::new(TimeZone::system);
+    let local = LocalTime::from_millis(time_ms).to_string();
+    let zoned = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(ZONE.clone()));
+    let is_repeated = |zoned: &Zoned| ZONE.to_ambiguous_timestamp(zoned.datetime()).is_ambiguous();
+    let offset = zoned.ok().filter(is_repeated);
+    let offset = offset.map(|zoned| zoned.strftime("%:z").to_string());
+    local.replace(',', ".") + &offset.unwrap_or_default()
 }
 
 /// Whether `path` is `top` or lies below it.
@@ -129,6 +138,8 @@ impl Point {
 #[derive(Debug)]
 pub struct Past {
     point: Point,
+    /// zxid of the snapshot that was loaded
+    pub(super) base: Zxid,
     database: Database,
 }
 
@@ -152,7 +163,12 @@ impl Past {
             match load_snapshot(file, point.zxid, scope) {
                 Ok(mut database) => {
                     replay(folders, &snapshots, &mut database, point.zxid, scope)?;
-                    return Ok(Self { point, database });
+                    let base = file.zxid;
+                    return Ok(Self {
+                        point,
+                        base,
+                        database,
+                    });
                 }
                 Err(why) => reasons.push_str(&format!(". {}: {why}", file.path.display())),
             }
@@ -166,6 +182,14 @@ impl Past {
     /// Names the last transaction and its time.
     pub fn describe(&self) -> String {
         self.point.describe()
+    }
+
+    pub fn zxid(&self) -> Zxid {
+        self.point.zxid
+    }
+
+    pub(super) fn contains(&self, path: &str) -> bool {
+        self.database.tree().find(path).is_some()
     }
 
     pub fn get(&self, path: &str) -> Option<Znode<'_>> {
@@ -267,6 +291,7 @@ impl ImageSink for ScopedSink<'_> {
     }
 
     fn node(&mut self, node: ImageNode<'_>) -> Result<(), String> {
+        progress::advance(1);
         // The configuration has its version in the place of a zxid.
         if !is_within(node.path, "/zookeeper") {
             self.newest = self.newest.max(node.stat.mzxid).max(node.stat.pzxid);
@@ -289,6 +314,7 @@ fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database
         scope,
         newest: 0,
     };
+    let _step = progress::begin("Reading a snapshot", None, Unit::Items("znodes"));
     snapshot::load(&RealDisk, &file.path, &mut sink)?;
     if sink.newest > until.0 {
         return Err(format!("it has changes up to {:#x}", sink.newest));
@@ -306,7 +332,9 @@ fn replay(
 ) -> Result<(), BackupError> {
     let mut last = database.last_zxid();
     let mut transactions = Transactions::open_after(folders, last)?;
+    let _step = progress::begin("Reading logs", None, Unit::Items("transactions"));
     while last < until {
+        progress::advance(1);
         let missing = || {
             BackupError::Refused(format!(
                 "The transactions after {:#x} are missing in {}",

@@ -1,5 +1,7 @@
 //! The records of logs that a server may still write, up to the last whole one.
 
+use std::path::Path;
+
 use proto::buf::Reader;
 use proto::zk::OpCode;
 use proto::zk::txn::TxnHeader;
@@ -8,7 +10,7 @@ use super::{BackupError, Folders};
 use crate::ids::Zxid;
 use crate::store::error::StoreError;
 use crate::store::names::Named;
-use crate::store::reader::{Entry, FOREIGN, LogReader, Step};
+use crate::store::reader::{Damage, Entry, FOREIGN, LogReader, Step};
 use crate::store::real::RealDisk;
 use crate::store::scan::{DamagedFile, LogScan, ScanStep};
 use crate::tree::txn::{Body, Record, TxnError};
@@ -26,14 +28,15 @@ impl Transactions {
         match self.0.advance()? {
             ScanStep::Entry => Ok(self.0.entry().map(|(_, entry)| entry)),
             ScanStep::End => Ok(None),
-            ScanStep::Damaged(damaged) if damaged.newest && is_unfinished(&damaged)? => Ok(None),
-            ScanStep::Damaged(damaged) => Err(BackupError::Refused(format!(
-                "{} is damaged at offset {}: {}. The last good transaction is {:#x}. Use the files of another member",
-                damaged.file.path.display(),
-                damaged.damage.offset,
-                damaged.damage.why,
-                damaged.last_good.0
-            ))),
+            ScanStep::Damaged(DamagedFile {
+                file,
+                damage,
+                last_good,
+                newest,
+            }) => match newest && is_unfinished(&file.path, damage, last_good)? {
+                true => Ok(None),
+                false => Err(damaged_log_error(&file, damage, last_good)),
+            },
         }
     }
 
@@ -43,23 +46,37 @@ impl Transactions {
     }
 }
 
+fn damaged_log_error(file: &Named, damage: Damage, last_good: Zxid) -> BackupError {
+    BackupError::Refused(format!(
+        "{} is damaged at offset {}: {}. The last good transaction is {:#x}. Use the files of another member",
+        file.path.display(),
+        damage.offset,
+        damage.why,
+        last_good.0
+    ))
+}
+
 /// Whether the damaged record was being written when it was read, or when the server ended.
-fn is_unfinished(damaged: &DamagedFile) -> Result<bool, StoreError> {
-    let open = || LogReader::open(&RealDisk, &damaged.file.path);
+pub(super) fn is_unfinished(
+    path: &Path,
+    damage: Damage,
+    last_good: Zxid,
+) -> Result<bool, StoreError> {
+    let open = || LogReader::open(&RealDisk, path);
     let Ok(mut reader) = open()? else {
-        return Ok(damaged.damage.why != FOREIGN);
+        return Ok(damage.why != FOREIGN);
     };
-    let tail = reader.inspect_tail(damaged.damage, damaged.last_good)?;
-    if tail.records_after == 0 || tail.hole {
+    let tail = reader.inspect_tail(damage, last_good)?;
+    if tail.hole || tail.records_after == 0 && !reader.was_record_complete(damage, &tail)? {
         return Ok(true);
     }
-    // Later records exist, so a record that was being written is whole by now.
+    // Its end or later records exist, so a record that was being written is whole by now.
     let Ok(mut reader) = open()? else {
         return Ok(false);
     };
     loop {
         match reader.advance()? {
-            Step::Entry if reader.entry().offset < damaged.damage.offset => {}
+            Step::Entry if reader.entry().offset < damage.offset => {}
             Step::Entry | Step::End(_) => return Ok(true),
             Step::Damaged(_) => return Ok(false),
         }
@@ -100,11 +117,21 @@ pub(super) fn find_boundary(
     Ok(found)
 }
 
-fn first_header(file: &Named) -> Result<Option<TxnHeader>, StoreError> {
-    let Ok(mut reader) = LogReader::open(&RealDisk, &file.path)? else {
-        return Ok(None);
+/// Returns `None` for a log without a record. A damaged first record is an error: the log would count as empty.
+fn first_header(file: &Named) -> Result<Option<TxnHeader>, BackupError> {
+    let damage = match LogReader::open(&RealDisk, &file.path)? {
+        Ok(mut reader) => match reader.advance()? {
+            Step::Entry => return Ok(Some(reader.entry().header)),
+            Step::End(_) => return Ok(None),
+            Step::Damaged(damage) => damage,
+        },
+        Err(damage) => damage,
     };
-    Ok((reader.advance()? == Step::Entry).then(|| reader.entry().header))
+    let last_good = Zxid(file.zxid.0 - 1);
+    match is_unfinished(&file.path, damage, last_good)? {
+        true => Ok(None),
+        false => Err(damaged_log_error(file, damage, last_good)),
+    }
 }
 
 /// Returns the operations of a record. A multi that has failed has none.

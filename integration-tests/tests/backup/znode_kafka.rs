@@ -1,0 +1,189 @@
+//! `zkBackup.sh --restore` on the znodes of a Kafka cluster, with our broker and with Apache's.
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use integration_tests::broker::{BrokerConfig, RawKafka, produce};
+use integration_tests::java_or_skip;
+use integration_tests::peers::JavaBroker;
+use integration_tests::proc::{binary, run, wait_until};
+use proto::records::{BatchBuilder, BatchOptions};
+use proto::zk::acl::Acl;
+
+use super::znode_restores::Setup;
+use super::znodes::{content, create, delete, set};
+use super::{assert_lines, assert_refused};
+
+const LINES: [&str; 3] = [
+    "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
+    "super.users=User:ANONYMOUS",
+    "auto.create.topics.enable=false",
+];
+
+fn tool(broker: SocketAddr, line: &str) -> String {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(line.split(' '));
+    command.arg("--bootstrap-server").arg(broker.to_string());
+    run(command, b"").success()
+}
+
+/// Whether the broker appends a record of 5,000 bytes to the topic `t`.
+fn accepts_large_record(broker: SocketAddr) -> bool {
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch.append(0, None, Some(&[0; 5000]), std::iter::empty());
+    let request = produce("t", -1, batch.build().unwrap());
+    let response = RawKafka::connect(broker)
+        .unwrap()
+        .call(7, &request)
+        .unwrap();
+    response.responses[0].partition_responses[0]
+        .error_code
+        .is_none()
+}
+
+/// Removes settings after a backup, restores `root`, and waits until the running broker has them again.
+fn check_restored_settings(setup: &mut Setup, broker: SocketAddr, chroot: &str, root: &str) {
+    let acls = [
+        "--topic t",
+        "--transactional-id pay",
+        "--group app --resource-pattern-type prefixed",
+    ];
+    let user = "kafka-configs --entity-type users --entity-name ann";
+    let has_user = || tool(broker, &format!("{user} --describe")).contains("SCRAM-SHA-256");
+    let count_acls = || {
+        tool(broker, "kafka-acls --list")
+            .matches("User:guest")
+            .count()
+    };
+    for topic in ["t", "deleted"] {
+        tool(broker, &format!("kafka-topics --create --topic {topic}"));
+    }
+    for resource in acls {
+        tool(
+            broker,
+            &format!(
+                "kafka-acls --add --deny-principal User:guest --operation Describe {resource}"
+            ),
+        );
+    }
+    tool(
+        broker,
+        &format!("{user} --alter --add-config SCRAM-SHA-256=[password=secret]"),
+    );
+    wait_until("the first settings", || {
+        count_acls() == 3 && has_user() && accepts_large_record(broker)
+    });
+    setup.back_up();
+
+    for resource in acls {
+        tool(broker, &format!("kafka-acls --remove --force {resource}"));
+    }
+    tool(
+        broker,
+        &format!("{user} --alter --delete-config SCRAM-SHA-256"),
+    );
+    tool(
+        broker,
+        "kafka-configs --topic t --alter --add-config max.message.bytes=1000",
+    );
+    tool(broker, "kafka-topics --alter --topic t --partitions 2");
+    tool(broker, "kafka-topics --delete --topic deleted");
+    let path = |name: &str| format!("{chroot}/{name}");
+    wait_until("the changes", || {
+        let mut exists = |name| setup.client.synced(&path(name)).unwrap().is_some();
+        !exists("admin/delete_topics/deleted")
+            && exists("brokers/topics/t/partitions/1/state")
+            && count_acls() == 0
+            && !has_user()
+            && !accepts_large_record(broker)
+    });
+    let topics = content(&mut setup.client, &path("brokers/topics"));
+
+    let done = setup.restore(root, &["--execute"]).success();
+    assert_lines(&done, &["notify Kafka's brokers of 5 ", "Kafka is running"]);
+    wait_until("the restored settings", || {
+        count_acls() == 3 && has_user() && accepts_large_record(broker)
+    });
+    assert_eq!(content(&mut setup.client, &path("brokers/topics")), topics);
+    assert_eq!(
+        setup.client.synced(&path("config/topics/deleted")).unwrap(),
+        None
+    );
+    for name in [
+        "brokers",
+        "brokers/topics/t",
+        "brokers/topics/deleted/partitions/0",
+    ] {
+        assert_refused(
+            setup.restore(&path(name), &["--execute"]),
+            "belongs to Kafka's brokers",
+        );
+    }
+}
+
+#[test]
+fn restored_settings_are_in_force_on_our_broker() {
+    let mut setup = Setup::new();
+    let connect = format!("{}/apps/kafka", setup.config.connect_string());
+    let config = BrokerConfig::new(&setup.dir.path().join("broker"), 1, &connect, &LINES);
+    let _broker = config.start();
+    check_restored_settings(&mut setup, config.addr(), "/apps/kafka", "/apps");
+}
+
+#[test]
+fn restored_settings_are_in_force_on_apaches_broker() {
+    let java = java_or_skip!();
+    let mut setup = Setup::new();
+    let (dir, connect) = (
+        setup.dir.path().join("broker"),
+        setup.config.connect_string(),
+    );
+    let broker = JavaBroker::start(java, "3.9.2", &dir, 1, &connect, &LINES);
+    check_restored_settings(&mut setup, broker.addr(), "", "/");
+}
+
+#[test]
+fn restore_never_sets_kafkas_counters_back() {
+    let mut setup = Setup::new();
+    let state = "/brokers/topics/t/partitions/0/state";
+    let owned = |number: i32| {
+        [
+            ("/controller_epoch", number.to_string()),
+            (
+                "/latest_producer_id_block",
+                format!(r#"{{"block_end":"{number}"}}"#),
+            ),
+            (state, format!(r#"{{"leader_epoch":{number}}}"#)),
+        ]
+    };
+    let request = "/admin/delete_topics/t";
+    let parents = state
+        .match_indices('/')
+        .skip(1)
+        .map(|(end, _)| &state[..end]);
+    for path in parents.chain(["/brokers/ids", "/admin", "/admin/delete_topics", request]) {
+        create(&mut setup.client, path, b"", Acl::OPEN, 0);
+    }
+    for (path, data) in owned(9) {
+        create(&mut setup.client, path, data.as_bytes(), Acl::OPEN, 0);
+    }
+    setup.back_up();
+    delete(&mut setup.client, request);
+
+    for (is_running, present, expected) in
+        [(false, 10, 10), (false, 1, 9), (true, 10, 10), (true, 1, 1)]
+    {
+        if is_running {
+            // Returns an error code the second time.
+            setup.client.create("/brokers/ids/1", 1).unwrap();
+        }
+        for (path, data) in owned(present) {
+            set(&mut setup.client, path, &data);
+        }
+        setup.restore("/", &["--execute"]).success();
+        for (path, data) in owned(expected) {
+            assert_eq!(setup.client.synced(path).unwrap().unwrap(), data.as_bytes());
+        }
+        assert_eq!(setup.client.synced(request).unwrap(), None);
+    }
+}

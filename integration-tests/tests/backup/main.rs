@@ -7,7 +7,10 @@
 
 mod topic_faults;
 mod topics;
+mod znode_damage;
 mod znode_files;
+mod znode_kafka;
+mod znode_restores;
 mod znodes;
 
 use std::fs;

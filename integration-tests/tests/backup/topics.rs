@@ -417,7 +417,9 @@ fn start_from_backup(
     wanted: &[(&str, i32, Vec<Found>)],
 ) {
     let zk = ZkConfig::new(&dir.join("zk"));
-    copy(zk_folder, &zk.data_dir());
+    let cfg = zk.write();
+    let args = ["--zoo-cfg", text(&cfg), "--restore-data-dir", "--execute"];
+    zk_backup(zk_folder, &args).success();
     let _zk_server = zk.start_ours();
     let mut client = ZkClient::connect(zk.addr(), 40_000).unwrap();
     wait_until("the sessions of the lost brokers to expire", || {

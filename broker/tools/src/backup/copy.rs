@@ -513,7 +513,7 @@ impl Run<'_> {
                 progress::suspend(|| {
                     eprintln!(
                         "{}-{index}: the previous run is older than delete.retention.ms, so the backup may miss \
-                         tombstones, and a restore may revive deleted keys. A backup in a new folder does not have them",
+                         tombstones, and a restore may revive deleted keys. Keep it, and begin a new folder",
                         topic.name
                     );
                 });

@@ -146,10 +146,11 @@ fn backup_without_manifest_is_checked_by_its_content() {
         }
         fs::write(&path, whole).unwrap();
     }
-    let first_log = backup.join("log.100000001");
-    fs::rename(&first_log, dir.path().join("aside")).unwrap();
+    let middle_log = backup.join("log.100000003");
+    fs::write(&middle_log, log(&[EPOCH + 4], 1)).unwrap();
+    fs::remove_file(backup.join("snapshot.100000003.gz")).unwrap();
     assert_refused(zk_backup(&source, &["--to", text(&backup)]), "are missing");
-    fs::rename(dir.path().join("aside"), &first_log).unwrap();
+    copy(&source, &backup);
 
     zk_backup(&source, &["--to", text(&backup)]).success();
     assert_eq!(zk_backup(&backup, &["--verify"]).stderr, "");

@@ -11,7 +11,7 @@ use proto::records::{BatchBuilder, BatchOptions};
 use proto::zk::acl::Acl;
 
 use super::znode_restores::Setup;
-use super::znodes::{content, create, delete, set};
+use super::znodes::{connect, content, create, delete, set};
 use super::{assert_lines, assert_refused};
 
 const LINES: [&str; 3] = [
@@ -27,8 +27,8 @@ fn tool(broker: SocketAddr, line: &str) -> String {
     run(command, b"").success()
 }
 
-/// Whether the broker appends a record of 5,000 bytes to the topic `t`.
-fn accepts_large_record(broker: SocketAddr) -> bool {
+/// Returns whether the broker appends a record of 5,000 bytes to the topic `t`, and whether it throttles the producer.
+fn produce_large_record(broker: SocketAddr) -> (bool, bool) {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(0, None, Some(&[0; 5000]), std::iter::empty());
     let request = produce("t", -1, batch.build().unwrap());
@@ -36,18 +36,20 @@ fn accepts_large_record(broker: SocketAddr) -> bool {
         .unwrap()
         .call(7, &request)
         .unwrap();
-    response.responses[0].partition_responses[0]
-        .error_code
-        .is_none()
+    let error = response.responses[0].partition_responses[0].error_code;
+    (error.is_none(), response.throttle_time_ms.0 > 0)
 }
 
 /// Removes settings after a backup, restores `root`, and waits until the running broker has them again.
-fn check_restored_settings(setup: &mut Setup, broker: SocketAddr, chroot: &str, root: &str) {
+fn check_restored_settings(setup: &Setup, broker: SocketAddr, chroot: &str, root: &str) {
     let acls = [
         "--topic t",
         "--transactional-id pay",
         "--group app --resource-pattern-type prefixed",
     ];
+    // An idle session would expire while the broker starts.
+    let client = || connect(setup.config.addr());
+    let quota = "kafka-configs --entity-type clients --entity-default --alter";
     let user = "kafka-configs --entity-type users --entity-name ann";
     let has_user = || tool(broker, &format!("{user} --describe")).contains("SCRAM-SHA-256");
     let count_acls = || {
@@ -70,8 +72,12 @@ fn check_restored_settings(setup: &mut Setup, broker: SocketAddr, chroot: &str, 
         broker,
         &format!("{user} --alter --add-config SCRAM-SHA-256=[password=secret]"),
     );
+    tool(
+        broker,
+        &format!("{quota} --add-config producer_byte_rate=100"),
+    );
     wait_until("the first settings", || {
-        count_acls() == 3 && has_user() && accepts_large_record(broker)
+        count_acls() == 3 && has_user() && produce_large_record(broker) == (true, true)
     });
     setup.back_up();
 
@@ -86,27 +92,31 @@ fn check_restored_settings(setup: &mut Setup, broker: SocketAddr, chroot: &str, 
         broker,
         "kafka-configs --topic t --alter --add-config max.message.bytes=1000",
     );
+    tool(
+        broker,
+        &format!("{quota} --delete-config producer_byte_rate"),
+    );
     tool(broker, "kafka-topics --alter --topic t --partitions 2");
     tool(broker, "kafka-topics --delete --topic deleted");
     let path = |name: &str| format!("{chroot}/{name}");
     wait_until("the changes", || {
-        let mut exists = |name| setup.client.synced(&path(name)).unwrap().is_some();
+        let exists = |name| client().synced(&path(name)).unwrap().is_some();
         !exists("admin/delete_topics/deleted")
             && exists("brokers/topics/t/partitions/1/state")
             && count_acls() == 0
             && !has_user()
-            && !accepts_large_record(broker)
+            && produce_large_record(broker) == (false, false)
     });
-    let topics = content(&mut setup.client, &path("brokers/topics"));
+    let topics = content(&mut client(), &path("brokers/topics"));
 
     let done = setup.restore(root, &["--execute"]).success();
-    assert_lines(&done, &["notify Kafka's brokers of 5 ", "Kafka is running"]);
+    assert_lines(&done, &["notify Kafka's brokers of 6 ", "Kafka is running"]);
     wait_until("the restored settings", || {
-        count_acls() == 3 && has_user() && accepts_large_record(broker)
+        count_acls() == 3 && has_user() && produce_large_record(broker) == (true, true)
     });
-    assert_eq!(content(&mut setup.client, &path("brokers/topics")), topics);
+    assert_eq!(content(&mut client(), &path("brokers/topics")), topics);
     assert_eq!(
-        setup.client.synced(&path("config/topics/deleted")).unwrap(),
+        client().synced(&path("config/topics/deleted")).unwrap(),
         None
     );
     for name in [
@@ -123,23 +133,23 @@ fn check_restored_settings(setup: &mut Setup, broker: SocketAddr, chroot: &str, 
 
 #[test]
 fn restored_settings_are_in_force_on_our_broker() {
-    let mut setup = Setup::new();
+    let setup = Setup::new();
     let connect = format!("{}/apps/kafka", setup.config.connect_string());
     let config = BrokerConfig::new(&setup.dir.path().join("broker"), 1, &connect, &LINES);
     let _broker = config.start();
-    check_restored_settings(&mut setup, config.addr(), "/apps/kafka", "/apps");
+    check_restored_settings(&setup, config.addr(), "/apps/kafka", "/apps");
 }
 
 #[test]
 fn restored_settings_are_in_force_on_apaches_broker() {
     let java = java_or_skip!();
-    let mut setup = Setup::new();
+    let setup = Setup::new();
     let (dir, connect) = (
         setup.dir.path().join("broker"),
         setup.config.connect_string(),
     );
     let broker = JavaBroker::start(java, "3.9.2", &dir, 1, &connect, &LINES);
-    check_restored_settings(&mut setup, broker.addr(), "", "/");
+    check_restored_settings(&setup, broker.addr(), "", "/");
 }
 
 #[test]

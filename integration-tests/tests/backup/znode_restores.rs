@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use integration_tests::proc::{Finished, Process, binary, run, wait_until};
-use integration_tests::zk::{ZkClient, ZkConfig};
+use integration_tests::zk::{ZkClient, ZkConfig, ZkServer};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use proto::jute::Jute;
@@ -22,7 +22,7 @@ use super::{assert_lines, assert_refused, text, zk_backup};
 /// A server, its client with a login, and the folder of its backup.
 pub(super) struct Setup {
     pub(super) client: ZkClient,
-    _server: Process,
+    _server: ZkServer,
     pub(super) config: ZkConfig,
     backup: PathBuf,
     pub(super) dir: tempfile::TempDir,
@@ -97,7 +97,12 @@ fn znode_gets_its_acl_before_its_data() {
 fn hidden_hash_of_another_password_gets_no_data() {
     let mut setup = Setup::new();
     let writer = Acl::new(perms::READ | perms::WRITE, OWNER.id);
-    let acl = |hash| vec![writer, Acl::new(perms::ALL, Id::new("digest", hash))];
+    let acl = |hash| {
+        vec![
+            writer.clone(),
+            Acl::new(perms::ALL, Id::new("digest", hash)),
+        ]
+    };
     create(&mut setup.client, "/key", b"secret", Acl::OPEN, 0);
     set_acl(&mut setup.client, "/key", acl("owner:right"));
     setup.back_up();

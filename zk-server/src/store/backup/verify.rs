@@ -187,6 +187,11 @@ pub(super) fn check(
         progress::advance(file.len);
     }
     let mut last = snapshots.first().map_or(Zxid(0), |file| file.zxid);
+    // The first log may begin with the transaction of a later snapshot.
+    let first = logs.first().map(|file| file.zxid);
+    if let Some(base) = snapshots.iter().find(|file| Some(file.zxid) == first) {
+        last = base.zxid;
+    }
     let mut is_last_known = true;
     for (index, file) in logs.iter().enumerate() {
         let is_next_parsed = logs.get(index + 1).is_some_and(|next| is_parsed(&next));
@@ -242,7 +247,7 @@ fn is_gap(last: Zxid, next: Zxid) -> bool {
 /// Whether a snapshot replaces the transactions of a gap.
 fn has_base(snapshots: &[Named], last: Zxid, next: Zxid) -> bool {
     let mut zxids = snapshots.iter().map(|file| file.zxid);
-    zxids.any(|zxid| zxid > last && zxid <= next && !is_gap(zxid, next))
+    zxids.any(|zxid| zxid > last && zxid < next && !is_gap(zxid, next))
 }
 
 /// Parses a log, and passes each zxid to `visit`. Returns the number of transactions.

@@ -5,8 +5,12 @@
     reason = "a test with real processes and files"
 )]
 
+mod topic_faults;
 mod topics;
+mod znode_damage;
 mod znode_files;
+mod znode_kafka;
+mod znode_restores;
 mod znodes;
 
 use std::fs;

@@ -8,19 +8,28 @@
 # troubles once (an hour or so; SOAK_MIXTURES=no leaves it out), all tests of librdkafka are run (SOAK_CLIENTS=no), and the
 # tutorials that need Spark and HDFS, which are fetched on first use (SOAK_TUTORIALS=no).
 #
-#   scripts/soak.sh                 one hour
+# Real ensembles with faults record histories for a linearizability checker. They mostly wait, so they run next to the
+# simulators, for the whole time (SOAK_HISTORIES=no). They need root.
+#
+#   scripts/soak.sh                      one hour
 #   scripts/soak.sh MINUTES
+#   scripts/soak.sh histories [MINUTES]  only the histories; 0 minutes is one run
 #
 # TEST_SEED=N begins with that seed; TEST_THREADS=N runs so many at a time.
 set -uo pipefail
 
+only=
+if [ "${1:-}" = histories ]; then
+  only=$1
+  shift
+fi
 case ${1:-60} in
   -h | --help)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0"
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [MINUTES]" >&2
+    echo "usage: scripts/soak.sh [histories] [MINUTES]" >&2
     exit 2
     ;;
 esac
@@ -33,6 +42,14 @@ cd "$root" || exit 1
 . integration-tests/programs.sh
 need_rust
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# With CI=true a machine that cannot run them is a failure, not a pass.
+histories() {
+  CI=true HISTORY_MINUTES=$minutes cargo test --workspace --test zk_histories -- --nocapture --exact registers_and_locks_are_linearizable
+}
+if [ "$only" = histories ]; then
+  histories
+  exit
+fi
 status=0
 if [ "${SOAK_MIXTURES:-yes}" != no ]; then
   export ENSEMBLES=all
@@ -55,8 +72,17 @@ cargo build --quiet --workspace --bin zk-sim --bin broker-sim --test tidy $(simu
 # The simulator of brokers has to find the known bugs of Kafka's that are put into ours.
 # shellcheck disable=SC2046
 cargo test --quiet --workspace --test broker_sim_mutants $(simulator_options broker) || status=1
+recording=
+if [ "${SOAK_HISTORIES:-yes}" != no ]; then
+  histories &> "$target/soak-histories.log" &
+  recording=$!
+fi
 for simulator in zk-sim broker-sim; do
   "$target/debug/$simulator" --minutes $(((minutes + 1) / 2)) --jobs "${TEST_THREADS:-2}" ${TEST_SEED:+--first "$TEST_SEED"} ||
     status=1
 done
+if [ -n "$recording" ]; then
+  wait "$recording" || status=1
+  cat "$target/soak-histories.log"
+fi
 exit $status

@@ -94,7 +94,7 @@ stage_integration() {
     grep -vE "^(${long_programs// /|})$tab" <<< "$programs"
   } | run_all $((threads + 1)) --test-threads=1
 }
-long_programs='tutorials zk_ensemble broker_kraft_exit broker_live_swap broker_mixed_clusters secured broker_transactions broker_streams kafka_tools zk_sync zk_oracle'
+long_programs='tutorials zk_ensemble broker_kraft_exit broker_live_swap broker_mixed_clusters secured broker_transactions broker_streams kafka_tools zk_histories zk_sync zk_oracle'
 
 # A fault or an invariant that was never exercised fails it, as an error does.
 stage_simulation() {
@@ -230,6 +230,7 @@ prerequisites() {
   command -v chromedriver > /dev/null || packages+=(chromium chromium-driver)
   command -v curl > /dev/null || packages+=(curl)
   command -v ip > /dev/null || packages+=(iproute2)
+  command -v nft > /dev/null || [ -e /usr/sbin/nft ] || packages+=(nftables)
   command -v xz > /dev/null || packages+=(xz-utils)
   command -v openssl > /dev/null || packages+=(openssl)
   [ -e /usr/sbin/krb5kdc ] && [ -e /usr/sbin/kadmin.local ] || packages+=(krb5-kdc krb5-admin-server krb5-user)

@@ -1,5 +1,6 @@
 //! Hosts of a test on one machine: network namespaces joined by a switch, each host with its own
 //! address and its own loopback, and any of them cut off at will. Needs root and `ip` (iproute2).
+//! Packet loss also needs `nft` (nftables).
 #![allow(
     clippy::disallowed_methods,
     reason = "drives ip, opens namespaces, reads /proc"
@@ -39,6 +40,15 @@ pub fn unavailable() -> Option<String> {
     let _ = ip(&["netns", "del", &name]);
     made.err()
         .map(|why| format!("no network namespaces: {why} (needs root and iproute2)"))
+}
+
+/// Why [`Net::lose`] does not work here, for a skipped test.
+pub fn loss_unavailable() -> Option<String> {
+    let probe = || Net::new(1)?.try_lose(&[1], 1, 50);
+    unavailable().or_else(|| {
+        let why = probe().err()?;
+        Some(format!("no packet filter: {why} (needs nftables)"))
+    })
 }
 
 impl Net {
@@ -165,6 +175,34 @@ impl Net {
     #[track_caller]
     pub fn cut(&self, host: u8, cut: bool) {
         self.cut_network(host, 0, cut);
+    }
+
+    /// Drops `percent` of the packets from the hosts `from` to the host `to`. The senders get no error.
+    #[track_caller]
+    pub fn lose(&self, from: &[u8], to: u8, percent: u8) {
+        self.try_lose(from, to, percent).expect("nft");
+    }
+
+    fn try_lose(&self, from: &[u8], to: u8, percent: u8) -> Result<(), String> {
+        let senders: Vec<String> = from.iter().map(|&n| self.addr(n).to_string()).collect();
+        let senders = senders.join(", ");
+        let share = match percent {
+            100.. => String::new(),
+            _ => format!("numgen random mod 100 < {percent}"),
+        };
+        let rules = format!(
+            "add table ip loss; add chain ip loss input {{ type filter hook input priority 0; }}; \
+             add rule ip loss input ip saddr {{ {senders} }} {share} drop"
+        );
+        ip(&["netns", "exec", &self.host(to), "nft", &rules])
+    }
+
+    /// Ends every loss of [`Net::lose`].
+    #[track_caller]
+    pub fn stop_losing(&self) {
+        for host in 1..=self.hosts {
+            ip(&["netns", "exec", &self.host(host), "nft", "flush ruleset"]).expect("nft");
+        }
     }
 }
 

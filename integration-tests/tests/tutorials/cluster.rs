@@ -2,13 +2,14 @@
 //! `cluster-stop.sh` as they stand there. The machines are namespaces, `ssh` enters them, and the
 //! commands of Hadoop do nothing.
 
+use std::collections::BTreeMap;
 use std::fs::{copy, create_dir_all, read_to_string, write};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use integration_tests::broker::Load;
+use integration_tests::broker::{Client, Load};
 use integration_tests::machine::Machine;
 use integration_tests::netns::{Net, unavailable};
 use integration_tests::peers::broker_count;
@@ -16,6 +17,7 @@ use integration_tests::proc::{Finished, install, repo_root, run, skipped, wait_u
 use integration_tests::zk::four_letter;
 
 const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
+const TOPICS: &str = "/opt/kafka/bin/kafka-topics.sh --bootstrap-server pi-node13:9092,pi-node14:9092,pi-node15:9092";
 
 struct Pis {
     dir: tempfile::TempDir,
@@ -183,6 +185,37 @@ impl Pis {
             );
         }
     }
+
+    fn brokers(&self) -> BTreeMap<i32, SocketAddr> {
+        (1..).zip((0..3).map(|m| self.addr(m, 9092))).collect()
+    }
+
+    /// Starts the cluster, and producers and consumers of the topic `test`.
+    fn start_under_load(&self) -> Load {
+        self.script("cluster-start.sh");
+        self.wait_for_leader(&[0, 1, 2]);
+        self.wait_for_brokers(&[0, 1, 2]);
+        let create = format!("{TOPICS} --create --topic test --partitions 3");
+        self.on(0, &create).success();
+        Load::start(&self.brokers(), "test", 3)
+    }
+
+    /// Waits until both services are whole again, as `machine` sees them.
+    fn wait_for_recovery(&self, machine: usize) {
+        self.wait_for_leader(&[0, 1, 2]);
+        self.wait_for_brokers(&[0, 1, 2]);
+        let missing = format!("{TOPICS} --describe --under-replicated-partitions");
+        wait_until("all replicas to be in sync", || {
+            self.on(machine, &missing).success().trim().is_empty()
+        });
+    }
+
+    /// Moves the data of both services to one small disk, `/opt/card`, as on a Raspberry Pi.
+    fn insert_small_card(&self, machine: usize) {
+        let script = "set -e; cd /opt; mkdir card; mount -t tmpfs -o size=256m card card
+            for data in zookeeper_data kafka_data; do cp -a $data card; mount --bind card/$data $data; done";
+        self.on(machine, script).success();
+    }
 }
 
 #[test]
@@ -239,26 +272,50 @@ fn any_machine_may_go_under_load() {
         return skipped(&why);
     }
     let mut pis = Pis::boot();
-    pis.script("cluster-start.sh");
-    pis.wait_for_leader(&[0, 1, 2]);
-    pis.wait_for_brokers(&[0, 1, 2]);
-    let topics = "/opt/kafka/bin/kafka-topics.sh --bootstrap-server pi-node13:9092,pi-node14:9092,pi-node15:9092";
-    let create = format!("{topics} --create --topic test --partitions 3");
-    pis.on(0, &create).success();
-    let brokers = (1..4).map(|id: i32| (id, pis.addr(id as usize - 1, 9092)));
-    let load = Load::start(&brokers.collect(), "test", 3);
+    let load = pis.start_under_load();
     for machine in 0..3 {
         pis.machines[machine].power_off();
         load.wait_for(20);
         pis.start_again(machine);
-        pis.wait_for_leader(&[0, 1, 2]);
-        pis.wait_for_brokers(&[0, 1, 2]);
-        let missing = format!("{topics} --describe --under-replicated-partitions");
-        wait_until("all replicas to be in sync", || {
-            pis.on(machine, &missing).success().trim().is_empty()
-        });
+        pis.wait_for_recovery(machine);
         load.wait_for(20);
     }
+    load.finish();
+}
+
+/// Producers and consumers continue during each fault, and the consumers read exactly what was acknowledged.
+#[test]
+fn pulled_cable_and_full_disk_lose_nothing() {
+    if let Some(why) = unavailable() {
+        return skipped(&why);
+    }
+    let pis = Pis::boot();
+    (0..3).for_each(|machine| pis.insert_small_card(machine));
+    let load = pis.start_under_load();
+
+    // Each broker leads one partition, so this machine takes a leader of each service with it.
+    let unplugged = (0..3).find(|&m| pis.mode(m) == "leader").unwrap();
+    pis.net.cut(unplugged as u8 + 1, true);
+    load.wait_for(20);
+    println!("longest wait with a pulled cable: {:?}", load.longest_gap());
+    pis.net.cut(unplugged as u8 + 1, false);
+    pis.wait_for_recovery(unplugged);
+    load.wait_for(20);
+    load.longest_gap();
+
+    let mut client = Client::new(&pis.brokers());
+    let leader = client.leader("test", 0).unwrap();
+    let full = leader as usize - 1;
+    let filled = pis.on(full, "LC_ALL=C cat /dev/zero > /opt/card/filler");
+    assert!(filled.stderr.contains("No space left"), "{filled:?}");
+    wait_until("the full broker to hand its partition over", || {
+        client.leader("test", 0).is_ok_and(|now| now != leader)
+    });
+    load.wait_for(20);
+    println!("longest wait with a full disk: {:?}", load.longest_gap());
+    pis.on(full, "rm /opt/card/filler").success();
+    pis.wait_for_recovery(full);
+    load.wait_for(20);
     load.finish();
 }
 

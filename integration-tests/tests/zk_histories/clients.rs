@@ -32,13 +32,16 @@ pub(crate) enum Habit {
     FailsOver,
     /// also changes the server without a reason
     Roams,
+    /// fails over to a server that the fault spares, so that it soon competes with the victims' clients
+    Flees,
 }
 
 #[derive(Debug)]
 pub(crate) struct Client<'a> {
     stage: &'a Stage<'a>,
     session: Session<'a>,
-    next_server: usize,
+    server: usize,
+    has_started: bool,
     habit: Habit,
     rng: Rng,
     /// latest version of each register that this client has seen
@@ -57,7 +60,8 @@ impl<'a> Client<'a> {
         Self {
             stage,
             session: Session::new(stage, name, *rng.pick(&SESSION_TIMEOUTS_MS)),
-            next_server: server,
+            server,
+            has_started: false,
             habit,
             rng,
             versions: BTreeMap::new(),
@@ -77,11 +81,16 @@ impl<'a> Client<'a> {
         if self.session.is_connected() && !moves {
             return None;
         }
-        let connected = self.session.connect(self.next_server);
-        if self.habit != Habit::Stays {
-            self.next_server = 1 + self.rng.below(self.stage.servers.len());
+        if self.has_started && self.habit != Habit::Stays {
+            let mut servers: Vec<usize> = (1..=self.stage.servers.len()).collect();
+            let victims = self.stage.victims.lock().unwrap();
+            if self.habit == Habit::Flees && victims.len() < servers.len() {
+                servers.retain(|id| !victims.contains(id));
+            }
+            self.server = *self.rng.pick(&servers);
         }
-        Some(connected)
+        self.has_started = true;
+        Some(self.session.connect(self.server))
     }
 
     fn ensure_connected(&mut self) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
@@ -109,6 +110,7 @@ impl<'a> Run<'a> {
         Stage {
             history: self.history,
             servers: self.ensemble.addrs(),
+            victims: Mutex::default(),
             stop: AtomicBool::new(false),
         }
     }
@@ -158,9 +160,13 @@ impl<'a> Run<'a> {
             };
             // A write blocks on a server without a quorum. A client that only reads continues there.
             let reader = client("reader", server, habit);
-            let writer = client("writer", server, Habit::FailsOver);
+            let writer = client(
+                "writer",
+                server,
+                [Habit::Flees, Habit::FailsOver][server % 2],
+            );
             let holder = client("holder", server, habit);
-            let rival = client("rival", server % stage.servers.len() + 1, Habit::FailsOver);
+            let rival = client("rival", server % stage.servers.len() + 1, Habit::Flees);
             threads.extend([
                 scope.spawn(move || reader.use_registers(keys, 0)),
                 scope.spawn(move || writer.use_registers(keys, 70)),
@@ -213,6 +219,7 @@ impl<'a> Run<'a> {
         let victims = faults::choose(fault.victims, self.plan, leader, &mut self.rng);
         let trouble = fault.trouble;
         self.log(&format!("{trouble:?} {victims:?}, leader {leader}"));
+        clients.stage.victims.lock().unwrap().clone_from(&victims);
         faults::cause(&mut self.ensemble, trouble, &victims, leader);
         let since = self.history.now();
         if trouble == Trouble::Pause {
@@ -232,6 +239,7 @@ impl<'a> Run<'a> {
         }
         std::thread::sleep(fault.duration.unwrap_or(OVERLAP));
         faults::end(&mut self.ensemble, trouble, &victims, self.plan);
+        clients.stage.victims.lock().unwrap().clear();
         self.log("fault ended");
         self.ensemble.wait_serving();
     }

@@ -1,6 +1,7 @@
 //! A session that reports the call and the return of each request, and never repeats a write.
 
 use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -32,6 +33,8 @@ pub(crate) struct Stage<'a> {
     pub(crate) history: &'a History,
     /// client addresses of the servers 1, 2, ...
     pub(crate) servers: Vec<SocketAddr>,
+    /// servers that the present fault hits
+    pub(crate) victims: Mutex<Vec<usize>>,
     pub(crate) stop: AtomicBool,
 }
 
@@ -162,8 +165,9 @@ impl<'a> Session<'a> {
 
     /// Sends reads in one batch, and returns the reply to the last of them.
     ///
-    /// A client that `stays` sends the batch again after each silence, and gets a reply for each batch. So a paused server
-    /// wakes up to requests that are younger than its replacement.
+    /// A client that `stays` sends the batch again after each silence. So a paused server wakes up to requests that are
+    /// younger than its replacement. Only the first and the last of those batches are returned: all of them overlap, and
+    /// the checker would try every subset.
     pub(crate) fn read(&mut self, batch: &[Request], stays: bool) -> Vec<Reply> {
         let mut sent = Vec::new();
         let mut silences = 0;
@@ -191,6 +195,7 @@ impl<'a> Session<'a> {
                 break;
             };
             if n % batch.len() == 0 {
+                replies.truncate(1);
                 replies.push(reply);
             } else {
                 assert_eq!(reply.code, ErrorCode::Ok, "{reply:?}");

@@ -74,6 +74,14 @@ pub fn install(prefix: &Path) {
 fn build() -> PathBuf {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(repo_root()).args(BUILD);
+    // cargo sets these for a test, and the build script of ring depends on them. With them this build and the next one
+    // from a shell would each compile ring and all that uses it again.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&name);
+        }
+    }
     if !cfg!(debug_assertions) {
         cargo.arg("--release");
     }

@@ -47,7 +47,7 @@ pub(crate) struct Event {
     pub(crate) value: i64,
     pub(crate) version: i32,
     pub(crate) expected: i32,
-    /// epoch of the reply's zxid; 0 if the reply has none
+    /// epoch of the newest zxid that the session has seen
     #[serde(skip)]
     pub(crate) epoch: i64,
     #[serde(skip)]

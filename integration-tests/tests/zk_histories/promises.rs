@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use integration_tests::zk::Kind;
 
 use crate::history::{Event, Op};
+use crate::plan::Trouble;
 
 /// Apache's cut-off leader gives up at about the time at which its followers do. A shorter session has no margin for that
 /// on a busy machine.
@@ -17,6 +18,8 @@ pub(crate) struct Promises {
     leaders: BTreeMap<i64, usize>,
     /// epochs whose leader was paused
     paused: BTreeSet<i64>,
+    /// epochs, each with the servers that a fault hit together with its leader
+    companions: BTreeSet<(i64, usize)>,
 }
 
 impl Promises {
@@ -31,9 +34,17 @@ impl Promises {
         self.leaders.entry(epoch).or_insert(leader);
     }
 
-    pub(crate) fn note_pause(&mut self, server: usize) {
-        let led = self.leaders.iter().filter(|(_, id)| **id == server);
-        self.paused.extend(led.map(|(epoch, _)| epoch));
+    pub(crate) fn note_fault(&mut self, trouble: Trouble, victims: &[usize]) {
+        let Some((&epoch, leader)) = self.leaders.last_key_value() else {
+            return;
+        };
+        if victims.contains(leader) {
+            self.companions
+                .extend(victims.iter().map(|&id| (epoch, id)));
+            if trouble == Trouble::Pause {
+                self.paused.insert(epoch);
+            }
+        }
     }
 
     fn is_ours(&self, server: usize) -> bool {
@@ -51,10 +62,16 @@ impl Promises {
 
     /// Whether an answer proves that the session has not ended.
     fn proves_session(&self, answer: &Event) -> bool {
-        self.is_ours(answer.server)
-            || self.leaders.get(&answer.epoch) == Some(&answer.server)
-                && !self.paused.contains(&answer.epoch)
-                && answer.session_timeout_ms >= MIN_APACHE_SESSION_MS
+        let leader = self.leaders.get(&answer.epoch).copied();
+        let apache_stops_in_time = !self.paused.contains(&answer.epoch)
+            && answer.session_timeout_ms >= MIN_APACHE_SESSION_MS;
+        if !self.is_ours(answer.server) {
+            return leader == Some(answer.server) && apache_stops_in_time;
+        }
+        // On the side of Apache's replaced leader, our server can know no more than that leader.
+        let relies_on_apache = leader.is_some_and(|leader| !self.is_ours(leader))
+            && self.companions.contains(&(answer.epoch, answer.server));
+        !relies_on_apache || apache_stops_in_time
     }
 
     /// Returns the events that must be linearizable.
@@ -79,7 +96,7 @@ impl Promises {
 }
 
 #[test]
-fn only_answers_of_apaches_servers_are_excused() {
+fn only_answers_that_rely_on_apaches_servers_are_excused() {
     let mut promises = Promises::new(&[Kind::Ours, Kind::Java("3.9.5")]);
     for (epoch, leader) in [(1, 1), (2, 2)] {
         promises.note_leader(epoch, leader);
@@ -103,7 +120,11 @@ fn only_answers_of_apaches_servers_are_excused() {
     assert_eq!(call(&promises, Op::Hold, 1, 2), Some(7));
     assert_eq!(call(&promises, Op::Hold, 2, 1), None);
     assert_eq!(call(&promises, Op::Hold, 2, 2), Some(7));
-    promises.note_pause(2);
+    promises.note_fault(Trouble::Pause, &[2]);
     assert_eq!(call(&promises, Op::Hold, 2, 2), None);
+    assert_eq!(call(&promises, Op::Hold, 1, 2), Some(7));
+    promises.note_fault(Trouble::Pause, &[1, 2]);
+    assert_eq!(call(&promises, Op::Hold, 1, 2), None);
+    assert_eq!(call(&promises, Op::Hold, 1, 1), Some(7));
     assert_eq!(call(&Promises::new(&[Kind::Ours]), Op::Read, 1, 9), Some(7));
 }

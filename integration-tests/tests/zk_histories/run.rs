@@ -15,7 +15,7 @@ use integration_tests::zk::Ensemble;
 use crate::clients::{Client, Habit};
 use crate::faults;
 use crate::history::{Event, History, Op, Outcome};
-use crate::plan::{Fault, Plan, Round, Trouble};
+use crate::plan::{Fault, Plan, Round};
 use crate::promises::Promises;
 use crate::session::Stage;
 
@@ -222,9 +222,7 @@ impl<'a> Run<'a> {
         clients.stage.victims.lock().unwrap().clone_from(&victims);
         faults::cause(&mut self.ensemble, trouble, &victims, leader);
         let since = self.history.now();
-        if trouble == Trouble::Pause {
-            victims.iter().for_each(|&id| self.promises.note_pause(id));
-        }
+        self.promises.note_fault(trouble, &victims);
         if fault.duration.is_none() {
             for &victim in &victims {
                 let key = lock(round, victim);

@@ -109,6 +109,7 @@ impl<'a> Session<'a> {
             server: self.server,
             call,
             returned: self.stage.history.now(),
+            epoch: self.zxid >> 32,
             session_timeout_ms: self.timeout_ms,
             last_write: self.last_write,
             ..Event::default()
@@ -226,10 +227,9 @@ impl<'a> Session<'a> {
         if INCONCLUSIVE.contains(&code) {
             return None;
         }
-        let mut event = self.event(call);
-        assert_eq!(header.xid, xid, "a reply is out of order: {event:?}");
-        event.epoch = header.zxid.max(0) >> 32;
         (self.conn, self.zxid) = (conn, self.zxid.max(header.zxid));
+        let event = self.event(call);
+        assert_eq!(header.xid, xid, "a reply is out of order: {event:?}");
         let body = reader.rest().to_vec();
         Some(Reply { code, body, event })
     }

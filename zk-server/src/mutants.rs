@@ -66,6 +66,23 @@ pub enum Mutant {
     WaitForSyncLimit,
     /// a leader waits for its disk to write the epoch, however long that takes
     WaitForDisk,
+    /// a leader without a quorum serves until `syncLimit`, though its followers leave early
+    LeaderWithoutLease,
+    /// a leader shows no lease and keeps none, as Java's, and its followers leave early all the same
+    LeaveLeaderWithoutLease,
+    /// a learner serves its clients, however long ago its leader has confirmed it
+    LearnerWithoutLease,
+    /// a new leader gives sessions a third of their timeout
+    SessionsKeepAge,
+    /// a leader that may have been replaced answers `sync` (1675)
+    SyncWithoutRound,
+    /// a leader that may have been replaced reports a session of its successor as expired
+    ExpiredWithoutRound,
+}
+
+/// Whether one of the bugs is in that take a leader's lease away.
+pub(crate) fn leads_without_lease() -> bool {
+    is_active(Mutant::LeaderWithoutLease) || is_active(Mutant::LeaveLeaderWithoutLease)
 }
 
 #[cfg(debug_assertions)]

@@ -39,6 +39,8 @@ pub struct Ensemble {
     pub max_snap_syncs: usize,
     pub max_diff_syncs: usize,
     pub connect_retry_ms: u64,
+    /// `failureDetectionMs`
+    pub failure_detection_ms: u64,
     pub force_snapshot_sync: bool,
     /// negative: no sync from the log
     pub snapshot_size_factor: f64,
@@ -414,6 +416,7 @@ pub(super) fn read_ensemble(set: &mut Settings) -> Ensemble {
         ack_frequency: set.int("leader.ackLoggingFrequency").max(0).into(),
         max_snap_syncs: read_sync_limit(set, "leader.maxConcurrentSnapSyncs"),
         max_diff_syncs: read_sync_limit(set, "leader.maxConcurrentDiffSyncs"),
+        failure_detection_ms: ms(set.long("failureDetectionMs")),
         connect_retry_ms: ms(set.long("leaderConnectDelayDuringRetryMs")),
         force_snapshot_sync: set.bool("forceSnapshotSync"),
         snapshot_size_factor: set.float("snapshotSizeFactor"),

@@ -10,13 +10,14 @@ use crate::auth::{Identity, ip};
 use crate::ids::{ConnId, Now};
 
 use super::byte_arena::ByteArena;
+use super::lease::ConnLease;
 use super::queue::Queue;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// the connect request has not come
     New,
-    /// its session is being created
+    /// its session is being created or confirmed
     Connecting,
     Open,
 }
@@ -114,6 +115,7 @@ pub struct Conn {
     pub ending: bool,
     /// when its last frame came, on the monotonic clock
     pub heard_us: u64,
+    pub(crate) lease: ConnLease,
     pub stats: ConnStats,
 }
 
@@ -149,6 +151,7 @@ impl Conn {
             waits: false,
             ending: false,
             heard_us: now.mono_us,
+            lease: ConnLease::default(),
             stats,
         }
     }

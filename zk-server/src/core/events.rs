@@ -28,6 +28,11 @@ pub enum Event {
     Stalled {
         ms: u64,
     },
+    /// Connections were closed because no quorum has confirmed the leader for the given time.
+    LeasesEnded {
+        connections: usize,
+        ms: u64,
+    },
     /// A client was refused because it has seen a later zxid than this server has.
     ClientAhead {
         client: SocketAddr,

@@ -79,8 +79,12 @@ pub enum FromQuorum {
     },
     /// Learner: the leader's answer to [`ToQuorum::Revalidate`].
     Revalidated { session: i64, valid: bool },
-    /// Learner: the leader has answered the oldest `sync`.
+    /// Leader, learner: the oldest `sync` may be answered.
     Synced,
+    /// No later leader existed at that time of the monotonic clock.
+    Confirmed { at_us: u64 },
+    /// Learner: the leader has got the oldest report. Its own confirmation had that age when it answered.
+    Renewed { age_us: u64 },
     /// Leader: the configuration in force, and the last one that was proposed. Sent first, and whenever one
     /// of them changes but for `ToQuorum::Reconfig`.
     Views { active: View, seen: View },
@@ -92,7 +96,7 @@ pub enum FromQuorum {
 /// Messages from a server to the rest of the ensemble.
 #[derive(Debug)]
 pub enum ToQuorum {
-    /// Learner: this goes to the leader (Java: `Leader.REQUEST`); `sync` too.
+    /// Learner: this goes to the leader (Java: `Leader.REQUEST`); `sync` too. Leader: a `sync`.
     Forward {
         session: i64,
         xid: i32,
@@ -108,6 +112,8 @@ pub enum ToQuorum {
         session: i64,
         valid: bool,
     },
+    /// Leader, learner: a lease needs a confirmation before the next ping.
+    Renew,
     /// Leader: the `Append` that comes next proposes this configuration.
     Reconfig { zxid: Zxid, view: View },
     /// The server cannot continue in this role: the counter of zxids is used up, or the leader sent

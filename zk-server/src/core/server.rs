@@ -3,7 +3,7 @@
 //! `handle` takes one input at a time and never waits: what must be durable first is in the queue
 //! of proposals until the log reports it.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::{HashSet, VecDeque};
 
 use bytes::Bytes;
 use hashbrown::HashMap;
@@ -11,18 +11,19 @@ use proto::zk::OpCode;
 use service_common::kerberos::ServerExchange;
 
 use crate::image::Image;
+use crate::mutants::{self, Mutant};
 use crate::session::expiry::LastConnections;
-use crate::session::{SessionAges, SessionTracker, id};
+use crate::session::{SessionTracker, id};
 use crate::tree::Database;
 use crate::watch::Watches;
 
-use super::conn::{Conn, Conns, Phase};
+use super::conn::{Conns, Phase};
 use super::containers::ContainerSweep;
 use super::events::{Event, QuotaExceeded, QuotaWarnings};
 use super::forwards::Forwards;
 use super::growth::Growth;
-use super::idle_connections::IdleConnections;
 use super::io::{Input, Mode, Output};
+use super::lease::Leases;
 use super::overlay::Overlay;
 use super::proposals::Proposals;
 use super::queue::Waiting;
@@ -46,10 +47,6 @@ pub struct Retired {
     pub database: Database,
     /// appended, not known to be committed; in their order
     pub unapplied: Vec<(Zxid, Bytes)>,
-    /// sessions whose clients were connected and not silent, with their timeouts
-    pub connected: BTreeMap<i64, i32>,
-    /// leader: sessions whose clients had been silent for long, with the milliseconds that they had left
-    pub silent: Vec<(i64, i32)>,
 }
 
 #[derive(Debug)]
@@ -94,9 +91,9 @@ pub struct Server {
     pub(crate) throttled: VecDeque<ConnId>,
     pub(crate) quota_events: Vec<QuotaExceeded>,
     quota_warnings: QuotaWarnings,
-    /// learner: when it looks for connections that are dead
-    silence: IdleConnections,
-    /// learner: what waits for the leader
+    /// member of an ensemble: until when it may answer
+    pub(crate) leases: Leases,
+    /// what waits for the leader; on a leader, `sync` requests
     pub(crate) forwards: Forwards,
     /// learner: connections that wait for the leader's answer whether their session lives
     pub(crate) revalidations: HashMap<i64, VecDeque<(u32, ConnId)>>,
@@ -140,49 +137,13 @@ impl Server {
             .iter()
             .map(|(slot, _)| slot as u32)
             .collect();
-        let connected = self.connected_sessions();
         for slot in slots {
             self.close(slot, out);
         }
         Retired {
-            connected,
-            silent: self.tracker.silent_sessions(),
             stats: self.stats,
             database: self.db,
             unapplied: self.proposals.into_records(),
-        }
-    }
-
-    fn connected_sessions(&self) -> BTreeMap<i64, i32> {
-        let now = self.now.mono_us;
-        let is_heard = |conn: &&Conn| {
-            let timeout_us = u64::try_from(conn.timeout_ms).unwrap_or(0) * 1000;
-            conn.phase == Phase::Open && now < conn.heard_us + timeout_us / 2
-        };
-        let all = self.conns.slots.iter().map(|(_, conn)| conn);
-        let heard = all.filter(is_heard);
-        heard.map(|conn| (conn.session, conn.timeout_ms)).collect()
-    }
-
-    /// Sessions whose clients have been silent for long, with the milliseconds that they have left, for the learners.
-    pub fn silent_sessions(&self) -> Vec<(i64, i32)> {
-        self.tracker.silent_sessions()
-    }
-
-    /// The leader has changed: sessions are as old as they were. A learner reports those whose clients it had.
-    pub fn restore_session_ages(&mut self, ages: &SessionAges) {
-        if self.is_learner() {
-            let sessions = self.db.sessions();
-            let known = ages
-                .connected
-                .iter()
-                .filter(|(id, _)| sessions.contains_key(id));
-            self.touched.extend(known);
-            return;
-        }
-        for (&session, &timeout_ms) in self.db.sessions() {
-            let left_ms = ages.left_ms(session, timeout_ms, self.now.mono_us);
-            self.tracker.set_time_left(session, left_ms);
         }
     }
 
@@ -195,8 +156,10 @@ impl Server {
     ) -> Self {
         let mut tracker = SessionTracker::new(settings.tick_time_ms, now.mono_us);
         if matches!(mode, Mode::Standalone | Mode::Leading) {
+            // The leases of the former leader's servers count on the whole timeout.
+            let is_aged = mode == Mode::Leading && mutants::is_active(Mutant::SessionsKeepAge);
             for (&id, &timeout) in db.sessions() {
-                tracker.track(id, timeout);
+                tracker.track(id, if is_aged { timeout / 3 } else { timeout });
             }
         }
         let first_session = id::first_id(settings.server_id, now.wall_ms);
@@ -243,7 +206,7 @@ impl Server {
             throttled: VecDeque::new(),
             quota_events: Vec::new(),
             quota_warnings: QuotaWarnings::default(),
-            silence: IdleConnections::new(now.mono_us),
+            leases: Leases::default(),
             forwards: Forwards::default(),
             revalidations: HashMap::new(),
             touched: HashMap::new(),
@@ -273,6 +236,7 @@ impl Server {
                 self.push_event(Event::Stalled { ms: gap / 1000 });
             }
         }
+        self.check_leases(out);
         let turn = self.begin_turn();
         // Before anyone can meet what they left behind.
         self.close_orphans(out);
@@ -310,7 +274,6 @@ impl Server {
         }
         if passed {
             self.expire_sessions(out);
-            self.close_silent(out);
             self.sweep_containers(out);
             let report = self
                 .top_paths
@@ -337,9 +300,7 @@ impl Server {
         let sessions = self.tracker.next_deadline();
         let containers = self.should_sweep().then(|| self.containers.next_us());
         let top_paths = self.top_paths.as_ref().map(|paths| paths.next_us());
-        let looks = self.is_learner() && !self.by_id.is_empty();
-        let silence = looks.then(|| self.silence.next_us());
-        [sessions, containers, top_paths, silence]
+        [sessions, containers, top_paths, self.leases.next_deadline()]
             .into_iter()
             .flatten()
             .min()
@@ -518,30 +479,6 @@ impl Server {
                 self.note_expiry(session, timeout_ms);
             }
             self.end_session(session, out);
-        }
-    }
-
-    /// Learner: closes connections whose clients have been silent for longer than their sessions may be. The sessions are the
-    /// leader's business.
-    fn close_silent(&mut self, out: &mut Vec<Output>) {
-        if !self.is_learner() {
-            return;
-        }
-        let now = self.now.mono_us;
-        let Some(runs_since) = self.silence.begin_check(now) else {
-            return;
-        };
-        let is_silent = |conn: &Conn| {
-            let timeout = u64::try_from(conn.timeout_ms).unwrap_or(0) * 1000;
-            // one that is not read from, or waits for us, is not silent
-            let listens = conn.phase == Phase::Open && !conn.paused && conn.outstanding() == 0;
-            listens && now.saturating_sub(conn.heard_us.max(runs_since)) > timeout
-        };
-        let all = self.conns.slots.iter();
-        let silent = all.filter(|(_, conn)| is_silent(conn));
-        let silent: Vec<u32> = silent.map(|(slot, _)| slot as u32).collect();
-        for slot in silent {
-            self.close(slot, out);
         }
     }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::core::Server;
 use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
-use crate::ids::Zxid;
+use crate::ids::{LinkId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::orders::DiskOrder;
@@ -101,7 +101,13 @@ impl Peer {
                 };
                 self.notify_server(message, out);
             }
-            Effect::Pinged { zxid } => self.answer_ping(zxid),
+            Effect::Pinged { zxid } => self.report(Some(zxid), None, false),
+            Effect::Renew {
+                observer,
+                is_urgent,
+            } => self.report(None, Some(observer), is_urgent),
+            Effect::Renewed { age_us } => self.notify_server(FromQuorum::Renewed { age_us }, out),
+            Effect::Confirmed { at_us } => self.notify_server(FromQuorum::Confirmed { at_us }, out),
             Effect::RoomChanged => self.update_growth_refusal(),
             Effect::Revalidated { session, valid } => {
                 self.notify_server(FromQuorum::Revalidated { session, valid }, out);
@@ -191,9 +197,8 @@ impl Peer {
         self.election.set_epoch(self.current_epoch);
         self.events.push(PeerEvent::Serving { epoch });
         self.has_restored();
-        if self.is_disk_full {
-            self.report_disk_state();
-        }
+        // A learner's first report also begins its lease.
+        self.report_disk_state();
     }
 
     pub(super) fn start_server(&mut self, mode: Mode, epoch: i64) {
@@ -212,9 +217,6 @@ impl Peer {
                 }
                 let mut server = Server::serve(settings, mode, *database, epoch, self.now);
                 server.set_stats(std::mem::take(&mut self.stats));
-                if let (Some(ages), true) = (&self.ages, mode != Mode::ReadOnly) {
-                    server.restore_session_ages(ages);
-                }
                 DatabaseOwner::Serving(Box::new(server))
             }
             owner => owner,
@@ -301,23 +303,28 @@ impl Peer {
     fn deliver_to_zab(&mut self, output: ToZab) {
         match output {
             ToZab::Appended { zxid, record } => self.on_appended(zxid, record),
+            ToZab::Quorum(ToQuorum::Renew) if self.learner().is_some() => {
+                self.report(None, None, true)
+            }
             ToZab::Quorum(message) => self.handle_server_output(message),
         }
     }
 
-    pub(super) fn answer_ping(&mut self, zxid: i64) {
-        let mut touched = match &mut self.db_owner {
-            DatabaseOwner::Serving(server) => server.take_touched(),
-            DatabaseOwner::Idle(_) | DatabaseOwner::Moving => Vec::new(),
+    /// Learner: sends the leader the sessions that have shown life, and a renewal behind them. `ping`: the zxid of the ping
+    /// that this answers. `observer`: the one that waits for the renewal.
+    pub(super) fn report(&mut self, ping: Option<i64>, observer: Option<LinkId>, is_urgent: bool) {
+        let reports_disk = self.is_disk_full && !self.is_observer();
+        let (Role::Learning(learner), DatabaseOwner::Serving(server)) =
+            (&mut self.role, &mut self.db_owner)
+        else {
+            return;
         };
-        if self.is_disk_full && !self.is_observer() {
-            touched.push((DISK_FULL_SESSION, 0));
-        }
-        if let Role::Learning(learner) = &mut self.role {
-            let mut effects = std::mem::take(&mut self.spare);
-            learner.answer_ping(zxid, touched, &mut effects);
-            self.queue_effects(effects);
-        }
+        let mut touched = server.take_report(self.now.mono_us);
+        touched.extend(reports_disk.then_some((DISK_FULL_SESSION, 0)));
+        let mut effects = std::mem::take(&mut self.spare);
+        learner.answer_ping(ping.unwrap_or(learner.applied()), touched, &mut effects);
+        learner.renew(observer, is_urgent, &mut effects);
+        self.queue_effects(effects);
     }
 
     pub(super) fn activate_config(&mut self, view: View, out: &mut Vec<PeerOutput>) {
@@ -383,7 +390,13 @@ impl Peer {
                     session,
                     valid,
                 },
-            ) => leader.on_revalidated(link, session, valid, &mut effects),
+            ) => leader.on_revalidated(link, session, valid, self.now, &mut effects),
+            (Role::Leading(leader), ToQuorum::Forward { .. }) => {
+                leader.on_sync(None, self.now, &mut effects)
+            }
+            (Role::Leading(leader), ToQuorum::Renew) => {
+                leader.request_round(self.now, &mut effects)
+            }
             (Role::Leading(_), ToQuorum::Reconfig { zxid, view }) => {
                 self.reconfig = Some((zxid, view));
             }

@@ -92,11 +92,11 @@ impl Peer {
         self.election
             .set_unreachable(server, gone, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
-        let mut effects = Vec::new();
-        if let (Role::Learning(learner), true) = (&mut self.role, gone) {
-            learner.on_unreachable(server, self.now, &mut effects);
+        match &mut self.role {
+            Role::Leading(leader) => leader.set_unreachable(server, gone, self.now),
+            Role::Learning(learner) => learner.set_unreachable(server, gone, self.now),
+            Role::Looking(_) | Role::Retiring(_) => {}
         }
-        self.effects.extend(effects);
     }
 
     /// Asks a server's machine whether it is there.

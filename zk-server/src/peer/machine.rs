@@ -11,7 +11,6 @@ use crate::core::stats::Stats;
 use crate::election::{Basis, Election};
 use crate::ids::{ConnId, LinkId, Now, Zxid};
 use crate::quorum::View;
-use crate::session::SessionAges;
 use crate::store::epochs::Epoch;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
@@ -87,8 +86,6 @@ pub struct Peer {
     /// how many masters this observer has left
     pub(super) masters_left: usize,
     pub(super) retries: Retries,
-    /// of the last role in which there was a leader; `None` before the first
-    pub(super) ages: Option<SessionAges>,
     /// what is still to be done of the present input
     pub(super) effects: VecDeque<Effect>,
     pub(super) to_zab: VecDeque<ToZab>,
@@ -154,7 +151,6 @@ impl Peer {
             observed: false,
             masters_left: 0,
             retries: Retries::default(),
-            ages: None,
             effects: VecDeque::new(),
             to_zab: VecDeque::new(),
             outputs: Vec::new(),
@@ -289,14 +285,7 @@ impl Peer {
     fn tick(&mut self, out: &mut Vec<PeerOutput>) {
         let mut effects = std::mem::take(&mut self.spare);
         match &mut self.role {
-            Role::Leading(leader) => {
-                if let (DatabaseOwner::Serving(server), true) =
-                    (&self.db_owner, leader.is_ping_due(self.now))
-                {
-                    leader.set_silent_sessions(server.silent_sessions());
-                }
-                leader.tick(self.now, &mut effects);
-            }
+            Role::Leading(leader) => leader.tick(self.now, &mut effects),
             Role::Learning(learner) => learner.tick(self.now, &mut effects),
             Role::Looking(_) | Role::Retiring(_) => {}
         }

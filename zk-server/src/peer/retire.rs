@@ -4,29 +4,18 @@
 //! Transactions that were logged and not committed stay in the log and count in the next election, so
 //! they are applied here: **memory is what a restart would read** (ZOOKEEPER-2845, 5094).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
 use crate::config;
 use crate::ids::{LinkId, Zxid};
 use crate::mutants::{self, Mutant};
-use crate::session::SessionAges;
 use crate::store::orders::{DiskDone, DiskOrder};
 
 use super::events::PeerEvent;
 use super::io::PeerOutput;
 use super::machine::{DatabaseOwner, Peer, Role};
-
-/// State that a server leaves behind.
-#[derive(Debug)]
-pub(super) struct Left {
-    /// logged and not applied
-    unapplied: Vec<(Zxid, Bytes)>,
-    /// see `core::Retired`
-    connected: BTreeMap<i64, i32>,
-    silent: Vec<(i64, i32)>,
-}
 
 #[derive(Debug)]
 pub(super) struct Retiring {
@@ -105,24 +94,8 @@ impl Peer {
         // The role that these were meant for has ended.
         self.effects.clear();
         self.to_zab.clear();
-        let mut unapplied = std::mem::take(&mut self.pending);
-        let mut ages = match &mut self.role {
-            Role::Learning(learner) => learner.take_session_ages(),
-            _ => SessionAges {
-                led_until_us: self.now.mono_us,
-                ..SessionAges::default()
-            },
-        };
-        if let Some(retired) = self.stop_server(out) {
-            unapplied = retired.unapplied;
-            let now = self.now.mono_us;
-            let expires = |left_ms| now + u64::try_from(left_ms).unwrap_or(0) * 1000;
-            let silent = retired.silent.into_iter();
-            ages.silent
-                .extend(silent.map(|(session, left_ms)| (session, expires(left_ms))));
-            ages.connected = retired.connected;
-            self.ages = Some(ages);
-        }
+        let pending = std::mem::take(&mut self.pending);
+        let unapplied = self.stop_server(out).unwrap_or(pending);
         self.reconfig = None;
         self.role = Role::Retiring(Retiring {
             unapplied,
@@ -131,8 +104,8 @@ impl Peer {
         });
     }
 
-    /// Ends the server, if one runs; what it leaves but for the database.
-    pub(super) fn stop_server(&mut self, out: &mut Vec<PeerOutput>) -> Option<Left> {
+    /// Ends the server, if one runs. Returns what it has logged and not applied.
+    pub(super) fn stop_server(&mut self, out: &mut Vec<PeerOutput>) -> Option<Vec<(Zxid, Bytes)>> {
         match std::mem::replace(&mut self.db_owner, DatabaseOwner::Moving) {
             DatabaseOwner::Serving(server) => {
                 let mut outputs = Vec::new();
@@ -140,11 +113,7 @@ impl Peer {
                 out.extend(outputs.into_iter().map(PeerOutput::Client));
                 self.stats = retired.stats.for_next_role();
                 self.db_owner = DatabaseOwner::Idle(Box::new(retired.database));
-                Some(Left {
-                    unapplied: retired.unapplied,
-                    connected: retired.connected,
-                    silent: retired.silent,
-                })
+                Some(retired.unapplied)
             }
             owner => {
                 self.db_owner = owner;

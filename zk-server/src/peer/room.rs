@@ -13,10 +13,7 @@ impl Peer {
     /// Notifies the leader at once: a quick disk fills before the next ping.
     pub(super) fn report_disk_state(&mut self) {
         self.update_growth_refusal();
-        if let Role::Learning(learner) = &self.role {
-            let zxid = learner.applied();
-            self.answer_ping(zxid);
-        }
+        self.report(None, None, false);
     }
 
     pub(super) fn update_growth_refusal(&mut self) {

@@ -1,9 +1,7 @@
-//! Sessions: ids and passwords, and when they expire, also where the leader changes.
+//! Sessions: ids and passwords, and when they expire.
 
-pub mod ages;
 pub mod expiry;
 pub mod id;
 pub mod tracker;
 
-pub use ages::SessionAges;
 pub use tracker::{Owner, SessionTracker};

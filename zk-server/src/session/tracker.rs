@@ -7,7 +7,7 @@
 //! **No session expires because this server itself stalled.** The tracker has its own clock,
 //! which stands still while the server does: when an input comes later than the time for which
 //! the server asked to be woken by more than half a tick, the gap since the last input is taken
-//! out of every deadline.
+//! out of every deadline. The clock also stands still while a leader has no quorum.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,6 @@ use proto::zk::ErrorCode;
 
 use crate::ids::LinkId;
 use crate::mutants::{self, Mutant};
-
-/// Sessions that are looked at for one ping.
-const MAX_LOOKED_AT: usize = 10_000;
 
 /// Through which server a session's client talks (Java: `SessionImpl.owner`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +51,8 @@ pub struct SessionTracker {
     now_ms: u64,
     last_seen_us: u64,
     stalled_us: u64,
+    /// time after this one does not count, on the caller's clock
+    stop_us: u64,
 }
 
 impl SessionTracker {
@@ -66,6 +65,7 @@ impl SessionTracker {
             now_ms: mono_us / 1000,
             last_seen_us: mono_us,
             stalled_us: 0,
+            stop_us: u64::MAX,
         }
     }
 
@@ -74,13 +74,19 @@ impl SessionTracker {
         let slack = self.tick_ms * 1000 / 2;
         let gap = mono_us.saturating_sub(self.last_seen_us);
         let late = self
-            .next_deadline()
+            .first_bucket_us()
             .is_some_and(|wanted| mono_us > wanted.max(self.last_seen_us) + slack);
         let stall = late.then_some(gap);
-        self.stalled_us += stall.unwrap_or(0);
+        let stopped = mono_us.saturating_sub(self.stop_us.max(self.last_seen_us));
+        self.stalled_us += stall.unwrap_or(stopped);
         self.last_seen_us = self.last_seen_us.max(mono_us);
         self.now_ms = (self.last_seen_us - self.stalled_us) / 1000;
         stall
+    }
+
+    /// Lets the clock run until that time. It stands still from there until the next call.
+    pub fn stop_clock_at(&mut self, mono_us: u64) {
+        self.stop_us = mono_us;
     }
 
     fn expiry_bucket(&self, timeout_ms: i32) -> u64 {
@@ -131,31 +137,6 @@ impl SessionTracker {
             self.buckets.entry(bucket).or_default().push(id);
         }
         true
-    }
-
-    /// Sets the remaining time of a session to `left_ms` instead of its whole timeout.
-    pub fn set_time_left(&mut self, id: i64, left_ms: u64) {
-        let bucket = self.expiry_bucket(i32::try_from(left_ms).unwrap_or(i32::MAX));
-        if let Some(session) = self.sessions.get_mut(&id).filter(|s| bucket < s.deadline) {
-            (session.deadline, session.listed) = (bucket, bucket);
-            self.buckets.entry(bucket).or_default().push(id);
-        }
-    }
-
-    /// Sessions whose clients have been silent for more than half of their timeout, with the milliseconds that they have left.
-    /// Looks at the first [`MAX_LOOKED_AT`] that may be.
-    pub fn silent_sessions(&self) -> Vec<(i64, i32)> {
-        let is_silent = |id: &i64| {
-            let session = self.sessions.get(id)?;
-            let left_ms = i32::try_from(session.deadline.saturating_sub(self.now_ms)).ok()?;
-            let is_silent = !session.closing && left_ms < session.timeout_ms / 2;
-            is_silent.then_some((*id, left_ms))
-        };
-        let ids = self.buckets.values().flatten().take(MAX_LOOKED_AT);
-        let mut silent: Vec<_> = ids.filter_map(is_silent).collect();
-        silent.sort_unstable();
-        silent.dedup();
-        silent
     }
 
     /// Starts to track a session that only this server knows.
@@ -256,6 +237,10 @@ impl SessionTracker {
 
     /// When `expire` has work, on the caller's clock.
     pub fn next_deadline(&self) -> Option<u64> {
+        self.first_bucket_us().filter(|&at| at <= self.stop_us)
+    }
+
+    fn first_bucket_us(&self) -> Option<u64> {
         let (bucket, _) = self.buckets.first_key_value()?;
         Some(bucket * 1000 + self.stalled_us)
     }
@@ -318,20 +303,15 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_was_silent_before_expires_sooner() {
+    fn time_after_the_stop_does_not_count() {
         let mut t = SessionTracker::new(500, 0);
         t.track(1, 6000);
-        t.track(2, 6000);
-        t.set_time_left(1, 2000);
-        t.set_time_left(2, 9000);
-        assert_eq!(t.silent_sessions(), [(1, 2500)]);
-        assert_eq!(run_to(&mut t, 40_000), [(2500, 1), (6500, 2)]);
-        // A client that comes back has its whole timeout.
-        t.remove(1);
-        t.track(1, 6000);
-        t.set_time_left(1, 2000);
-        assert!(t.touch(1, 6000));
-        assert_eq!(run_to(&mut t, 80_000), [(46_500, 1)]);
+        t.stop_clock_at(1000 * MS);
+        for ms in (0..=20_000).step_by(250) {
+            assert_eq!(run_to(&mut t, ms), []);
+        }
+        t.stop_clock_at(u64::MAX);
+        assert_eq!(run_to(&mut t, 40_000), [(25_500, 1)]);
     }
 
     #[test]

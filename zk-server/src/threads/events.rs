@@ -329,6 +329,10 @@ fn report_server(event: &Event) {
             );
             history::record(history::Event::new(Kind::Stall, &sentence));
         }
+        Event::LeasesEnded { connections, ms } => tracing::warn!(
+            "Closed {connections} client connection(s), because this server has had no contact with a quorum for {ms} ms \
+             and another server may soon end their sessions"
+        ),
         Event::ClientAhead { client, seen, ours } => tracing::info!(
             "Refusing the client {client} as it has seen zxid 0x{seen:x} our last zxid is 0x{ours:x} \
              client must try another server"

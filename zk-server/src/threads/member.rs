@@ -174,6 +174,7 @@ fn zab_settings(config: &Config) -> zab::Settings {
         init_limit: u64::from(ensemble.init_limit),
         sync_limit: u64::from(ensemble.sync_limit),
         connect_limit: u64::from(ensemble.connect_limit),
+        failure_detection_ms: ensemble.failure_detection_ms,
         connect_retry_ms: ensemble.connect_retry_ms,
         max_time_to_wait_for_epoch_ms: ensemble.max_wait_for_epoch_ms,
         ack_frequency: ensemble.ack_frequency,

@@ -29,8 +29,8 @@ pub enum Effect {
         server: i64,
         port: Port,
     },
-    /// Learner: nothing has come from that server for longer than it should. The answer is `Learner::on_unreachable` if its
-    /// machine does not acknowledge what is sent to its election port.
+    /// Nothing has come from that server for longer than it should. The answer is `set_unreachable` if its machine does not
+    /// acknowledge what is sent to its election port.
     Probe {
         server: i64,
     },
@@ -112,8 +112,21 @@ pub enum Effect {
         session: i64,
         valid: bool,
     },
-    /// Learner: the oldest `sync` is answered.
+    /// The oldest `sync` of this server's clients is answered.
     Synced,
+    /// Leader: no later leader existed at that time of the monotonic clock.
+    Confirmed {
+        at_us: u64,
+    },
+    /// Observer master: an observer renews its lease. This server reports its sessions, and calls `Learner::renew`.
+    Renew {
+        observer: LinkId,
+        is_urgent: bool,
+    },
+    /// Learner: the leader has answered the oldest renewal. Its own confirmation had that age.
+    Renewed {
+        age_us: u64,
+    },
     // -- configuration
     /// Proposed, not active yet (Java: `setLastSeenQuorumVerifier`).
     Seen(View),

@@ -12,7 +12,9 @@ pub mod io;
 pub mod leader;
 pub mod learner;
 mod observer_master;
+mod renewal;
 pub mod settings;
+mod silence;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]

@@ -23,6 +23,7 @@ use crate::tree::Database;
 use super::handler::{self, Begun, Handlers, Stage, send};
 use super::io::Effect;
 use super::leader::LearnerStatus;
+use super::renewal::{self, RENEWAL_SESSION};
 use super::settings::{Settings, Start};
 use super::zxid::{begins_epoch, epoch_of};
 
@@ -233,6 +234,13 @@ impl ObserverMaster {
             PacketType::Ping => drop(handler::read_ping_reply(packet, out)?),
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
+                if ask.session == RENEWAL_SESSION {
+                    out.push(Effect::Renew {
+                        observer: link,
+                        is_urgent: renewal::is_urgent(ask),
+                    });
+                    return Ok(());
+                }
                 self.revalidations.push_back(Asked {
                     session: ask.session,
                     by: Some((link, ask.timeout_ms)),
@@ -326,7 +334,7 @@ impl ObserverMaster {
         if self.next_ping_us <= now.mono_us {
             self.next_ping_us = now.mono_us + self.settings.ticks_us(1) / 2;
             // Observers owe no ACKs, so that none is late.
-            self.observers.ping(self.last_committed, &[], now, out);
+            self.observers.ping(self.last_committed, None, now, out);
         }
     }
 
@@ -367,7 +375,7 @@ impl ObserverMaster {
             .count()
     }
 
-    fn send(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {
+    pub(super) fn send(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {
         if let Some(observer) = self.observers.get_mut(&link) {
             observer.sent += 1;
             send(link, packet, out);

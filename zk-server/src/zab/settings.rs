@@ -11,6 +11,8 @@ pub struct Settings {
     pub init_limit: u64,
     /// ticks without a packet
     pub sync_limit: u64,
+    /// `failureDetectionMs`: silence after which a peer whose machine does not answer has failed; 0: `sync_limit`
+    pub failure_detection_ms: u64,
     /// ticks for connecting to the leader; 0: `init_limit`
     pub connect_limit: u64,
     /// `leaderConnectDelayDuringRetryMs`
@@ -34,11 +36,12 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Java's.
+    /// The defaults of the keys.
     pub const DEFAULT: Self = Self {
         tick_time_ms: 2000,
         init_limit: 10,
         sync_limit: 5,
+        failure_detection_ms: 2000,
         connect_limit: 0,
         connect_retry_ms: 100,
         max_time_to_wait_for_epoch_ms: -1,

@@ -50,6 +50,14 @@ pub(super) const KEYS: &[Key] = &[
     .tested_by("the_list_in_zoo_cfg_has_its_version"),
     Key::cfg("initLimit", Int, "", "3.0", "ticks for a first sync").tested_by("no_server_waits_beyond_init_limit"),
     Key::cfg("syncLimit", Int, "", "3.0", "ticks between syncs").tested_by("stalled_learner_is_dropped_and_returns"),
+    Key::prop(
+        "failureDetectionMs",
+        Int,
+        "2000",
+        "none",
+        "milliseconds of silence after which a server whose machine does not answer has failed; 0: syncLimit, as in Apache's",
+    )
+    .tested_by("failure_detection_of_zero_waits_for_sync_limit"),
     Key::cfg(
         "connectToLearnerMasterLimit",
         Int,

@@ -163,8 +163,10 @@ impl Server {
             self.push_event(Event::SessionMoved { session });
             return self.close(slot, out);
         }
-        if op == OpCode::CreateSession {
-            self.finish_session_init(slot, !failed, out);
+        if op == OpCode::CreateSession && failed {
+            self.finish_session_init(slot, false, out);
+        } else if op == OpCode::CreateSession {
+            self.accept_session(slot, out);
         } else if let Some(conn) = self.conns.get_for_write(slot) {
             let start = conn.out.len();
             let header = ReplyHeader {

@@ -11,6 +11,7 @@ use crate::session::id::password;
 
 use crate::core::conn::Phase;
 use crate::core::io::{Mode, Output};
+use crate::core::lease::ConnLease;
 use crate::core::proposals::Requester;
 use crate::core::{Event, Server};
 use crate::ids::ConnId;
@@ -57,6 +58,7 @@ impl Server {
             .min(self.settings.max_session_timeout_ms);
         conn.knows_read_only = knows_read_only;
         conn.timeout_ms = timeout;
+        conn.lease = ConnLease::requested_at(self.now.mono_us);
         if request.session_id == 0 {
             let session = self.next_session;
             self.next_session += 1;
@@ -123,12 +125,15 @@ impl Server {
         if knows && self.is_learner() && !local {
             return self.request_revalidation(slot, session, out);
         }
-        let valid = knows && self.tracker.touch(session, timeout);
-        if valid {
-            self.tracker.set_owner(session, Owner::Here);
-            self.attach_session(slot, session, out);
+        if !knows {
+            return self.finish_session_init(slot, false, out);
         }
-        self.finish_session_init(slot, valid, out);
+        if !self.tracker.touch(session, timeout) {
+            return self.refuse_session(slot, out);
+        }
+        self.tracker.set_owner(session, Owner::Here);
+        self.attach_session(slot, session, out);
+        self.accept_session(slot, out);
     }
 
     /// Attaches the session to this connection. Unlike in Java, the client must know the password.

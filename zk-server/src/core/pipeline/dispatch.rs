@@ -116,6 +116,7 @@ impl Server {
         if ending || !self.touch_session(session, timeout) {
             return;
         }
+        self.report_if_late(slot, out);
         self.choke_if_full(slot, out);
         let at_us = self.now.mono_us;
         let write = client_op(header.op).filter(|&op| self.is_ordered(op, session));
@@ -177,8 +178,7 @@ impl Server {
     fn is_ordered(&self, op: OpCode, session: i64) -> bool {
         let ordered = match self.mode {
             Mode::Standalone => return is_write(op),
-            Mode::Leading => is_write(op),
-            Mode::Following | Mode::Observing => is_write(op) || op == OpCode::Sync,
+            Mode::Leading | Mode::Following | Mode::Observing => is_write(op) || op == OpCode::Sync,
             Mode::ReadOnly => return false,
         };
         ordered && !(op == OpCode::CloseSession && self.tracker.is_local(session))
@@ -193,7 +193,7 @@ impl Server {
     ) -> Result<i64, ErrorCode> {
         let body = &ordered.frames[ordered.frame.start + HEADER..ordered.frame.end];
         let learner = self.is_learner();
-        if learner && ordered.op == OpCode::Sync {
+        if ordered.op == OpCode::Sync {
             let requester = self.new_requester(ordered);
             return Ok(self.forward_sync(ordered.body(), requester, out));
         }
@@ -346,7 +346,7 @@ impl Server {
                 return;
             };
             match conn.queue.front() {
-                _ if conn.choked => break,
+                _ if conn.choked || conn.phase != Phase::Open => break,
                 // What stands before a write that is on its way is answered before it. Those behind a write of their own have
                 // passed the throttle.
                 Some(Waiting::Request { frame, .. })

@@ -33,6 +33,8 @@ impl Server {
         match message {
             FromQuorum::Commit { zxid } => self.commit_to(zxid.0, out),
             FromQuorum::Remote(request) => self.handle_forwarded(&request, out),
+            FromQuorum::Synced => self.on_sync_reply(out),
+            FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
             FromQuorum::Touch {
                 session,
                 timeout_ms,
@@ -62,7 +64,7 @@ impl Server {
             FromQuorum::Proposal { .. }
             | FromQuorum::Pending { .. }
             | FromQuorum::Revalidated { .. }
-            | FromQuorum::Synced => {}
+            | FromQuorum::Renewed { .. } => {}
         }
     }
 
@@ -73,6 +75,8 @@ impl Server {
             FromQuorum::Pending { zxid, record } => self.on_proposal(zxid, record, true, out),
             FromQuorum::Revalidated { session, valid } => self.on_revalidated(session, valid, out),
             FromQuorum::Synced => self.on_sync_reply(out),
+            FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
+            FromQuorum::Renewed { age_us } => self.on_renewed(age_us, out),
             // of an observer that this follower serves
             FromQuorum::Touch {
                 session,
@@ -187,18 +191,19 @@ impl Server {
         if self.conns.get(slot).is_none_or(|there| there.id != conn) {
             return;
         }
-        if valid {
-            // The leader may know it before its CreateSession has come here. (Java drops the requests of
-            // a client that has moved so early, and its clients wait for answers that never come.)
-            if self.settings.local_sessions && !self.db.sessions().contains_key(&session) {
-                self.upgrading.insert(session);
-            }
-            self.attach_session(slot, session, out);
-            if self.mode == Mode::Observing {
-                return self.wait_for_writes_of(slot, session, out);
-            }
+        if !valid {
+            return self.finish_session_init(slot, false, out);
         }
-        self.finish_session_init(slot, valid, out);
+        // The leader may know it before its CreateSession has come here. (Java drops the requests of
+        // a client that has moved so early, and its clients wait for answers that never come.)
+        if self.settings.local_sessions && !self.db.sessions().contains_key(&session) {
+            self.upgrading.insert(session);
+        }
+        self.attach_session(slot, session, out);
+        if self.mode == Mode::Observing {
+            return self.wait_for_writes_of(slot, session, out);
+        }
+        self.accept_session(slot, out);
         self.begin_requests(slot, out);
     }
 
@@ -247,14 +252,6 @@ impl Server {
         }
         self.touched.insert(session, timeout_ms);
         true
-    }
-
-    /// Learner: the sessions whose clients have sent something since the last call, with their timeouts, for
-    /// the answer to the leader's ping.
-    pub fn take_touched(&mut self) -> Vec<(i64, i32)> {
-        let mut touched: Vec<_> = self.touched.drain().collect();
-        touched.sort_unstable();
-        touched
     }
 
     /// Ephemerals whose session is gone are deleted everywhere, by transactions (Java's leader deletes

@@ -31,7 +31,7 @@ impl Server {
         if self.is_learner() {
             self.forwards.len()
         } else {
-            self.proposals.len()
+            self.proposals.len() + self.forwards.len()
         }
     }
 
@@ -86,7 +86,8 @@ impl Server {
         token
     }
 
-    /// A `sync` goes through the leader, so that what was committed before is here when it comes back.
+    /// A `sync` goes through the leader, so that what was committed before is here when it comes back. A leader
+    /// confirms meanwhile that it still leads.
     pub(crate) fn forward_sync(
         &mut self,
         body: Bytes,
@@ -113,7 +114,7 @@ impl Server {
             Some(Sync::Asked(body, requester)) => (body, requester),
             Some(Sync::Own { slot, conn }) => {
                 if self.conns.get(slot).is_some_and(|there| there.id == conn) {
-                    self.finish_session_init(slot, true, out);
+                    self.accept_session(slot, out);
                     self.begin_requests(slot, out);
                 }
                 return;
@@ -134,7 +135,7 @@ impl Server {
             xid: requester.xid,
             op: OpCode::Sync.code(),
         };
-        self.stats.syncs += 1;
+        self.stats.syncs += u64::from(self.is_learner());
         self.answer_read(slot, header, &body, requester.at_us, out);
         self.drain_queue(slot, out);
         self.resume_if_idle(slot, out);

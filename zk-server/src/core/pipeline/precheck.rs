@@ -8,6 +8,7 @@ use proto::zk::{ErrorCode, OpCode};
 
 use crate::auth::acl;
 use crate::core::io::Output;
+use crate::core::lease::ConnLease;
 use crate::core::{Event, Server};
 
 use super::request::Write;
@@ -32,6 +33,10 @@ impl Server {
             return Ok(());
         };
         self.push_event(Event::SessionUpgraded { session });
+        if let Some(conn) = self.conns.get_mut(slot) {
+            conn.lease = ConnLease::requested_at(self.now.mono_us);
+        }
+        self.begin_lease(slot);
         if !self.is_learner() {
             let create = Write::CreateSession { timeout };
             self.propose_internal(session, &create, out);

@@ -87,6 +87,7 @@ impl Handlers {
         if let Some(learner) = self.all.get_mut(&link) {
             learner.deadline_us = Some(now.mono_us + self.settings.ticks_us(limit));
             learner.counts_until_tick = ticks + limit;
+            learner.silence.reset(now);
         }
     }
 
@@ -201,15 +202,20 @@ impl Handlers {
 
     /// The next of their deadlines.
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        self.all.values().filter_map(|l| l.deadline_us).min()
+        let deadlines = |l: &Handler| {
+            let early = l
+                .leaves_early
+                .then(|| l.silence.next_deadline(&self.settings));
+            [l.deadline_us, early.flatten()]
+        };
+        self.all.values().flat_map(deadlines).flatten().min()
     }
 
-    /// PING to all that are sent commits, with the sessions that have been silent for long, and the time that they have left
-    /// (Java's learners pass over what a leader's PING holds). Returns those that have owed an ACK for too long.
+    /// PING to all that are sent commits, or to those of one role. Returns those that have owed an ACK for too long.
     pub(super) fn ping(
         &mut self,
         zxid: i64,
-        silent: &[Touch],
+        only: Option<Role>,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Vec<LinkId> {
@@ -219,15 +225,14 @@ impl Handlers {
             if !learner.is_forwarding() || learner.stage == Stage::Syncing && learner.is_snap() {
                 continue;
             }
+            if only.is_some_and(|role| role != learner.role) {
+                continue;
+            }
             if learner.acks.waiting_us(now.mono_us) >= limit {
                 late.push(link);
             } else {
                 learner.sent += 1;
-                let packet = match silent.is_empty() {
-                    true => QuorumPacket::new(PacketType::Ping, zxid),
-                    false => Touch::ping_reply(zxid, silent.iter().copied()),
-                };
-                send(link, packet, out);
+                send(link, QuorumPacket::new(PacketType::Ping, zxid), out);
             }
         }
         late

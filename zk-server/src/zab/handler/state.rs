@@ -8,6 +8,7 @@ use proto::quorum::Identities;
 use crate::auth::Identity;
 use crate::config::Role;
 use crate::zab::event::Sync;
+use crate::zab::silence::Silence;
 
 /// Stage of the packet exchange with a learner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +47,11 @@ pub(in crate::zab) struct Handler {
     /// how it is brought up to date, until it is
     pub sync: Option<Sync>,
     pub acks: AckCheck,
+    /// leader: the last round of pings that it has answered
+    pub answered_us: u64,
+    /// leader: it is a follower that renews a lease, and so leaves a dark leader before `syncLimit`
+    pub leaves_early: bool,
+    pub silence: Silence,
     /// it has notified its leader that its disk is nearly full
     pub is_disk_full: bool,
     pub received: u64,
@@ -74,6 +80,9 @@ impl Handler {
             counts_until_tick,
             sync: None,
             acks: AckCheck::default(),
+            answered_us: 0,
+            leaves_early: false,
+            silence: Silence::default(),
             is_disk_full: false,
             received: 0,
             sent: 0,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::quorum::payload::{Request, Revalidate, Revalidated};
+use proto::quorum::payload::{Request, Revalidate};
 use proto::quorum::{PacketType, QuorumPacket};
 use proto::zk::OpCode;
 use service_common::metrics::Summary;
@@ -17,11 +17,13 @@ use crate::ids::{LinkId, Now};
 use crate::quorum::View;
 use crate::zab::handler::{self, Handler, send};
 use crate::zab::io::Effect;
+use crate::zab::renewal::{self, RENEWAL_SESSION};
+use crate::zab::silence::Due;
 use crate::zab::zxid::{COUNTER, begins_epoch};
 
-use super::Leader;
 use super::acks::Acks;
 use super::proposal::Proposal;
+use super::{Leader, Phase};
 
 impl Leader {
     pub(super) fn propose(
@@ -36,6 +38,8 @@ impl Leader {
             let reason = "zxid lower 32 bits have rolled over, forcing re-election, and therefore new epoch start";
             return self.abandon(reason.to_owned(), out);
         }
+        debug_assert!(zxid > self.last_proposed, "proposals are in order");
+        debug_assert_eq!(zxid >> 32, self.epoch, "a leader proposes in its epoch");
         let mut views = self.views.clone();
         if let Some(view) = &config {
             self.views.last_seen = view.clone();
@@ -70,7 +74,7 @@ impl Leader {
             }
         }
         self.outstanding.mark_logged(self.start.me, zxid);
-        self.commit(out);
+        self.commit(now, out);
     }
 
     /// A packet of a learner that serves.
@@ -98,9 +102,14 @@ impl Leader {
                 if std::mem::replace(&mut learner.is_disk_full, is_full) != is_full {
                     out.push(Effect::RoomChanged);
                 }
+                self.on_ping_reply(link, packet.zxid, now, out);
             }
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
+                if ask.session == RENEWAL_SESSION {
+                    self.on_renewal(link, renewal::is_urgent(ask), now, out);
+                    return Ok(());
+                }
                 out.push(Effect::Revalidate {
                     link,
                     session: ask.session,
@@ -111,7 +120,7 @@ impl Leader {
                 learner.requests += 1;
                 let ids = learner.identities(&packet.auth);
                 let request = Request::read(packet).map_err(|error| error.to_string())?;
-                self.on_request(link, request, ids, out);
+                self.on_request(link, request, ids, now, out);
             }
             // Java logs it and continues.
             _ => {}
@@ -124,15 +133,11 @@ impl Leader {
         link: LinkId,
         request: Request,
         ids: Arc<[Identity]>,
+        now: Now,
         out: &mut Vec<Effect>,
     ) {
         if request.op == OpCode::Sync.code() {
-            // Answered when everything proposed before it is committed.
-            if self.outstanding.is_empty() {
-                self.send_sync(link, out);
-            } else {
-                self.pending_syncs.push_back((self.last_proposed, link));
-            }
+            self.on_sync(Some(link), now, out);
         }
         out.push(Effect::Request(RemoteRequest {
             link,
@@ -144,37 +149,6 @@ impl Leader {
         }));
     }
 
-    fn answer_syncs(&mut self, committed: i64, out: &mut Vec<Effect>) {
-        while let Some(&(zxid, link)) = self.pending_syncs.front() {
-            if zxid > committed {
-                break;
-            }
-            self.pending_syncs.pop_front();
-            self.send_sync(link, out);
-        }
-    }
-
-    fn send_sync(&mut self, link: LinkId, out: &mut Vec<Effect>) {
-        if let Some(learner) = self.learners.get_mut(&link) {
-            learner.sent += 1;
-            send(link, QuorumPacket::new(PacketType::Sync, 0), out);
-        }
-    }
-
-    /// The server's answer to `Effect::Revalidate`.
-    pub fn on_revalidated(
-        &mut self,
-        link: LinkId,
-        session: i64,
-        valid: bool,
-        out: &mut Vec<Effect>,
-    ) {
-        if let Some(learner) = self.learners.get_mut(&link) {
-            learner.sent += 1;
-            send(link, Revalidated { session, valid }.packet(), out);
-        }
-    }
-
     fn on_ack(&mut self, server: i64, zxid: i64, now: Now, out: &mut Vec<Effect>) {
         if is_measured(zxid, self.settings.ack_frequency) {
             if let Some(made_ms) = self.outstanding.made_ms(zxid) {
@@ -183,12 +157,12 @@ impl Leader {
         }
         // The one after UPTODATE, and those of what is committed already, do not count.
         if !begins_epoch(zxid) && self.outstanding.acknowledge(server, zxid) {
-            self.commit(out);
+            self.commit(now, out);
         }
     }
 
     /// Commits what a quorum has logged, in order.
-    fn commit(&mut self, out: &mut Vec<Effect>) {
+    fn commit(&mut self, now: Now, out: &mut Vec<Effect>) {
         let mut done = None;
         let alone = self.is_backed_by_oracle().then_some(self.start.me);
         while !self.resigned {
@@ -196,6 +170,12 @@ impl Leader {
                 break;
             };
             let zxid = proposal.zxid;
+            debug_assert!(self.last_committed < zxid, "commits are in order");
+            debug_assert!(zxid <= self.last_proposed, "a commit was proposed");
+            if self.rounds.has_waiting() {
+                out.extend(done.map(|zxid| Effect::Commit { zxid }));
+                self.send_answers_before(zxid, now, out);
+            }
             self.last_committed = zxid;
             done = Some(zxid);
             let leader = proposal.config.as_ref().map(|view| {
@@ -203,7 +183,6 @@ impl Leader {
                 self.designated_leader(view, acks.copied())
             });
             self.send_committed(&proposal, leader, out);
-            self.answer_syncs(zxid, out);
             if let (Some(view), Some(leader)) = (proposal.config, leader) {
                 out.push(Effect::Commit { zxid });
                 done = None;
@@ -213,6 +192,7 @@ impl Leader {
         if let Some(zxid) = done {
             out.push(Effect::Commit { zxid });
         }
+        self.send_answers(now, out);
     }
 
     fn send_committed(&mut self, proposal: &Proposal, leader: Option<i64>, out: &mut Vec<Effect>) {
@@ -292,29 +272,49 @@ impl Leader {
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.ticks += u64::from(!self.half_tick);
         if std::mem::take(&mut self.has_lost_learner) || !self.half_tick {
-            let counts = |ticks| move |l: &&Handler| l.counts_until_tick >= ticks;
-            let synced = self.learners.values().filter(counts(self.ticks));
-            let mut ids: BTreeSet<i64> = synced.filter_map(|learner| learner.server).collect();
-            ids.insert(self.start.me);
-            if self.is_backed_by_oracle() {
-                // What the other server would have acknowledged.
-                self.commit(out);
-            } else if !self.views.have_quorum(&ids) {
-                let synced = self.views.describe(&ids);
-                let reason =
-                    format!("Not sufficient followers synced, only synced with sids: [ {synced} ]");
-                return self.abandon(reason, out);
-            }
+            self.check_quorum(now, out);
         }
         self.half_tick = !self.half_tick;
-        self.ping(now, out);
+        if self.phase == Phase::Serving {
+            self.ping(None, now, out);
+        }
     }
 
-    pub(super) fn ping(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let silent = std::mem::take(&mut self.silent_sessions);
-        for link in self.learners.ping(self.last_proposed, &silent, now, out) {
-            let reason = "Closing connection to peer due to transaction timeout.";
-            self.close(link, reason.to_owned(), out);
+    /// Gives up the role when the learners that have been heard within `syncLimit` are no quorum.
+    fn check_quorum(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let counts = |ticks| move |l: &&Handler| l.counts_until_tick >= ticks;
+        let synced = self.learners.values().filter(counts(self.ticks));
+        let mut ids: BTreeSet<i64> = synced.filter_map(|learner| learner.server).collect();
+        ids.insert(self.start.me);
+        if self.is_backed_by_oracle() {
+            // What the other server would have acknowledged.
+            self.commit(now, out);
+        } else if !self.views.have_quorum(&ids) {
+            let synced = self.views.describe(&ids);
+            let reason =
+                format!("Not sufficient followers synced, only synced with sids: [ {synced} ]");
+            self.abandon(reason, out);
+        }
+    }
+
+    /// Probes silent followers, and drops those whose machines are dark: they leave this leader at the same time.
+    pub(super) fn drop_dark_followers(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let mut failed = Vec::new();
+        for (&link, learner) in self.learners.iter_mut().filter(|(_, l)| l.leaves_early) {
+            match learner.silence.tick(&self.settings, now) {
+                Some(Due::Probe) => {
+                    out.extend(learner.server.map(|server| Effect::Probe { server }))
+                }
+                Some(Due::Failed) => failed.push((link, learner.silence.elapsed_ms(now))),
+                None => {}
+            }
+        }
+        for &(link, ms) in &failed {
+            let reason = format!("it has been silent for {ms} ms, and its machine does not answer");
+            self.close(link, reason, out);
+        }
+        if !failed.is_empty() {
+            self.check_quorum(now, out);
         }
     }
 }

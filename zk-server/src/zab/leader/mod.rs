@@ -9,15 +9,15 @@ mod discovery;
 mod proposal;
 mod quorum;
 mod restore;
+mod rounds;
 mod status;
 mod sync;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 use proto::quorum::QuorumPacket;
-use proto::quorum::payload::Touch;
 use service_common::metrics::Summary;
 
 use crate::ids::Now;
@@ -35,6 +35,7 @@ use crate::ids::LinkId;
 use proposal::Outstanding;
 use quorum::Views;
 use restore::RestoreStep;
+use rounds::Rounds;
 pub use status::{LeaderStatus, LearnerStatus, ProposalSizes};
 
 /// Phase of this leader.
@@ -80,13 +81,10 @@ pub struct Leader {
     ack_ms: BTreeMap<i64, Summary>,
     /// a reconfiguration has made another server the leader
     resigned: bool,
-    /// `sync` requests that wait for a proposal to be committed
-    pending_syncs: VecDeque<(i64, LinkId)>,
+    rounds: Rounds,
     ticks: u64,
     /// a learner's connection has ended since the last half tick
     has_lost_learner: bool,
-    /// for the next ping
-    silent_sessions: Vec<Touch>,
     /// half ticks are odd
     half_tick: bool,
     next_half_us: u64,
@@ -114,10 +112,9 @@ impl Leader {
             proposal_sizes: ProposalSizes::default(),
             ack_ms: BTreeMap::new(),
             resigned: false,
-            pending_syncs: VecDeque::new(),
+            rounds: Rounds::default(),
             ticks: 0,
             has_lost_learner: false,
-            silent_sessions: Vec::new(),
             half_tick: false,
             next_half_us: 0,
             restore: None,
@@ -170,18 +167,13 @@ impl Leader {
         }
     }
 
-    /// Whether the next `tick` sends pings.
-    pub fn is_ping_due(&self, now: Now) -> bool {
-        self.phase == Phase::Serving && self.next_half_us <= now.mono_us
-    }
-
-    /// Sessions whose clients have been silent for long, with the milliseconds that they have left.
-    pub fn set_silent_sessions(&mut self, sessions: impl IntoIterator<Item = (i64, i32)>) {
-        let sessions = sessions.into_iter().map(|(session, timeout_ms)| Touch {
-            session,
-            timeout_ms,
-        });
-        self.silent_sessions = sessions.collect();
+    /// Reports whether the machine of that server is out of reach.
+    pub fn set_unreachable(&mut self, server: i64, gone: bool, now: Now) {
+        for learner in self.learners.values_mut() {
+            if learner.server == Some(server) {
+                learner.silence.set_unreachable(gone, &self.settings, now);
+            }
+        }
     }
 
     /// Time before another server has its turn.
@@ -305,6 +297,7 @@ impl Leader {
             let reason = "it has been silent for too long, or the quorum has not formed in time";
             self.close(link, reason.to_owned(), out);
         }
+        self.drop_dark_followers(now, out);
         if self.next_half_us <= now.mono_us {
             match self.phase {
                 Phase::Serving => self.on_half_tick(now, out),
@@ -338,7 +331,7 @@ impl Leader {
             return;
         };
         self.has_lost_learner = true;
-        self.pending_syncs.retain(|&(_, waiting)| waiting != link);
+        self.rounds.remove_link(link);
         // One that has gone may follow a later leader by the time that this one's own disk is ready.
         if let Some(server) = learner.server.filter(|_| self.phase == Phase::Establishing) {
             let mut others = self.learners.values();

@@ -96,7 +96,7 @@ impl Leader {
     pub(super) fn ping_while_persisting(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.learners.suspend_deadlines();
-        self.ping(now, out);
+        self.ping(None, now, out);
     }
 
     /// From here on it is this leader's history as any other.

@@ -102,7 +102,7 @@ impl Leader {
                 - forwarding(Role::Participant).filter(votes).count(),
             synced_observers: forwarding(Role::Observer).count(),
             outstanding: self.outstanding.len(),
-            pending_syncs: self.pending_syncs.len(),
+            pending_syncs: self.rounds.pending_syncs(),
             last_proposed: self.last_proposed,
             last_committed: self.last_committed,
             proposal_sizes: self.proposal_sizes,

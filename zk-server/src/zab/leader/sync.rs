@@ -114,6 +114,8 @@ impl Leader {
         if !self.is_quorum_with_self(&self.established) {
             return;
         }
+        debug_assert!(self.epoch > self.start.accepted_epoch, "an epoch is new");
+        debug_assert!(self.outstanding.is_empty());
         self.phase = Phase::Serving;
         self.end_restore();
         self.deadline_us = None;
@@ -128,6 +130,7 @@ impl Leader {
         // The server begins with the configuration in its tree.
         self.activate_established(out);
         out.push(Effect::Serve { epoch: self.epoch });
+        self.begin_rounds(out);
         let synced: Vec<LinkId> = self
             .learners
             .iter()

@@ -11,6 +11,7 @@ use crate::config::Role;
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::zab::io::Effect;
+use crate::zab::renewal::RENEWAL_SESSION;
 
 use super::sync::commit_mismatch_message;
 use super::{Learner, Phase, Waiting};
@@ -19,15 +20,13 @@ impl Learner {
     pub(super) fn on_broadcast_packet(&mut self, packet: QuorumPacket, out: &mut Vec<Effect>) {
         let (zxid, observer) = (packet.zxid, self.role == Role::Observer);
         match packet.kind {
-            PacketType::Ping => {
-                self.note_silent_sessions(&packet);
-                out.push(Effect::Pinged { zxid });
-            }
+            PacketType::Ping => out.push(Effect::Pinged { zxid }),
             PacketType::Sync => match &mut self.observers {
                 Some(observers) => observers.on_sync_reply(out),
                 None => out.push(Effect::Synced),
             },
             PacketType::Revalidate => match Revalidated::read(&packet) {
+                Ok(answer) if answer.session == RENEWAL_SESSION => self.on_renewed(packet, out),
                 Ok(answer) => match &mut self.observers {
                     Some(observers) => observers.on_revalidated(&packet, answer, out),
                     None => out.push(Effect::Revalidated {
@@ -60,16 +59,6 @@ impl Learner {
         }
     }
 
-    fn note_silent_sessions(&mut self, ping: &QuorumPacket) {
-        let now = self.silent_since_us;
-        let expires = |touch: Touch| {
-            let left_ms = u64::try_from(touch.timeout_ms).unwrap_or(0);
-            (touch.session, now + left_ms * 1000)
-        };
-        let sessions = Touch::read(ping).filter_map(Result::ok);
-        self.silent_sessions = sessions.map(expires).collect();
-    }
-
     fn on_proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
         if let Some(config) = self.check(zxid, &record, out) {
             self.log_proposal(zxid, record, config, out);
@@ -100,6 +89,7 @@ impl Learner {
     fn commit(&mut self, zxid: i64, leader: Option<i64>, out: &mut Vec<Effect>) {
         match self.uncommitted.pop_front() {
             Some(next) if next.zxid == zxid => {
+                debug_assert!(zxid <= self.last, "a commit was proposed");
                 self.applied = zxid;
                 out.push(Effect::Commit { zxid });
                 if let Some(observers) = &mut self.observers {

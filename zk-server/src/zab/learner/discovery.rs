@@ -27,7 +27,7 @@ impl Learner {
             return;
         }
         (self.dialled, self.give_up_us) = (dials, give_up_us);
-        self.silent_since_us = now.mono_us;
+        self.silence.reset(now);
         self.phase = Phase::Registering;
         let kind = match self.role {
             Role::Participant => PacketType::FollowerInfo,
@@ -50,7 +50,8 @@ impl Learner {
         if no_longer_leads && server == self.leader && self.masters.is_empty() {
             return self.abandon(format!("leader {server} looks for a leader itself"), out);
         }
-        if later && server != self.leader && self.is_silent(now) && self.masters.is_empty() {
+        let may_leave = self.is_silent(now) && self.may_leave_early();
+        if later && server != self.leader && may_leave && self.masters.is_empty() {
             let leader = self.leader;
             let reason =
                 format!("server {server} looks for a leader again, and leader {leader} is silent");
@@ -198,6 +199,7 @@ impl Learner {
 
     /// The new epoch is on disk: from here on no leader of an older one is followed.
     pub(super) fn on_epoch_accepted(&mut self, now: Now, out: &mut Vec<Effect>) {
+        debug_assert!(self.epoch > self.start.accepted_epoch, "epochs rise");
         self.start.accepted_epoch = self.epoch;
         self.send_ack_epoch(Some(self.start.current_epoch), now, out);
     }
@@ -205,7 +207,7 @@ impl Learner {
     /// `current_epoch` is `None` when the epoch had been accepted before: that does not count for
     /// the leader a second time.
     fn send_ack_epoch(&mut self, current_epoch: Option<i64>, now: Now, out: &mut Vec<Effect>) {
-        self.silent_since_us = now.mono_us;
+        self.silence.reset(now);
         self.phase = Phase::Registered;
         // Nor does it count that of a server without data, which does not know what was committed.
         let current_epoch = current_epoch.filter(|_| self.start.last_zxid >= 0);

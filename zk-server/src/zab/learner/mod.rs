@@ -6,9 +6,10 @@
 
 mod broadcast;
 mod discovery;
+mod renewal;
 mod sync;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -18,9 +19,7 @@ use crate::auth::Identity;
 use crate::config::Role;
 use crate::core::records::RecordBuffer;
 use crate::ids::Now;
-use crate::mutants::{self, Mutant};
 use crate::quorum::View;
-use crate::session::SessionAges;
 use crate::store::epochs::Epoch;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
@@ -30,6 +29,7 @@ use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::observer_master::ObserverMaster;
 use super::settings::{Settings, Start};
+use super::silence::{Due, Silence};
 use crate::ids::LinkId;
 
 /// Number of link ids that a learner owns, from the one that it is given. They cover Java's five attempts to connect,
@@ -37,10 +37,6 @@ use crate::ids::LinkId;
 /// yet.
 pub const LINKS: u64 = 10;
 const FIRST_PAUSE_US: u64 = 5_000;
-/// Time by which a ping may be late before the leader's machine is probed.
-const PING_SLACK_US: u64 = 250_000;
-/// Time between two such questions.
-const PROBE_INTERVAL_US: u64 = 1_000_000;
 
 /// Phase of this learner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,12 +97,12 @@ pub struct Learner {
     unreachable: String,
     /// the leader's, once it has sent it
     epoch: i64,
-    /// sessions that the leader's last ping listed as silent, and when they expire
-    silent_sessions: BTreeMap<i64, u64>,
-    /// since when the leader has sent nothing; what takes its time here does not count
-    silent_since_us: u64,
-    /// when the leader's machine was last asked whether it is there
-    probed_us: u64,
+    /// of the leader; what takes its time here does not count
+    silence: Silence,
+    /// renewals that the leader has not answered, each with the observer that has asked for it
+    renewals: VecDeque<Option<LinkId>>,
+    /// the leader has shown that it stops serving without a quorum
+    leader_keeps_lease: bool,
     /// the number of dials when the last connection was accepted
     dialled: u64,
     /// how long `Connecting` may last
@@ -174,9 +170,9 @@ impl Learner {
             },
             unreachable: String::new(),
             epoch: start.accepted_epoch,
-            silent_since_us: now.mono_us,
-            silent_sessions: BTreeMap::new(),
-            probed_us: 0,
+            silence: Silence::new(now),
+            renewals: VecDeque::new(),
+            leader_keeps_lease: false,
             dialled: 0,
             give_up_us,
             has_reached_no_server_yet: false,
@@ -212,7 +208,7 @@ impl Learner {
             }
             return;
         }
-        self.silent_since_us = now.mono_us;
+        self.silence.reset(now);
         match self.phase {
             Phase::Registering => self.on_leader_info(&packet, now, out),
             Phase::Registered => self.begin_sync(&packet, out),
@@ -247,7 +243,7 @@ impl Learner {
                 _ => {}
             },
             DiskDone::Reloaded { database } if self.truncating => {
-                self.silent_since_us = now.mono_us;
+                self.silence.reset(now);
                 self.on_truncated(database, now, out);
             }
             DiskDone::Logged { zxid } => self.on_logged(zxid.0, out),
@@ -306,16 +302,11 @@ impl Learner {
             .leader_deadline_us()
             .is_some_and(|at| at <= now.mono_us)
         {
-            let (master, ms) = (
-                self.master_name(),
-                (now.mono_us - self.silent_since_us) / 1000,
-            );
+            let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
-        if self.next_probe_us().is_some_and(|at| at <= now.mono_us) {
-            self.probed_us = now.mono_us;
-            let server = self.master;
-            out.push(Effect::Probe { server });
+        if self.may_leave_early() {
+            self.detect_dark_master(now, out);
         }
         if let Some(observers) = &mut self.observers {
             observers.tick(now, out);
@@ -330,7 +321,7 @@ impl Learner {
                 retry_us,
                 ..
             } => Some(retry_us.map_or(give_up_us, |at| at.min(give_up_us))),
-            _ => [self.leader_deadline_us(), self.next_probe_us()]
+            _ => [self.leader_deadline_us(), self.early_deadline_us()]
                 .into_iter()
                 .flatten()
                 .min(),
@@ -348,47 +339,39 @@ impl Learner {
             Phase::Established | Phase::Serving => self.settings.sync_limit,
             _ => return None,
         };
-        Some(self.silent_since_us + self.settings.ticks_us(ticks))
+        Some(self.silence.since_us() + self.settings.ticks_us(ticks))
     }
 
-    /// When the leader's machine is asked whether it is there: a leader that serves sends a ping every half tick.
-    fn next_probe_us(&self) -> Option<u64> {
-        self.leader_deadline_us()?;
-        let next = self.probed_us + PROBE_INTERVAL_US;
-        Some(next.max(self.silent_since_us + self.longest_pause_us()))
+    fn early_deadline_us(&self) -> Option<u64> {
+        let at = self.silence.next_deadline(&self.settings);
+        at.filter(|_| self.may_leave_early())
+    }
+
+    fn detect_dark_master(&mut self, now: Now, out: &mut Vec<Effect>) {
+        match self.silence.tick(&self.settings, now) {
+            Some(Due::Probe) => out.push(Effect::Probe {
+                server: self.master,
+            }),
+            Some(Due::Failed) => {
+                let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+                let reason = format!(
+                    "{master} has been silent for {ms} ms, and its machine does not answer"
+                );
+                self.abandon(reason, out);
+            }
+            None => {}
+        }
     }
 
     /// Whether nothing has come for longer than a leader that serves pauses.
     fn is_silent(&self, now: Now) -> bool {
-        let silent_us = now.mono_us.saturating_sub(self.silent_since_us);
-        self.leader_deadline_us().is_some() && silent_us >= self.longest_pause_us()
+        self.leader_deadline_us().is_some() && self.silence.is_silent(&self.settings, now)
     }
 
-    fn longest_pause_us(&self) -> u64 {
-        self.settings.ticks_us(1) / 2 + PING_SLACK_US
-    }
-
-    /// The machine of that server acknowledges nothing, or refuses connections. A process that stands still is no such case:
-    /// its machine answers.
-    pub fn on_unreachable(&mut self, server: i64, now: Now, out: &mut Vec<Effect>) {
-        if server == self.master
-            && self.is_silent(now)
-            && !mutants::is_active(Mutant::WaitForSyncLimit)
-        {
-            let ms = (now.mono_us - self.silent_since_us) / 1000;
-            let master = self.master_name();
-            let reason =
-                format!("{master} has been silent for {ms} ms, and its machine does not answer");
-            self.abandon(reason, out);
-        }
-    }
-
-    /// Ages of the ensemble's sessions, as far as this learner knows.
-    pub fn take_session_ages(&mut self) -> SessionAges {
-        SessionAges {
-            led_until_us: self.silent_since_us,
-            silent: std::mem::take(&mut self.silent_sessions),
-            connected: BTreeMap::new(),
+    /// Reports whether the machine of that server is out of reach.
+    pub fn set_unreachable(&mut self, server: i64, gone: bool, now: Now) {
+        if server == self.master {
+            self.silence.set_unreachable(gone, &self.settings, now);
         }
     }
 

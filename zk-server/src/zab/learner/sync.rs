@@ -72,7 +72,7 @@ impl Learner {
         if link != self.link {
             return;
         }
-        self.silent_since_us = now.mono_us;
+        self.silence.reset(now);
         out.push(Effect::Disk(DiskOrder::SaveSnapshot(database.image())));
         out.push(Effect::Install(database));
         self.applied = zxid;
@@ -281,7 +281,7 @@ impl Learner {
 
     /// Transactions and epoch are on disk.
     pub(super) fn finish_sync(&mut self, now: Now, out: &mut Vec<Effect>) {
-        self.silent_since_us = now.mono_us;
+        self.silence.reset(now);
         self.start.current_epoch = self.epoch;
         self.phase = Phase::Established;
         self.acknowledge(self.epoch << 32, out);

@@ -1,0 +1,293 @@
+//! Until when a member of an ensemble may answer each session. Another server can end a session in two ways:
+//!
+//! - A later leader gives it its whole timeout, and begins after the last *confirmation*: a moment at which a quorum still
+//!   followed this leader.
+//! - This leader expires a learner's session one timeout after the last *report* of it.
+//!
+//! The connection is closed before either. That also ends a learner's connections whose clients have fallen silent (Java:
+//! `ConnectionExpirerThread`).
+
+use std::collections::VecDeque;
+
+use crate::ids::ConnId;
+use crate::mutants::{self, Mutant};
+
+use super::conn::{Conn, Phase};
+use super::io::{Mode, Output, ToQuorum};
+use super::server::Server;
+
+/// The part of a timeout after the last confirmation at which a renewal is requested.
+const RENEW_DIVISOR: u64 = 3;
+/// The part at which the connection is closed. The client has the rest to find another server.
+const CLOSE_DIVISOR: u64 = 2;
+
+/// The lease of one connection.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ConnLease {
+    /// The least time that a later leader gives the session; 0 if the connection needs no lease.
+    timeout_ms: u32,
+    /// The leader has renewed the session at or after this time.
+    reported_us: u64,
+}
+
+impl ConnLease {
+    /// For a request that is about to leave for the leader, which renews the session when it arrives.
+    pub(crate) fn requested_at(now_us: u64) -> Self {
+        Self {
+            timeout_ms: 0,
+            reported_us: now_us,
+        }
+    }
+
+    fn timeout_us(self) -> u64 {
+        u64::from(self.timeout_ms) * 1000
+    }
+}
+
+/// A connect request whose answer waits for a confirmation.
+#[derive(Debug)]
+struct Handshake {
+    slot: u32,
+    conn: ConnId,
+    /// when its session was found to be unknown; `None` if it lives
+    unknown_us: Option<u64>,
+}
+
+/// A report that the leader has not answered yet.
+#[derive(Debug)]
+struct Report {
+    sent_us: u64,
+    sessions: Vec<i64>,
+}
+
+/// The state that the leases of all connections share. Times are on the monotonic clock.
+#[derive(Debug, Default)]
+pub(crate) struct Leases {
+    confirmed_us: u64,
+    /// No lease has a shorter timeout. It may be that of a connection that is gone.
+    shortest_us: Option<u64>,
+    /// Learner: no report runs out before this.
+    reports_end_us: Option<u64>,
+    /// A renewal is requested, and no confirmation has come since.
+    is_renewing: bool,
+    handshakes: Vec<Handshake>,
+    reports: VecDeque<Report>,
+}
+
+impl Leases {
+    /// When a lease may end or need a renewal.
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
+        let shortest_us = self.shortest_us?;
+        let at = match self.is_renewing {
+            true => self.confirmed_us + shortest_us / CLOSE_DIVISOR,
+            false => self.confirmed_us + shortest_us / RENEW_DIVISOR,
+        };
+        Some(self.reports_end_us.map_or(at, |end| end.min(at)))
+    }
+
+    fn is_fresh(&self, timeout_us: u64, now_us: u64) -> bool {
+        now_us < self.confirmed_us + timeout_us / RENEW_DIVISOR
+    }
+
+    fn add(&mut self, conn: &Conn, is_learner: bool) {
+        let lower = |bound: &mut Option<u64>, value: u64| {
+            *bound = Some(bound.map_or(value, |bound| bound.min(value)));
+        };
+        lower(&mut self.shortest_us, conn.lease.timeout_us());
+        if is_learner {
+            lower(&mut self.reports_end_us, report_end_us(conn));
+        }
+    }
+}
+
+/// When the leader may expire the session of a learner's connection.
+fn report_end_us(conn: &Conn) -> u64 {
+    conn.lease.reported_us + u64::try_from(conn.timeout_ms).unwrap_or(0) * 1000
+}
+
+impl Server {
+    /// The timeout of a connection's lease, or `None` if no other server can end its session.
+    fn lease_timeout_ms(&self, conn: &Conn) -> Option<u32> {
+        let has_leases = match self.mode {
+            Mode::Standalone | Mode::ReadOnly => false,
+            Mode::Leading => !mutants::leads_without_lease(),
+            Mode::Following | Mode::Observing => !mutants::is_active(Mutant::LearnerWithoutLease),
+        };
+        if !has_leases || self.tracker.is_local(conn.session) {
+            return None;
+        }
+        // A later leader knows only the timeout with which the session was created.
+        let created = self.db.sessions().get(&conn.session);
+        let timeout_ms = created.map_or(conn.timeout_ms, |&ms| ms.min(conn.timeout_ms));
+        Some(u32::try_from(timeout_ms).unwrap_or(0).max(1))
+    }
+
+    /// Begins the lease of a connection whose session is the ensemble's.
+    pub(crate) fn begin_lease(&mut self, slot: u32) {
+        let is_learner = self.is_learner();
+        let timeout_ms = self.conns.get(slot).and_then(|c| self.lease_timeout_ms(c));
+        if let (Some(conn), Some(timeout_ms)) = (self.conns.get_mut(slot), timeout_ms) {
+            conn.lease.timeout_ms = timeout_ms;
+            self.leases.add(conn, is_learner);
+        }
+    }
+
+    /// Answers a connect request whose session lives, as soon as there is a lease for it.
+    pub(crate) fn accept_session(&mut self, slot: u32, out: &mut Vec<Output>) {
+        if !self.try_accept_session(slot, out) {
+            self.await_confirmation(slot, None, out);
+        }
+    }
+
+    /// Returns false if the request has to wait.
+    fn try_accept_session(&mut self, slot: u32, out: &mut Vec<Output>) -> bool {
+        let Some(conn) = self.conns.get(slot) else {
+            return true;
+        };
+        if let Some(timeout_ms) = self.lease_timeout_ms(conn) {
+            let now_us = self.now.mono_us;
+            if self.is_learner() && report_end_us(conn) <= now_us {
+                self.close(slot, out);
+                return true;
+            }
+            if !self.leases.is_fresh(u64::from(timeout_ms) * 1000, now_us) {
+                return false;
+            }
+            self.begin_lease(slot);
+        }
+        self.finish_session_init(slot, true, out);
+        true
+    }
+
+    /// Answers a connect request for a session that this server does not know. A leader first confirms that it has no
+    /// successor, which may have opened the session.
+    pub(crate) fn refuse_session(&mut self, slot: u32, out: &mut Vec<Output>) {
+        if self.mode == Mode::Leading && !mutants::is_active(Mutant::ExpiredWithoutRound) {
+            self.await_confirmation(slot, Some(self.now.mono_us), out);
+        } else {
+            self.finish_session_init(slot, false, out);
+        }
+    }
+
+    fn await_confirmation(&mut self, slot: u32, unknown_us: Option<u64>, out: &mut Vec<Output>) {
+        let Some(conn) = self.conns.get_mut(slot) else {
+            return;
+        };
+        conn.phase = Phase::Connecting;
+        self.leases.handshakes.push(Handshake {
+            slot,
+            conn: conn.id,
+            unknown_us,
+        });
+        self.leases.is_renewing = true;
+        out.push(Output::Quorum(ToQuorum::Renew));
+    }
+
+    fn request_renewal(&mut self, out: &mut Vec<Output>) {
+        if !std::mem::replace(&mut self.leases.is_renewing, true) {
+            out.push(Output::Quorum(ToQuorum::Renew));
+        }
+    }
+
+    /// Reports a learner's session at once if its client is late: the leader's next ping may come after its end.
+    pub(crate) fn report_if_late(&mut self, slot: u32, out: &mut Vec<Output>) {
+        let is_late = |conn: &Conn| {
+            let reported_us = conn.lease.reported_us;
+            let half_us = (report_end_us(conn) - reported_us) / 2;
+            conn.lease.timeout_ms > 0 && reported_us + half_us <= self.now.mono_us
+        };
+        if self.is_learner() && self.conns.get(slot).is_some_and(is_late) {
+            self.request_renewal(out);
+        }
+    }
+
+    /// Closes the connections whose leases have ended. It comes before every input.
+    pub(crate) fn check_leases(&mut self, out: &mut Vec<Output>) {
+        let now_us = self.now.mono_us;
+        if self.leases.next_deadline().is_none_or(|at| now_us < at) {
+            return;
+        }
+        let is_learner = self.is_learner();
+        let leases = &mut self.leases;
+        (leases.shortest_us, leases.reports_end_us) = (None, None);
+        let (mut ended, mut unconfirmed) = (Vec::new(), 0);
+        for (slot, conn) in &self.conns.slots {
+            if conn.lease.timeout_ms == 0 {
+                continue;
+            }
+            let is_unconfirmed =
+                leases.confirmed_us + conn.lease.timeout_us() / CLOSE_DIVISOR <= now_us;
+            if is_unconfirmed || is_learner && report_end_us(conn) <= now_us {
+                unconfirmed += usize::from(is_unconfirmed);
+                ended.push(slot as u32);
+            } else {
+                leases.add(conn, is_learner);
+            }
+        }
+        let ms = now_us.saturating_sub(leases.confirmed_us) / 1000;
+        let shortest_us = leases.shortest_us;
+        if shortest_us.is_some_and(|us| !leases.is_fresh(us, now_us)) {
+            self.request_renewal(out);
+        }
+        if unconfirmed > 0 {
+            let connections = unconfirmed;
+            self.push_event(super::Event::LeasesEnded { connections, ms });
+        }
+        for slot in ended {
+            self.close(slot, out);
+        }
+    }
+
+    /// Learner: the sessions whose clients have sent something since the last call, with their timeouts. The caller sends
+    /// them to the leader, and a renewal behind them. Each call is answered by one `FromQuorum::Renewed`.
+    pub fn take_report(&mut self, now_us: u64) -> Vec<(i64, i32)> {
+        let mut touched: Vec<_> = self.touched.drain().collect();
+        touched.sort_unstable();
+        self.leases.reports.push_back(Report {
+            sent_us: now_us,
+            sessions: touched.iter().map(|&(session, _)| session).collect(),
+        });
+        touched
+    }
+
+    /// The leader has got the oldest report. Its own confirmation had that age when it answered.
+    pub(crate) fn on_renewed(&mut self, age_us: u64, out: &mut Vec<Output>) {
+        let Some(Report { sent_us, sessions }) = self.leases.reports.pop_front() else {
+            return;
+        };
+        for session in sessions {
+            let slot = self.by_session.get(&session);
+            let conn = slot.and_then(|&slot| self.conns.get_mut(slot));
+            // A lease that still runs proves that the report came before the session's end.
+            if let Some(conn) = conn.filter(|conn| conn.lease.timeout_ms > 0) {
+                conn.lease.reported_us = conn.lease.reported_us.max(sent_us);
+            }
+        }
+        self.on_confirmed(sent_us.saturating_sub(age_us), out);
+    }
+
+    /// No later leader existed at that time.
+    pub(crate) fn on_confirmed(&mut self, at_us: u64, out: &mut Vec<Output>) {
+        self.leases.confirmed_us = self.leases.confirmed_us.max(at_us);
+        self.leases.is_renewing = false;
+        if self.mode == Mode::Leading {
+            // Without a quorum this server turns clients away, so their silence says nothing.
+            let tick_us = self.settings.tick_time_ms * 1000;
+            let stop_us = self.now.mono_us.max(at_us) + tick_us;
+            self.tracker.stop_clock_at(stop_us);
+        }
+        for handshake in std::mem::take(&mut self.leases.handshakes) {
+            let slot = handshake.slot;
+            if self.conns.get(slot).is_none_or(|c| c.id != handshake.conn) {
+                continue;
+            }
+            match handshake.unknown_us {
+                Some(at) if at <= self.leases.confirmed_us => {
+                    self.finish_session_init(slot, false, out);
+                }
+                None if self.try_accept_session(slot, out) => self.begin_requests(slot, out),
+                _ => self.leases.handshakes.push(handshake),
+            }
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Rounds of pings, and the answers that wait for one. A quorum that answers a ping proves that no later leader existed when
+//! the ping left. A quorum that logs a proposal proves the same.
+
+use std::collections::VecDeque;
+
+use proto::quorum::payload::Revalidated;
+use proto::quorum::{PacketType, QuorumPacket};
+
+use crate::config::Role;
+use crate::ids::{LinkId, Now};
+use crate::mutants::{self, Mutant};
+use crate::zab::handler::send;
+use crate::zab::io::Effect;
+use crate::zab::renewal::{self, RENEWAL_SESSION};
+
+use super::{Leader, Phase};
+
+/// An answer that waits.
+#[derive(Debug)]
+struct Waiting<T> {
+    /// the earliest round that releases it
+    round_us: u64,
+    /// the last proposal before the request
+    zxid: i64,
+    answer: T,
+}
+
+/// A round is named by the time at which its pings left, on the monotonic clock.
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    sent_us: u64,
+    /// the last one that a quorum has answered
+    confirmed_us: u64,
+    /// Another round begins when the last one is confirmed.
+    is_wanted: bool,
+    /// who has asked for a `sync`; `None`: a client of this server
+    syncs: VecDeque<Waiting<Option<LinkId>>>,
+    /// Renewals too. Java's observer masters expect all these answers in the order of their requests.
+    revalidations: VecDeque<Waiting<(LinkId, Revalidated)>>,
+}
+
+impl Rounds {
+    pub(super) fn pending_syncs(&self) -> usize {
+        self.syncs.len()
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        self.syncs.retain(|sync| sync.answer != Some(link));
+        self.revalidations.retain(|asked| asked.answer.0 != link);
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.syncs.is_empty() || !self.revalidations.is_empty()
+    }
+}
+
+impl Leader {
+    /// The quorum that has established this leader acknowledged after the role began.
+    pub(super) fn begin_rounds(&mut self, out: &mut Vec<Effect>) {
+        let at_us = self.began_us;
+        (self.rounds.sent_us, self.rounds.confirmed_us) = (at_us, at_us);
+        out.push(Effect::Confirmed { at_us });
+    }
+
+    /// Pings all learners, or the followers alone.
+    pub(super) fn ping(&mut self, only: Option<Role>, now: Now, out: &mut Vec<Effect>) {
+        self.rounds.sent_us = now.mono_us.max(self.rounds.sent_us + 1);
+        self.rounds.is_wanted = false;
+        let zxid = renewal::ping_zxid(self.rounds.sent_us);
+        for link in self.learners.ping(zxid, only, now, out) {
+            let reason = "Closing connection to peer due to transaction timeout.";
+            self.close(link, reason.to_owned(), out);
+        }
+        // This server may be a quorum alone.
+        self.confirm(self.rounds.sent_us, now, out);
+    }
+
+    /// Begins a round, at once or behind the one that is under way. Answered by `Effect::Confirmed`.
+    pub fn request_round(&mut self, now: Now, out: &mut Vec<Effect>) {
+        if self.phase != Phase::Serving {
+            return;
+        }
+        if self.rounds.confirmed_us < self.rounds.sent_us {
+            self.rounds.is_wanted = true;
+        } else {
+            self.ping(Some(Role::Participant), now, out);
+        }
+    }
+
+    /// A learner's report has come with that zxid.
+    pub(super) fn on_ping_reply(
+        &mut self,
+        link: LinkId,
+        zxid: i64,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let round = renewal::ping_sent_us(zxid).filter(|&us| us <= self.rounds.sent_us);
+        if let (Some(round_us), Some(learner)) = (round, self.learners.get_mut(&link)) {
+            learner.answered_us = learner.answered_us.max(round_us);
+            self.confirm(round_us, now, out);
+        }
+    }
+
+    /// Confirms a round if a quorum has answered it, or later ones.
+    fn confirm(&mut self, round_us: u64, now: Now, out: &mut Vec<Effect>) {
+        if self.phase != Phase::Serving || round_us <= self.rounds.confirmed_us {
+            return;
+        }
+        let learners = self.learners.values();
+        let answered =
+            learners.filter(|l| l.role == Role::Participant && l.answered_us >= round_us);
+        let ids = answered.filter_map(|l| l.server).chain([self.start.me]);
+        if !self.is_quorum_with_self(&ids.collect()) {
+            return;
+        }
+        debug_assert!(round_us <= self.rounds.sent_us);
+        self.rounds.confirmed_us = round_us;
+        out.push(Effect::Confirmed { at_us: round_us });
+        self.send_answers(now, out);
+        if self.rounds.is_wanted {
+            self.request_round(now, out);
+        }
+    }
+
+    /// A `sync` of a learner, or of a client of this server. It is answered when everything proposed before it is
+    /// committed, and a later round is confirmed.
+    pub fn on_sync(&mut self, link: Option<LinkId>, now: Now, out: &mut Vec<Effect>) {
+        let needs_round = !mutants::is_active(Mutant::SyncWithoutRound);
+        let waiting = self.waiting(link, needs_round.then_some(self.rounds.sent_us + 1));
+        self.rounds.syncs.push_back(waiting);
+        if needs_round {
+            self.request_round(now, out);
+        }
+        self.send_answers(now, out);
+    }
+
+    /// A learner's renewal waits for the round that it has just answered, so that it gets the lowest age.
+    pub(super) fn on_renewal(
+        &mut self,
+        link: LinkId,
+        is_urgent: bool,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        if let Some(learner) = self.learners.get_mut(&link) {
+            learner.leaves_early =
+                learner.role == Role::Participant && !mutants::leads_without_lease();
+        }
+        let round_us = self.rounds.sent_us + u64::from(is_urgent);
+        let round_us = (!mutants::leads_without_lease()).then_some(round_us);
+        self.answer_revalidation(link, RENEWAL_SESSION, false, round_us, now, out);
+    }
+
+    /// The server's answer to `Effect::Revalidate`. A session that is unknown here may be one of a later leader.
+    pub fn on_revalidated(
+        &mut self,
+        link: LinkId,
+        session: i64,
+        valid: bool,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let needs_round = !valid && !mutants::is_active(Mutant::ExpiredWithoutRound);
+        let round_us = needs_round.then_some(self.rounds.sent_us + 1);
+        self.answer_revalidation(link, session, valid, round_us, now, out);
+    }
+
+    fn answer_revalidation(
+        &mut self,
+        link: LinkId,
+        session: i64,
+        valid: bool,
+        round_us: Option<u64>,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let waiting = self.waiting((link, Revalidated { session, valid }), round_us);
+        self.rounds.revalidations.push_back(waiting);
+        if round_us.is_some_and(|us| us > self.rounds.sent_us) {
+            self.request_round(now, out);
+        }
+        self.send_answers(now, out);
+    }
+
+    fn waiting<T>(&self, answer: T, round_us: Option<u64>) -> Waiting<T> {
+        Waiting {
+            round_us: round_us.unwrap_or(0),
+            zxid: self.last_proposed,
+            answer,
+        }
+    }
+
+    /// Sends the answers whose round is confirmed.
+    pub(super) fn send_answers(&mut self, now: Now, out: &mut Vec<Effect>) {
+        self.send_answers_before(self.last_committed, now, out);
+    }
+
+    /// Also sends the answers to requests that came before proposal `logged`, which a quorum has logged. They must precede
+    /// its commit: it may be the next write of the same client, or the end of the same session.
+    pub(super) fn send_answers_before(&mut self, logged: i64, now: Now, out: &mut Vec<Effect>) {
+        let confirmed_us = self.rounds.confirmed_us;
+        let is_proven = |round_us, zxid| round_us <= confirmed_us || zxid < logged;
+        while let Some(next) = self.rounds.revalidations.front() {
+            if !is_proven(next.round_us, next.zxid) {
+                break;
+            }
+            let (link, answer) = next.answer;
+            self.rounds.revalidations.pop_front();
+            let has_age = answer.session == RENEWAL_SESSION
+                && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
+            let packet = match has_age {
+                true => renewal::answer(now.mono_us.saturating_sub(confirmed_us)),
+                false => answer.packet(),
+            };
+            self.send_to(link, packet, out);
+        }
+        while let Some(next) = self.rounds.syncs.front() {
+            if next.zxid > self.last_committed || !is_proven(next.round_us, next.zxid) {
+                break;
+            }
+            let link = next.answer;
+            self.rounds.syncs.pop_front();
+            match link {
+                Some(link) => self.send_to(link, QuorumPacket::new(PacketType::Sync, 0), out),
+                None => out.push(Effect::Synced),
+            }
+        }
+    }
+
+    fn send_to(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {
+        if let Some(learner) = self.learners.get_mut(&link) {
+            learner.sent += 1;
+            send(link, packet, out);
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! A learner's renewals of its lease, and those of its observers. The leader answers them in order.
+
+use proto::quorum::QuorumPacket;
+
+use crate::config::Role;
+use crate::ids::LinkId;
+use crate::mutants::{self, Mutant};
+use crate::zab::io::Effect;
+use crate::zab::renewal;
+
+use super::{Learner, Phase};
+
+impl Learner {
+    /// Asks the leader to confirm the report that was just sent. `observer` gets the answer too.
+    pub fn renew(&mut self, observer: Option<LinkId>, is_urgent: bool, out: &mut Vec<Effect>) {
+        if self.phase == Phase::Serving {
+            self.renewals.push_back(observer);
+            self.send(renewal::request(is_urgent), out);
+        }
+    }
+
+    pub(super) fn on_renewed(&mut self, answer: QuorumPacket, out: &mut Vec<Effect>) {
+        let Some(observer) = self.renewals.pop_front() else {
+            return;
+        };
+        let age_us = renewal::age_us(&answer);
+        self.leader_keeps_lease = age_us.is_some();
+        out.push(Effect::Renewed {
+            age_us: age_us.unwrap_or(0),
+        });
+        if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
+            observers.send(link, answer, out);
+        }
+    }
+
+    /// Whether this server may leave its leader before `syncLimit`. A leader without a lease serves that long after the
+    /// last packet of the followers that it counts.
+    pub(super) fn may_leave_early(&self) -> bool {
+        let is_counted = self.role == Role::Participant
+            && matches!(self.phase, Phase::Established | Phase::Serving);
+        let is_safe = !is_counted
+            || self.leader_keeps_lease
+            || mutants::is_active(Mutant::LeaveLeaderWithoutLease);
+        is_safe && self.settings.failure_detection_ms > 0 && self.leader_deadline_us().is_some()
+    }
+}

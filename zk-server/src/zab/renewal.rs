@@ -1,0 +1,48 @@
+//! The bytes of leases. They use fields that Java's servers return unchanged, so the protocol stays Java's.
+
+use proto::quorum::QuorumPacket;
+use proto::quorum::payload::{Revalidate, Revalidated};
+
+/// A REVALIDATE of this session is a renewal. No session has this id, so Java's leaders answer that it is not valid.
+pub(super) const RENEWAL_SESSION: i64 = 0;
+
+/// A learner's renewal. An urgent one makes the leader send a ping at once.
+pub(super) fn request(is_urgent: bool) -> QuorumPacket {
+    let ask = Revalidate {
+        session: RENEWAL_SESSION,
+        timeout_ms: i32::from(is_urgent),
+    };
+    ask.packet()
+}
+
+pub(super) fn is_urgent(ask: Revalidate) -> bool {
+    ask.timeout_ms != 0
+}
+
+/// The answer of a leader whose last confirmation has that age.
+pub(super) fn answer(age_us: u64) -> QuorumPacket {
+    let answer = Revalidated {
+        session: RENEWAL_SESSION,
+        valid: false,
+    };
+    QuorumPacket {
+        zxid: i64::try_from(age_us).unwrap_or(i64::MAX),
+        ..answer.packet()
+    }
+}
+
+/// The age in an answer, or `None` if the leader keeps no lease: it returns the request's zxid, -1.
+pub(super) fn age_us(answer: &QuorumPacket) -> Option<u64> {
+    u64::try_from(answer.zxid).ok()
+}
+
+/// The zxid of a leader's ping that leaves at that time. It is below -1, because learners also report unasked, with a zxid
+/// of their history.
+pub(super) fn ping_zxid(sent_us: u64) -> i64 {
+    (-2i64).saturating_sub_unsigned(sent_us)
+}
+
+/// The send time of the ping that a report answers, if it answers one.
+pub(super) fn ping_sent_us(zxid: i64) -> Option<u64> {
+    u64::try_from((-2i64).checked_sub(zxid)?).ok()
+}

@@ -503,6 +503,8 @@ impl Election {
         let Some(looking) = &mut self.looking else {
             return;
         };
+        debug_assert_eq!(self.state, PeerState::Looking);
+        debug_assert_eq!(self.vote.round, self.round, "a vote is of this round");
         let own = Ballot::looking(self.vote);
         if self.view.is_voter(self.me) || self.next.as_ref().is_some_and(|v| v.is_voter(self.me)) {
             looking.received.insert(self.me, own);

@@ -190,6 +190,32 @@ impl Peer {
             }
         }
         self.drain_effects(out);
+        #[cfg(debug_assertions)]
+        self.assert_invariants();
+    }
+
+    /// Asserts what holds between two inputs, whatever other servers have sent.
+    #[cfg(debug_assertions)]
+    fn assert_invariants(&self) {
+        use crate::core::io::Mode;
+
+        assert!(self.database().is_some(), "the database has an owner");
+        assert!(self.effects.is_empty() && self.to_zab.is_empty());
+        let Some(server) = self.server() else {
+            return;
+        };
+        let has_its_role = match server.mode() {
+            Mode::Leading => self.leader().is_some(),
+            Mode::Following | Mode::Observing => self.learner().is_some(),
+            Mode::ReadOnly => self.is_looking(),
+            Mode::Standalone => false,
+        };
+        assert!(has_its_role, "a server ends with its role");
+        assert!(self.pending.is_empty(), "a server has all proposals");
+        assert!(
+            self.leader().is_some() || server.database().last_zxid() <= self.last_appended,
+            "a learner applies only what it has appended"
+        );
     }
 
     /// Applies an event of a connection to another server.
@@ -233,7 +259,10 @@ impl Peer {
                     self.current_epoch = *value;
                     self.discovered = true;
                 }
-                Epoch::Accepted => self.accepted_epoch = *value,
+                Epoch::Accepted => {
+                    debug_assert!(*value >= self.accepted_epoch, "an epoch never falls");
+                    self.accepted_epoch = *value;
+                }
             },
             DiskDone::SnapshotDone { zxid, ok } => {
                 let input = crate::core::io::Input::SnapshotDone {

@@ -235,6 +235,9 @@ impl ObserverMaster {
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
                 if ask.session == RENEWAL_SESSION {
+                    if let Some(observer) = self.observers.get_mut(&link) {
+                        observer.keeps_lease = true;
+                    }
                     out.push(Effect::Renew {
                         observer: link,
                         is_urgent: renewal::is_urgent(ask),
@@ -261,6 +264,10 @@ impl ObserverMaster {
             _ => {}
         }
         Ok(())
+    }
+
+    pub(super) fn all_keep_leases(&self) -> bool {
+        self.observers.all_keep_leases()
     }
 
     /// Records a `sync` of this server itself.

@@ -6,24 +6,35 @@ use proto::quorum::payload::{Revalidate, Revalidated};
 /// A REVALIDATE of this session is a renewal. No session has this id, so Java's leaders answer that it is not valid.
 pub(super) const RENEWAL_SESSION: i64 = 0;
 
-/// A learner's renewal. An urgent one makes the leader send a ping at once.
-pub(super) fn request(is_urgent: bool) -> QuorumPacket {
+/// Bits in the timeout of a renewal.
+const URGENT: i32 = 1;
+const ALL_KEEP_LEASES: i32 = 2;
+
+/// A learner's renewal. An urgent one makes the leader send a ping at once. `all_keep_leases` is false if the learner has
+/// an observer that keeps no lease.
+pub(super) fn request(is_urgent: bool, all_keep_leases: bool) -> QuorumPacket {
+    let bit = |is_set, bit| if is_set { bit } else { 0 };
     let ask = Revalidate {
         session: RENEWAL_SESSION,
-        timeout_ms: i32::from(is_urgent),
+        timeout_ms: bit(is_urgent, URGENT) | bit(all_keep_leases, ALL_KEEP_LEASES),
     };
     ask.packet()
 }
 
 pub(super) fn is_urgent(ask: Revalidate) -> bool {
-    ask.timeout_ms != 0
+    ask.timeout_ms & URGENT != 0
 }
 
-/// The answer of a leader whose last confirmation has that age.
-pub(super) fn answer(age_us: u64) -> QuorumPacket {
+pub(super) fn all_keep_leases(ask: Revalidate) -> bool {
+    ask.timeout_ms & ALL_KEEP_LEASES != 0
+}
+
+/// The answer of a leader whose last confirmation has that age. It is "valid" if the leader and all its learners keep
+/// leases.
+pub(super) fn answer(age_us: u64, all_keep_leases: bool) -> QuorumPacket {
     let answer = Revalidated {
         session: RENEWAL_SESSION,
-        valid: false,
+        valid: all_keep_leases,
     };
     QuorumPacket {
         zxid: i64::try_from(age_us).unwrap_or(i64::MAX),

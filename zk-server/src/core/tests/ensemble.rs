@@ -8,13 +8,15 @@ use crate::core::io::{FromQuorum, Mode, RemoteRequest, ToQuorum};
 use crate::ids::LinkId;
 use crate::quorum::View;
 
-/// Message from the leader to a learner.
+/// Message from the broadcast to a server.
 #[derive(Debug, Clone)]
 pub(super) enum Down {
     Proposal(Zxid, Bytes),
     Commit(Zxid),
     Synced,
     Revalidated(i64, bool),
+    Renewed,
+    Confirmed(u64),
 }
 
 pub(super) struct Node {
@@ -100,7 +102,10 @@ impl Ensemble {
             };
             let mut db = db();
             db.committed_mut().set_limit(500);
-            Node::new(Server::serve(settings, mode, db, epoch, now), id < voters)
+            let mut server = Server::serve(settings, mode, db, epoch, now);
+            let confirmed = FromQuorum::Confirmed { at_us: now.mono_us };
+            server.handle(now, Input::Quorum(confirmed), &mut Vec::new());
+            Node::new(server, id < voters)
         };
         Self {
             nodes: (0..=voters).map(node).collect(),
@@ -158,6 +163,8 @@ impl Ensemble {
                 let answer = Down::Revalidated(session, valid);
                 self.nodes[link.0 as usize].down.push_back(answer);
             }
+            Output::Quorum(ToQuorum::Renew) => self.confirm_leader(),
+            Output::Quorum(ToQuorum::Forward { .. }) => self.queue_sync(0),
             Output::Quorum(message) => panic!("a leader sent {message:?}"),
             _ => {}
         }
@@ -174,9 +181,11 @@ impl Ensemble {
         let link = LinkId(node as u64);
         let message = match message {
             ToQuorum::Forward { op, .. } if op == OpCode::Sync.code() => {
-                let last = self.nodes[0].log.last().map_or(Zxid(0), |&(zxid, _)| zxid);
-                self.syncs.push_back((last, node));
-                self.answer_syncs();
+                self.queue_sync(node);
+                return true;
+            }
+            ToQuorum::Renew => {
+                self.report(node);
                 return true;
             }
             ToQuorum::Forward {
@@ -218,6 +227,8 @@ impl Ensemble {
             Down::Proposal(zxid, record) => FromQuorum::Proposal { zxid, record },
             Down::Commit(zxid) => FromQuorum::Commit { zxid },
             Down::Synced => FromQuorum::Synced,
+            Down::Renewed => FromQuorum::Renewed { age_us: 0 },
+            Down::Confirmed(at_us) => FromQuorum::Confirmed { at_us },
             Down::Revalidated(session, valid) => FromQuorum::Revalidated { session, valid },
         };
         self.quiet(node, Input::Quorum(message));
@@ -226,6 +237,7 @@ impl Ensemble {
 
     /// The leader commits what a majority has logged.
     pub(super) fn step_commit(&mut self) -> bool {
+        while self.step_down(0) {}
         let voters = self.nodes.iter().filter(|n| n.voter);
         let mut logged: Vec<Zxid> = voters
             .map(|n| n.log.last().map_or(Zxid(0), |&(zxid, _)| zxid))
@@ -252,7 +264,33 @@ impl Ensemble {
         }
         self.answer_syncs();
         self.quiet(0, Input::Quorum(FromQuorum::Commit { zxid }));
+        while self.step_down(0) {}
         true
+    }
+
+    fn queue_sync(&mut self, node: usize) {
+        let last = self.nodes[0].log.last().map_or(Zxid(0), |&(zxid, _)| zxid);
+        self.syncs.push_back((last, node));
+        self.answer_syncs();
+    }
+
+    fn confirm_leader(&mut self) {
+        if !self.nodes[0].cut {
+            let confirmed = Down::Confirmed(self.now.mono_us);
+            self.nodes[0].down.push_back(confirmed);
+        }
+    }
+
+    /// A learner's report reaches the leader.
+    fn report(&mut self, node: usize) {
+        for (session, timeout_ms) in self.nodes[node].server.take_report(self.now.mono_us) {
+            let touch = FromQuorum::Touch {
+                session,
+                timeout_ms,
+            };
+            self.quiet(0, Input::Quorum(touch));
+        }
+        self.nodes[node].down.push_back(Down::Renewed);
     }
 
     fn answer_syncs(&mut self) {
@@ -274,7 +312,7 @@ impl Ensemble {
     /// Delivers everything that can be delivered.
     pub(super) fn pump(&mut self) {
         loop {
-            let mut moved = self.step_commit();
+            let mut moved = self.step_down(0) | self.step_commit();
             for node in 1..self.nodes.len() {
                 moved |= self.step_up(node) | self.step_down(node);
             }
@@ -287,16 +325,12 @@ impl Ensemble {
     /// Pings that carry the sessions whose clients have sent something to learners.
     pub(super) fn ping(&mut self) {
         for node in 1..self.nodes.len() {
-            if self.nodes[node].cut {
-                continue;
+            if !self.nodes[node].cut {
+                self.report(node);
             }
-            for (session, timeout_ms) in self.nodes[node].server.take_touched() {
-                let touch = FromQuorum::Touch {
-                    session,
-                    timeout_ms,
-                };
-                self.input(0, Input::Quorum(touch));
-            }
+        }
+        if self.auto {
+            self.pump();
         }
     }
 
@@ -304,6 +338,7 @@ impl Ensemble {
         for _ in 0..ms / 100 {
             self.now.mono_us += 100_000;
             self.now.wall_ms += 100;
+            self.confirm_leader();
             for node in 0..self.nodes.len() {
                 self.input(node, Input::Tick);
             }

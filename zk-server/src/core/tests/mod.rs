@@ -6,6 +6,7 @@ mod ensemble;
 mod forwarded_writes;
 mod full_disk;
 mod guards;
+mod leases;
 mod limits;
 mod moves;
 mod moving_clients;

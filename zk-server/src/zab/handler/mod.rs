@@ -104,6 +104,12 @@ impl Handlers {
         self.all.values().any(serves)
     }
 
+    /// Whether all learners that serve clients keep leases.
+    pub(super) fn all_keep_leases(&self) -> bool {
+        let mut all = self.all.values();
+        all.all(|l| l.keeps_lease || l.stage != Stage::Active)
+    }
+
     /// Records which server is at the other end of the link.
     pub(super) fn set_identity(
         &mut self,

@@ -49,7 +49,9 @@ pub(in crate::zab) struct Handler {
     pub acks: AckCheck,
     /// leader: the last round of pings that it has answered
     pub answered_us: u64,
-    /// leader: it is a follower that renews a lease, and so leaves a dark leader before `syncLimit`
+    /// it renews a lease, and so do all its observers
+    pub keeps_lease: bool,
+    /// leader: it is a follower that leaves a dark leader before `syncLimit`
     pub leaves_early: bool,
     pub silence: Silence,
     /// it has notified its leader that its disk is nearly full
@@ -81,6 +83,7 @@ impl Handler {
             sync: None,
             acks: AckCheck::default(),
             answered_us: 0,
+            keeps_lease: false,
             leaves_early: false,
             silence: Silence::default(),
             is_disk_full: false,

@@ -17,7 +17,7 @@ use crate::ids::{LinkId, Now};
 use crate::quorum::View;
 use crate::zab::handler::{self, Handler, send};
 use crate::zab::io::Effect;
-use crate::zab::renewal::{self, RENEWAL_SESSION};
+use crate::zab::renewal::RENEWAL_SESSION;
 use crate::zab::silence::Due;
 use crate::zab::zxid::{COUNTER, begins_epoch};
 
@@ -107,7 +107,7 @@ impl Leader {
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
                 if ask.session == RENEWAL_SESSION {
-                    self.on_renewal(link, renewal::is_urgent(ask), now, out);
+                    self.on_renewal(link, ask, now, out);
                     return Ok(());
                 }
                 out.push(Effect::Revalidate {

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use proto::quorum::payload::Revalidated;
+use proto::quorum::payload::{Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
@@ -33,6 +33,8 @@ pub(super) struct Rounds {
     confirmed_us: u64,
     /// Another round begins when the last one is confirmed.
     is_wanted: bool,
+    /// what renewals are told of the learners
+    all_keep_leases: bool,
     /// who has asked for a `sync`; `None`: a client of this server
     syncs: VecDeque<Waiting<Option<LinkId>>>,
     /// Renewals too. Java's observer masters expect all these answers in the order of their requests.
@@ -139,17 +141,32 @@ impl Leader {
     pub(super) fn on_renewal(
         &mut self,
         link: LinkId,
-        is_urgent: bool,
+        ask: Revalidate,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
         if let Some(learner) = self.learners.get_mut(&link) {
-            learner.leaves_early =
-                learner.role == Role::Participant && !mutants::leads_without_lease();
+            learner.keeps_lease = renewal::all_keep_leases(ask);
         }
-        let round_us = self.rounds.sent_us + u64::from(is_urgent);
+        let has_changed = self.update_early_detection();
+        let round_us = self.rounds.sent_us + u64::from(renewal::is_urgent(ask));
         let round_us = (!mutants::leads_without_lease()).then_some(round_us);
         self.answer_revalidation(link, RENEWAL_SESSION, false, round_us, now, out);
+        if has_changed {
+            // A ping makes all followers renew, and so learn of it.
+            self.request_round(now, out);
+        }
+    }
+
+    /// Lets followers leave early while all learners keep leases. Returns whether that has changed.
+    fn update_early_detection(&mut self) -> bool {
+        let all_keep_leases = self.learners.all_keep_leases();
+        let is_early = all_keep_leases && !mutants::leads_without_lease();
+        for learner in self.learners.values_mut() {
+            learner.leaves_early =
+                is_early && learner.keeps_lease && learner.role == Role::Participant;
+        }
+        std::mem::replace(&mut self.rounds.all_keep_leases, all_keep_leases) != all_keep_leases
     }
 
     /// The server's answer to `Effect::Revalidate`. A session that is unknown here may be one of a later leader.
@@ -200,6 +217,7 @@ impl Leader {
     /// its commit: it may be the next write of the same client, or the end of the same session.
     pub(super) fn send_answers_before(&mut self, logged: i64, now: Now, out: &mut Vec<Effect>) {
         let confirmed_us = self.rounds.confirmed_us;
+        let age_us = now.mono_us.saturating_sub(confirmed_us);
         let is_proven = |round_us, zxid| round_us <= confirmed_us || zxid < logged;
         while let Some(next) = self.rounds.revalidations.front() {
             if !is_proven(next.round_us, next.zxid) {
@@ -210,7 +228,7 @@ impl Leader {
             let has_age = answer.session == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
             let packet = match has_age {
-                true => renewal::answer(now.mono_us.saturating_sub(confirmed_us)),
+                true => renewal::answer(age_us, self.rounds.all_keep_leases),
                 false => answer.packet(),
             };
             self.send_to(link, packet, out);

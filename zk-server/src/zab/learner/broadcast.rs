@@ -26,7 +26,9 @@ impl Learner {
                 None => out.push(Effect::Synced),
             },
             PacketType::Revalidate => match Revalidated::read(&packet) {
-                Ok(answer) if answer.session == RENEWAL_SESSION => self.on_renewed(packet, out),
+                Ok(answer) if answer.session == RENEWAL_SESSION => {
+                    self.on_renewed(packet, answer.valid, out)
+                }
                 Ok(answer) => match &mut self.observers {
                     Some(observers) => observers.on_revalidated(&packet, answer, out),
                     None => out.push(Effect::Revalidated {
@@ -72,6 +74,11 @@ impl Learner {
         config: Option<View>,
         out: &mut Vec<Effect>,
     ) {
+        let before = self.uncommitted.back();
+        debug_assert!(
+            before.is_none_or(|b| b.zxid < zxid),
+            "proposals are in order"
+        );
         self.last = zxid;
         self.uncommitted.push_back(Waiting {
             zxid,

@@ -101,8 +101,8 @@ pub struct Learner {
     silence: Silence,
     /// renewals that the leader has not answered, each with the observer that has asked for it
     renewals: VecDeque<Option<LinkId>>,
-    /// the leader has shown that it stops serving without a quorum
-    leader_keeps_lease: bool,
+    /// the leader has reported that it and all its learners keep leases
+    all_keep_leases: bool,
     /// the number of dials when the last connection was accepted
     dialled: u64,
     /// how long `Connecting` may last
@@ -172,7 +172,7 @@ impl Learner {
             epoch: start.accepted_epoch,
             silence: Silence::new(now),
             renewals: VecDeque::new(),
-            leader_keeps_lease: false,
+            all_keep_leases: false,
             dialled: 0,
             give_up_us,
             has_reached_no_server_yet: false,

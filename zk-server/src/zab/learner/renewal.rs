@@ -15,31 +15,36 @@ impl Learner {
     pub fn renew(&mut self, observer: Option<LinkId>, is_urgent: bool, out: &mut Vec<Effect>) {
         if self.phase == Phase::Serving {
             self.renewals.push_back(observer);
-            self.send(renewal::request(is_urgent), out);
+            let all_keep_leases = self.observers.as_ref().is_none_or(|o| o.all_keep_leases());
+            self.send(renewal::request(is_urgent, all_keep_leases), out);
         }
     }
 
-    pub(super) fn on_renewed(&mut self, answer: QuorumPacket, out: &mut Vec<Effect>) {
+    pub(super) fn on_renewed(
+        &mut self,
+        answer: QuorumPacket,
+        all_keep_leases: bool,
+        out: &mut Vec<Effect>,
+    ) {
         let Some(observer) = self.renewals.pop_front() else {
             return;
         };
-        let age_us = renewal::age_us(&answer);
-        self.leader_keeps_lease = age_us.is_some();
+        self.all_keep_leases = all_keep_leases;
         out.push(Effect::Renewed {
-            age_us: age_us.unwrap_or(0),
+            age_us: renewal::age_us(&answer).unwrap_or(0),
         });
         if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
             observers.send(link, answer, out);
         }
     }
 
-    /// Whether this server may leave its leader before `syncLimit`. A leader without a lease serves that long after the
-    /// last packet of the followers that it counts.
+    /// Whether this server may leave its leader before `syncLimit`. A server without a lease serves its clients that long,
+    /// and counts on the followers in the leader's quorum to elect no other.
     pub(super) fn may_leave_early(&self) -> bool {
         let is_counted = self.role == Role::Participant
             && matches!(self.phase, Phase::Established | Phase::Serving);
         let is_safe = !is_counted
-            || self.leader_keeps_lease
+            || self.all_keep_leases
             || mutants::is_active(Mutant::LeaveLeaderWithoutLease);
         is_safe && self.settings.failure_detection_ms > 0 && self.leader_deadline_us().is_some()
     }

@@ -100,14 +100,19 @@ fn silent_followers_are_closed_when_they_owe_an_ack() {
 }
 
 /// A leader by itself, with followers 2 and 3 on links of these numbers.
-struct Alone {
-    leader: Leader,
-    db: Database,
-    out: Vec<Effect>,
+pub(super) struct Alone {
+    pub(super) leader: Leader,
+    pub(super) db: Database,
+    pub(super) out: Vec<Effect>,
 }
 
 impl Alone {
-    fn new(view: View, reconfig_enabled: bool, followers: &[i64], observers: &[i64]) -> Self {
+    pub(super) fn new(
+        view: View,
+        reconfig_enabled: bool,
+        followers: &[i64],
+        observers: &[i64],
+    ) -> Self {
         let start = Start {
             me: 1,
             active: view.clone(),
@@ -164,30 +169,30 @@ impl Alone {
             .on_disk_done(done, &self.db, at(0), &mut self.out);
     }
 
-    fn gets(&mut self, from: i64, packet: QuorumPacket) {
+    pub(super) fn gets(&mut self, from: i64, packet: QuorumPacket) {
         let link = LinkId(from as u64);
         self.leader
             .on_packet(link, packet, &self.db, at(1), &mut self.out);
     }
 
-    fn write(&mut self, zxid: i64, config: Option<View>) {
+    pub(super) fn write(&mut self, zxid: i64, config: Option<View>) {
         let data = config.as_ref().map(|view| view.text().clone());
         let record = data.map_or_else(|| record(zxid), |text| reconfig(zxid, &text));
         self.leader
             .on_txn_appended(zxid, record, config, at(1), &mut self.out);
     }
 
-    fn logged(&mut self, zxid: i64) {
+    pub(super) fn logged(&mut self, zxid: i64) {
         let done = DiskDone::Logged { zxid: Zxid(zxid) };
         self.leader
             .on_disk_done(done, &self.db, at(1), &mut self.out);
     }
 
-    fn acks(&mut self, from: i64, zxid: i64) {
+    pub(super) fn acks(&mut self, from: i64, zxid: i64) {
         self.gets(from, QuorumPacket::new(Ack, zxid));
     }
 
-    fn to(&self, id: i64) -> Vec<(PacketType, i64)> {
+    pub(super) fn to(&self, id: i64) -> Vec<(PacketType, i64)> {
         let sent = self.out.iter().filter_map(|effect| match effect {
             Effect::Send { link, packet } if link.0 == id as u64 => {
                 Some((packet.kind, packet.zxid))
@@ -241,7 +246,7 @@ fn commits_are_in_order_and_acks_out_of_place_do_not_count() {
     );
 }
 
-fn request(op: OpCode) -> QuorumPacket {
+pub(super) fn request(op: OpCode) -> QuorumPacket {
     let request = Request {
         session: 77,
         cxid: 3,
@@ -257,11 +262,9 @@ fn request(op: OpCode) -> QuorumPacket {
 #[test]
 fn a_sync_waits_for_what_was_proposed_before_it() {
     let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
-    alone.gets(2, request(OpCode::Sync));
-    assert_eq!(alone.to(2), [(Sync, 0)]);
-    alone.out.clear();
     alone.write(z(5, 1), None);
     alone.gets(2, request(OpCode::Sync));
+    alone.answers_ping(1, 3);
     alone.write(z(5, 2), None);
     alone.gets(2, request(OpCode::Sync));
     alone.acks(2, z(5, 1));
@@ -272,7 +275,9 @@ fn a_sync_waits_for_what_was_proposed_before_it() {
         (Commit, z(5, 1)),
         (Sync, 0),
     ];
-    assert_eq!(alone.to(2), expected);
+    let mut sent = alone.to(2);
+    sent.retain(|sent| sent.0 != Ping);
+    assert_eq!(sent, expected);
     assert_eq!(alone.leader.status().pending_syncs, 1);
     alone
         .leader
@@ -311,7 +316,7 @@ fn forwarded_request_reaches_the_server() {
     ));
     alone
         .leader
-        .on_revalidated(LinkId(3), 77, true, &mut alone.out);
+        .on_revalidated(LinkId(3), 77, true, at(1), &mut alone.out);
     assert_eq!(alone.to(3), [(Revalidate, -1)]);
     let touch = proto::quorum::Touch {
         session: 77,
@@ -372,7 +377,7 @@ fn a_reconfiguration_needs_both_quorums_and_may_name_another_leader() {
 }
 
 #[test]
-fn pings_carry_the_last_proposal_and_come_twice_a_tick() {
+fn pings_carry_their_time_and_come_twice_a_tick() {
     let mut alone = Alone::new(view(3, 1), false, &[2, 3], &[4]);
     alone.write(z(5, 1), None);
     alone.out.clear();
@@ -380,7 +385,7 @@ fn pings_carry_the_last_proposal_and_come_twice_a_tick() {
     assert_eq!(alone.leader.next_deadline(), Some(1_001_000));
     alone.leader.tick(at(1001), &mut alone.out);
     for id in [2, 3, 4] {
-        assert_eq!(alone.to(id), [(Ping, z(5, 1))]);
+        assert_eq!(alone.to(id), [(Ping, -2 - 1_001_000)]);
     }
     let Now { mono_us, .. } = at(2001);
     assert_eq!(alone.leader.next_deadline(), Some(mono_us));

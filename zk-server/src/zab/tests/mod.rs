@@ -6,6 +6,7 @@ mod discovery;
 mod disk;
 mod effects;
 mod garbage;
+mod leases;
 mod observer_master;
 mod oracle;
 mod pump;

@@ -12,6 +12,7 @@ use crate::store::epochs::Epoch;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
 use crate::zab::learner::Phase;
+use crate::zab::renewal;
 use crate::zab::testing::{at, database, record, view, zxid as z};
 use crate::zab::{Effect, Learner, Port, Settings, Start};
 
@@ -215,6 +216,26 @@ fn answers_to_sync_go_to_their_senders() {
     master.out.clear();
     master.gets(UP, answer());
     assert_eq!(master.out.len(), 0, "who asked has gone: {:?}", master.out);
+}
+
+#[test]
+fn observer_gets_the_leaders_answer_to_its_renewal() {
+    let mut master = Master::with_observers();
+    master.learner.renew(None, false, &mut master.out);
+    master.gets(OBSERVERS[1], renewal::request(true, true));
+    let Some(Effect::Renew {
+        observer,
+        is_urgent,
+    }) = master.out.pop()
+    else {
+        panic!("{:?}", master.out);
+    };
+    assert!(is_urgent);
+    master.learner.renew(Some(observer), true, &mut master.out);
+    master.gets(UP, renewal::answer(5, true));
+    master.gets(UP, renewal::answer(7, true));
+    assert_eq!(master.sent(OBSERVERS[0]), []);
+    assert_eq!(master.sent(OBSERVERS[1]), [(PacketType::Revalidate, 7)]);
 }
 
 /// Java: `revalidateLearnerSession`.

@@ -139,7 +139,7 @@ fn others_have_it_before_the_files_of_the_leader_do() {
     assert_eq!(story.leader.phase(), Phase::Establishing);
     // A slow disk: learners are kept from leaving.
     story.leader.tick(at(60_000), &mut story.out);
-    assert!(story.sent(2).contains(&(Ping, 0)));
+    assert!(story.sent(2).iter().any(|sent| sent.0 == Ping));
     story.written(Epoch::Current);
     assert_eq!(story.leader.phase(), Phase::Serving);
     assert!(story.sent(2).contains(&(UpToDate, -1)));

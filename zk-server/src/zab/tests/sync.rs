@@ -10,6 +10,7 @@ use crate::ids::LinkId;
 use crate::store::epochs::Epoch;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::zab::learner::Phase;
+use crate::zab::renewal;
 use crate::zab::testing::{at, database, reconfig, record, record_by, view, zxid as z};
 use crate::zab::{Effect, Learner, Settings, Start};
 
@@ -208,6 +209,18 @@ impl Alone {
         let done = DiskDone::EpochWritten { which, value: 5 };
         self.learner
             .on_disk_done(done, &database(&[], 0), at(1), &mut self.out);
+    }
+
+    /// A follower whose leader has answered a renewal in that way.
+    fn renewed_by(settings: Settings, answer: QuorumPacket) -> Self {
+        let mut alone = Self::with(settings, z(4, 1));
+        alone.gets(QuorumPacket::new(Diff, z(4, 1)));
+        alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
+        alone.done(Epoch::Current);
+        alone.gets(QuorumPacket::new(UpToDate, -1));
+        alone.learner.renew(None, false, &mut alone.out);
+        alone.gets(answer);
+        alone
     }
 
     fn proposal(&mut self, zxid: i64) {
@@ -449,13 +462,40 @@ fn a_silent_leader_is_left() {
 }
 
 #[test]
+fn dark_leader_is_left_early_only_if_all_keep_leases() {
+    let of_java = QuorumPacket {
+        zxid: -1,
+        ..renewal::answer(0, false)
+    };
+    for (answer, failure_detection_ms, leaves_ms) in [
+        (renewal::answer(0, true), 2000, 2001),
+        (renewal::answer(0, true), 5000, 5001),
+        (renewal::answer(0, true), 0, 10_001),
+        (renewal::answer(0, false), 2000, 10_001),
+        (of_java, 2000, 10_001),
+    ] {
+        let settings = Settings {
+            failure_detection_ms,
+            ..Settings::DEFAULT
+        };
+        let mut alone = Alone::renewed_by(settings, answer);
+        alone.learner.set_unreachable(1, true, at(1900));
+        if leaves_ms == 10_001 {
+            alone
+                .learner
+                .on_server_looking(3, true, at(1900), &mut alone.out);
+        }
+        alone.learner.tick(at(leaves_ms - 1), &mut alone.out);
+        assert_eq!(alone.reason(), None);
+        alone.learner.tick(at(leaves_ms), &mut alone.out);
+        assert!(alone.reason().is_some());
+    }
+}
+
+#[test]
 fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
     for (ms, later, leaves) in [(900, true, false), (1300, false, false), (1300, true, true)] {
-        let mut alone = Alone::new(z(4, 1));
-        alone.gets(QuorumPacket::new(Diff, z(4, 1)));
-        alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
-        alone.done(Epoch::Current);
-        alone.gets(QuorumPacket::new(UpToDate, -1));
+        let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));
         alone
             .learner
             .on_server_looking(3, later, at(ms), &mut alone.out);

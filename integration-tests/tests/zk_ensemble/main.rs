@@ -11,6 +11,8 @@
     reason = "a test: prints what it saw, makes folders"
 )]
 
+mod locks;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::OnceLock;

@@ -1,0 +1,125 @@
+//! A leader's rounds of pings, its answers to renewals, and the followers that it drops early.
+
+use proto::quorum::PacketType::*;
+use proto::quorum::QuorumPacket;
+use proto::zk::OpCode;
+
+use super::broadcast::{Alone, request};
+use crate::ids::LinkId;
+use crate::zab::leader::Phase;
+use crate::zab::testing::{at, view, zxid as z};
+use crate::zab::{Effect, renewal};
+
+impl Alone {
+    fn gets_at(&mut self, ms: u64, from: i64, packet: QuorumPacket) {
+        let link = LinkId(from as u64);
+        self.leader
+            .on_packet(link, packet, &self.db, at(ms), &mut self.out);
+    }
+
+    /// That learner answers the last ping that it was sent.
+    pub(super) fn answers_ping(&mut self, ms: u64, from: i64) {
+        let ping = self.to(from).into_iter().rfind(|sent| sent.0 == Ping);
+        self.gets_at(ms, from, QuorumPacket::new(Ping, ping.unwrap().1));
+    }
+
+    fn confirmed_ms(&self) -> Option<u64> {
+        self.out.iter().rev().find_map(|effect| match effect {
+            Effect::Confirmed { at_us } => Some(at_us / 1000),
+            _ => None,
+        })
+    }
+
+    fn count(&self, to: i64, kind: proto::quorum::PacketType) -> usize {
+        self.to(to).iter().filter(|sent| sent.0 == kind).count()
+    }
+}
+
+#[test]
+fn confirmation_is_the_send_time_of_a_ping_that_a_quorum_answers() {
+    let mut alone = Alone::new(view(5, 1), false, &[2, 3, 4, 5], &[6]);
+    alone.leader.tick(at(1001), &mut alone.out);
+    alone.answers_ping(1100, 2);
+    alone.answers_ping(1100, 6);
+    // a report that answers no ping, and one of a ping that was never sent
+    alone.gets_at(1100, 3, QuorumPacket::new(Ping, z(5, 1)));
+    alone.gets_at(1100, 3, QuorumPacket::new(Ping, i64::MIN));
+    alone.gets_at(1100, 2, renewal::request(false, true));
+    assert_eq!(alone.confirmed_ms(), None);
+    assert_eq!(alone.count(2, Revalidate), 0);
+    alone.answers_ping(1700, 3);
+    assert_eq!(alone.confirmed_ms(), Some(1001));
+    assert_eq!(alone.to(2).last(), Some(&(Revalidate, 699_000)));
+}
+
+#[test]
+fn syncs_share_a_ping_that_leaves_after_they_arrive() {
+    let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
+    for _ in 0..5 {
+        alone.gets(2, request(OpCode::Sync));
+    }
+    assert_eq!((alone.count(2, Ping), alone.count(2, Sync)), (1, 0));
+    alone.answers_ping(2, 3);
+    assert_eq!((alone.count(2, Ping), alone.count(2, Sync)), (2, 1));
+    alone.answers_ping(3, 3);
+    assert_eq!((alone.count(2, Ping), alone.count(2, Sync)), (2, 5));
+}
+
+#[test]
+fn sync_is_answered_before_the_commit_of_a_later_write() {
+    let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
+    alone.write(z(5, 1), None);
+    alone.leader.on_sync(None, at(1), &mut alone.out);
+    alone.write(z(5, 2), None);
+    for zxid in [z(5, 1), z(5, 2)] {
+        alone.acks(2, zxid);
+    }
+    alone.out.clear();
+    alone.logged(z(5, 2));
+    alone.out.retain(|e| !matches!(e, Effect::Send { .. }));
+    let [
+        Effect::Commit { zxid: first },
+        Effect::Synced,
+        Effect::Commit { zxid: second },
+    ] = alone.out[..]
+    else {
+        panic!("{:?}", alone.out);
+    };
+    assert_eq!((first, second), (z(5, 1), z(5, 2)));
+}
+
+#[test]
+fn unknown_session_waits_for_a_round_and_answers_keep_their_order() {
+    let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
+    for (session, valid) in [(7, false), (8, true)] {
+        alone
+            .leader
+            .on_revalidated(LinkId(2), session, valid, at(1), &mut alone.out);
+    }
+    assert_eq!(alone.count(2, Revalidate), 0);
+    alone.answers_ping(2, 2);
+    assert_eq!(alone.count(2, Revalidate), 2);
+}
+
+#[test]
+fn leader_gives_up_early_only_for_dark_followers_while_all_keep_leases() {
+    for (renews, is_dark) in [(true, true), (true, false), (false, true)] {
+        let mut alone = Alone::new(view(3, 1), false, &[2, 3], &[4]);
+        for id in [2, 3].into_iter().chain(renews.then_some(4)) {
+            alone.gets(id, renewal::request(false, true));
+        }
+        assert_eq!(alone.count(2, Ping), usize::from(renews), "it is told");
+        alone.leader.tick(at(1300), &mut alone.out);
+        let probes = alone
+            .out
+            .iter()
+            .filter(|e| matches!(e, Effect::Probe { .. }));
+        assert_eq!(probes.count(), 2 * usize::from(renews));
+        alone.leader.set_unreachable(2, true, at(1900));
+        alone.leader.set_unreachable(3, is_dark, at(1900));
+        alone.leader.tick(at(2000), &mut alone.out);
+        assert_eq!(alone.leader.phase(), Phase::Serving);
+        alone.leader.tick(at(2001), &mut alone.out);
+        assert_eq!(alone.leader.phase() == Phase::Over, renews && is_dark);
+    }
+}

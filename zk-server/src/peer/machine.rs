@@ -11,7 +11,6 @@ use crate::core::stats::Stats;
 use crate::election::{Basis, Election};
 use crate::ids::{ConnId, LinkId, Now, Zxid};
 use crate::quorum::View;
-use crate::session::SessionAges;
 use crate::store::epochs::Epoch;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
@@ -87,8 +86,6 @@ pub struct Peer {
     /// how many masters this observer has left
     pub(super) masters_left: usize,
     pub(super) retries: Retries,
-    /// of the last role in which there was a leader; `None` before the first
-    pub(super) ages: Option<SessionAges>,
     /// what is still to be done of the present input
     pub(super) effects: VecDeque<Effect>,
     pub(super) to_zab: VecDeque<ToZab>,
@@ -154,7 +151,6 @@ impl Peer {
             observed: false,
             masters_left: 0,
             retries: Retries::default(),
-            ages: None,
             effects: VecDeque::new(),
             to_zab: VecDeque::new(),
             outputs: Vec::new(),
@@ -194,6 +190,32 @@ impl Peer {
             }
         }
         self.drain_effects(out);
+        #[cfg(debug_assertions)]
+        self.assert_invariants();
+    }
+
+    /// Asserts what holds between two inputs, whatever other servers have sent.
+    #[cfg(debug_assertions)]
+    fn assert_invariants(&self) {
+        use crate::core::io::Mode;
+
+        assert!(self.database().is_some(), "the database has an owner");
+        assert!(self.effects.is_empty() && self.to_zab.is_empty());
+        let Some(server) = self.server() else {
+            return;
+        };
+        let has_its_role = match server.mode() {
+            Mode::Leading => self.leader().is_some(),
+            Mode::Following | Mode::Observing => self.learner().is_some(),
+            Mode::ReadOnly => self.is_looking(),
+            Mode::Standalone => false,
+        };
+        assert!(has_its_role, "a server ends with its role");
+        assert!(self.pending.is_empty(), "a server has all proposals");
+        assert!(
+            self.leader().is_some() || server.database().last_zxid() <= self.last_appended,
+            "a learner applies only what it has appended"
+        );
     }
 
     /// Applies an event of a connection to another server.
@@ -237,7 +259,10 @@ impl Peer {
                     self.current_epoch = *value;
                     self.discovered = true;
                 }
-                Epoch::Accepted => self.accepted_epoch = *value,
+                Epoch::Accepted => {
+                    debug_assert!(*value >= self.accepted_epoch, "an epoch never falls");
+                    self.accepted_epoch = *value;
+                }
             },
             DiskDone::SnapshotDone { zxid, ok } => {
                 let input = crate::core::io::Input::SnapshotDone {
@@ -289,14 +314,7 @@ impl Peer {
     fn tick(&mut self, out: &mut Vec<PeerOutput>) {
         let mut effects = std::mem::take(&mut self.spare);
         match &mut self.role {
-            Role::Leading(leader) => {
-                if let (DatabaseOwner::Serving(server), true) =
-                    (&self.db_owner, leader.is_ping_due(self.now))
-                {
-                    leader.set_silent_sessions(server.silent_sessions());
-                }
-                leader.tick(self.now, &mut effects);
-            }
+            Role::Leading(leader) => leader.tick(self.now, &mut effects),
             Role::Learning(learner) => learner.tick(self.now, &mut effects),
             Role::Looking(_) | Role::Retiring(_) => {}
         }

@@ -13,6 +13,7 @@ use super::command::{AppendCondition, AppendItem, OffsetQuery, OffsetsFound, Rea
 use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
 use super::fetch_wait::StandingReads;
+use super::room::ReplicaRoom;
 use super::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Isolation, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
@@ -22,7 +23,7 @@ use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
 use crate::partition::Assignment;
 use crate::partition::isr::{ConfirmedIsr, IsrChange, IsrChangeResult};
-use crate::partition::leader::{LagInputs, Leader, RejectedFetch};
+use crate::partition::leader::{LagInputs, Leader, RejectedFetch, RoomInputs};
 
 /// Minimum interval between log lines about refused appends, for each partition.
 const SHORTAGE_LOGGED_MS: i64 = 60_000;
@@ -67,6 +68,7 @@ pub struct Partition {
     pub(super) failure_reported: bool,
     /// the same of its directory's lack of room
     pub(super) lack_reported: bool,
+    pub(super) room: ReplicaRoom,
     shortage_logged_ms: Option<i64>,
 }
 
@@ -85,6 +87,7 @@ impl Partition {
             is_syncing: false,
             failure_reported: false,
             lack_reported: false,
+            room: ReplicaRoom::default(),
             shortage_logged_ms: None,
         }
     }
@@ -102,6 +105,7 @@ impl Partition {
             Role::Leader(leader) => {
                 if epoch > leader.epoch() {
                     self.log.start_epoch(epoch)?;
+                    self.room.on_new_epoch();
                 }
                 let gone = leader.update_assignment(assigned, end, now_ms);
                 self.context.report_left_isr(&self.name, gone);
@@ -109,6 +113,7 @@ impl Partition {
             role => {
                 // recorded without any record in the log: followers may know later epochs than this log has
                 self.log.start_epoch(epoch)?;
+                self.room.on_new_epoch();
                 *role = Role::Leader(Leader::new(assigned, end, now_ms));
             }
         }
@@ -132,6 +137,7 @@ impl Partition {
     pub fn become_follower(&mut self, assigned: &Assignment) {
         let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
         self.role = Role::Follower { leader, epoch };
+        self.room.on_new_epoch();
         self.mark_changed(); // waiting requests must go elsewhere
     }
 
@@ -184,6 +190,7 @@ impl Partition {
             let live = self.context.live.load();
             to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
         }
+        debug_assert!(to <= self.log.log_end(), "{}: {to}", self.name);
         if to > self.log.high_watermark() {
             self.context.note_commit();
             self.log.set_high_watermark(to);
@@ -219,7 +226,7 @@ impl Partition {
             AppendCondition::LedSince(_) | AppendCondition::Nothing => {}
         }
         if origin == Origin::Client {
-            self.context.full.check(self.log.dir())?;
+            self.check_room_for_producers()?;
         }
         if needs_all {
             self.check_in_sync()?;
@@ -284,8 +291,22 @@ impl Partition {
         Some(InSync {
             replicas,
             in_sync: leader.isr().committed().len(),
-            least: self.log.config().min_insync_replicas.min(replicas),
+            least: self.min_isr(),
         })
+    }
+
+    /// min.insync.replicas of a partition that is led here, or all of its replicas.
+    pub(super) fn min_isr(&self) -> usize {
+        let replicas = self.leader().map_or(1, Leader::replica_count);
+        self.log.config().min_insync_replicas.min(replicas)
+    }
+
+    fn room_inputs(&self) -> RoomInputs {
+        RoomInputs {
+            has_room: self.has_room(),
+            min_isr: self.min_isr(),
+            log_end: self.log.log_end(),
+        }
     }
 
     /// Whether a request waits for what has changed.
@@ -324,7 +345,7 @@ impl Partition {
     }
 
     /// Takes what the leader of this epoch has sent, with its high watermark and the start of its log. Gives the
-    /// log's new end.
+    /// log's new end. A replica without room takes only the two offsets.
     pub fn append_as_follower(
         &mut self,
         records: &Bytes,
@@ -337,7 +358,11 @@ impl Partition {
             return Err(self.not_here_error());
         };
         self.check_epoch(leader_epoch, epoch)?;
-        let end = self.log.append_as_follower(records, now_ms)?;
+        self.append_or_drop(records, now_ms)?;
+        let end = self.log.log_end();
+        if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
+            return Ok(end);
+        }
         self.grown = true;
         if high_watermark > self.log.high_watermark() {
             self.context.note_commit();
@@ -347,14 +372,6 @@ impl Partition {
         self.log
             .advance_log_start(log_start.min(self.log.high_watermark()))?;
         Ok(end)
-    }
-
-    /// On a full disk a follower has the coordinators' records alone.
-    pub fn check_room_to_follow(&self) -> Result<(), LogError> {
-        match is_internal(&self.name.topic) {
-            true => Ok(()),
-            false => self.context.full.check(self.log.dir()),
-        }
     }
 
     fn check_epoch(&self, epoch: i32, current: i32) -> Result<(), LogError> {
@@ -458,7 +475,8 @@ impl Partition {
             return Ok(()); // the read gives the error
         }
         fetch.is_recorded = true;
-        let position = fetch.position(item.offset);
+        let position = fetch.position(item.offset, item.max_bytes);
+        let room = (!position.has_room).then(|| self.room_inputs());
         let Role::Leader(leader) = &mut self.role else {
             return Ok(());
         };
@@ -472,8 +490,11 @@ impl Partition {
                 is_ahead: stranger == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
             });
         }
-        let joins = leader.propose_expand(position.replica, self.log.high_watermark(), &moment);
-        self.context.send_isr_change(&self.name, joins);
+        let change = match room.filter(|room| leader.is_barred(position.replica, room)) {
+            Some(room) => leader.propose_full_shrink(&room, moment.now_ms),
+            None => leader.propose_expand(position.replica, self.log.high_watermark(), &moment),
+        };
+        self.context.send_isr_change(&self.name, change);
         self.raise_high_watermark();
         Ok(())
     }
@@ -481,6 +502,7 @@ impl Partition {
     /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
     /// are followers at all.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
+        let room = self.room_inputs();
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };
@@ -491,6 +513,7 @@ impl Partition {
         let moment = lag_inputs(&self.context, &live);
         leader.discount_pause(pause_ms, moment.now_ms);
         let leave = leader.propose_shrink(self.log.log_end(), &moment);
+        let leave = leave.or_else(|| leader.propose_full_shrink(&room, moment.now_ms));
         self.context.send_isr_change(&self.name, leave);
         // one that was about to join may have held it back
         self.raise_high_watermark();

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use broker::controller::ConnectOutcome;
 use bytes::Bytes;
 
 use crate::sim::network::Lane;
@@ -15,13 +14,22 @@ use super::world::{Event, World};
 /// The index of a broker, or one of those below.
 pub(super) type Place = usize;
 pub(super) const ZOOKEEPER: Place = usize::MAX - 1;
-/// The place of the clients, which can always reach every node.
+/// The place of all clients.
 pub(super) const CLIENTS: Place = usize::MAX;
 
 /// Longest wait for an answer.
 const ANSWER_WITHIN: u64 = 3 * SECOND;
 /// Longest wait for a machine that is silent.
 const CONNECT_WITHIN: u64 = SECOND;
+
+/// The result of an attempt to connect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ConnectOutcome {
+    Connected,
+    Refused,
+    /// no answer
+    Failed,
+}
 
 /// Why a broker has a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,8 +40,10 @@ pub(super) enum Purpose {
     Fetcher(i32),
     /// to the controller, for ISRs
     Isr,
-    /// to the controller, to notice its death
-    Watch,
+    /// to this broker, to notice its death
+    Watch(i32),
+    /// to this broker, for vouches
+    Vouch(i32),
     /// to the controller, by a broker that wants to stop
     Stop,
     /// to a leader or a coordinator, for transactions
@@ -71,6 +81,8 @@ pub(super) enum Message {
     Bytes(Bytes),
     /// the other end has closed it, or died
     Closed,
+    /// the network has ended it
+    Reset,
 }
 
 #[derive(Debug)]
@@ -154,11 +166,14 @@ impl World {
         };
         let (from, server) = (client.place(), *server);
         let is_dark = self.nodes.get(server).is_some_and(|node| node.is_dark);
-        if is_dark || self.is_blocked(from, server) || self.is_blocked(server, from) {
+        let is_cut = self.is_blocked(from, server) || self.is_blocked(server, from);
+        // the system repeats a lost SYN after a second
+        if is_dark || is_cut || self.loses_packet(from, server) || self.loses_packet(server, from) {
             let (at, tried) = (self.now + CONNECT_WITHIN, ConnectOutcome::Failed);
             return self.schedule(at, Event::Dialled { conn, tried });
         }
         let life = match self.nodes.get(server) {
+            _ if self.is_rejected(from, server) => None,
             Some(node) => node.process.as_ref().map(|process| process.life),
             None => Some(1),
         };
@@ -216,11 +231,15 @@ impl World {
     }
 
     pub(super) fn answer(&mut self, conn: u64, number: u64, answer: Answer) {
+        self.observe_answer(conn, &answer);
         self.send(conn, false, Message::Answer(number, Box::new(answer)));
     }
 
     pub(super) fn send(&mut self, conn: u64, to_server: bool, message: Message) {
-        let at = self.now + self.delay();
+        let Some((one, other)) = self.conns.get(&conn).map(|c| (c.end(false), c.server)) else {
+            return;
+        };
+        let at = self.now + self.delay() + self.retransmission_delay(one, other);
         let Some(known) = self.conns.get_mut(&conn) else {
             return;
         };
@@ -253,6 +272,9 @@ impl World {
                     self.settle(server);
                 }
                 Message::Bytes(frames) => {
+                    if let Some(node) = self.nodes.get_mut(from) {
+                        node.heard_by_zookeeper_at = self.now;
+                    }
                     let done = self.zookeeper.frames(self.now, conn, frames);
                     self.zookeeper_did(done);
                 }
@@ -262,6 +284,7 @@ impl World {
                         self.zookeeper_did(done);
                     }
                     self.conns.remove(&conn);
+                    self.server_saw_close(server, conn);
                 }
                 _ => {}
             }
@@ -276,7 +299,7 @@ impl World {
                 return;
             }
         }
-        if matches!(message, Message::Closed) {
+        if matches!(message, Message::Closed | Message::Reset) {
             self.conns.remove(&conn);
         }
         match client {
@@ -287,9 +310,10 @@ impl World {
             } if self.process(node, life).is_some() => {
                 match message {
                     Message::Answer(number, answer) => {
-                        self.broker_answered(node, purpose, number, *answer);
+                        self.broker_answered(node, purpose, (conn, number), *answer);
                     }
-                    Message::Closed => self.broker_disconnected(node, purpose, conn),
+                    Message::Closed => self.broker_disconnected(node, purpose, conn, true),
+                    Message::Reset => self.broker_disconnected(node, purpose, conn, false),
                     Message::Bytes(bytes) => {
                         if let Purpose::ZooKeeper(session) = purpose {
                             self.session_bytes(session, conn, &bytes);
@@ -328,7 +352,7 @@ impl World {
                 purpose,
             } => {
                 if self.process(node, life).is_some() {
-                    self.broker_disconnected(node, purpose, conn);
+                    self.broker_disconnected(node, purpose, conn, false);
                     self.settle(node);
                 }
             }
@@ -386,18 +410,17 @@ impl World {
         }
     }
 
-    /// All connections of a broker break, though both ends live.
-    pub(super) fn reset(&mut self, node: usize) {
+    /// Connections break, though both ends live.
+    pub(super) fn reset_where(&mut self, is_meant: impl Fn(&Conn) -> bool) {
         let all: Vec<u64> = self.conns.keys().copied().collect();
         for conn in all {
             let known = self.conns.get(&conn);
-            let is_its = |c: &Conn| c.client.place() == node || c.server == node;
-            if known.is_some_and(is_its) {
+            if known.is_some_and(&is_meant) {
                 if known.is_some_and(|c| c.server == ZOOKEEPER) {
                     let done = self.zookeeper.disconnected(self.now, conn);
                     self.zookeeper_did(done);
                 }
-                self.send(conn, false, Message::Closed);
+                self.send(conn, false, Message::Reset);
             }
         }
     }

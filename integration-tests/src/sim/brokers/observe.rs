@@ -3,18 +3,20 @@
 use std::ops::Range;
 
 use broker::names::TopicPartition;
-use broker::zk::json::LeaderAndIsr;
+use broker::shard::Role;
+use broker::zk::json::{BrokerInfo, LeaderAndIsr, Standing};
 use broker::zk::paths;
 use proto::records::{Batches, EndTxnMarker};
 
+use super::asks::Answer;
 use super::broker::Process;
 use super::disk::{entries, read_log};
 use super::facts::{Entry, Seen};
 use super::net::Party;
-use super::plan::SECOND;
+use super::plan::{MS, SECOND};
 use super::scenarios::UNCLEAN;
 use super::world::{Event, World};
-use super::zookeeper::Change;
+use super::zookeeper::{Change, Op};
 
 /// Number of records below the committed offset that are compared when a broker begins to lead.
 const TAIL: i64 = 8;
@@ -28,14 +30,18 @@ impl World {
         self.lower_checkpoints(node);
         let Some(process) = self.at(node) else { return };
         let mut passed = Vec::new();
-        for (partition, offsets) in process.shard.offsets() {
-            let leads = process.fence.get(&partition).is_some_and(|one| one.leads);
-            let looked = process.looked.entry(partition.clone()).or_default();
-            if leads && offsets.high_watermark > *looked {
-                passed.push((partition, *looked, offsets.high_watermark));
-                *looked = offsets.high_watermark;
+        for hosted in process.shard.partitions() {
+            if !matches!(hosted.role(), Role::Leader(_)) {
+                continue;
+            }
+            let high_watermark = hosted.log.high_watermark();
+            let looked = process.looked.entry(hosted.name.clone()).or_default();
+            if high_watermark > *looked {
+                passed.push((hosted.name.clone(), *looked, high_watermark));
+                *looked = high_watermark;
             }
         }
+        passed.sort();
         for (partition, from, to) in passed {
             let Some(process) = self.at(node) else { return };
             let bytes = read_log(&mut process.shard, &partition, from, to);
@@ -69,7 +75,7 @@ impl World {
             let has_log = |process: &Process| process.shard.has_partition(partition);
             let is_here = node.process.as_ref().is_some_and(has_log);
             let is_exempt = node.damaged.contains_key(partition) || &*partition.topic == UNCLEAN;
-            if !is_here || is_exempt {
+            if !is_here || is_exempt || self.has_expired(broker, partition, offset) {
                 continue;
             }
             let there = self.records(broker, partition, offset, offset + 1);
@@ -116,6 +122,13 @@ impl World {
         }
     }
 
+    /// Whether retention has deleted a record on a broker.
+    fn has_expired(&mut self, node: usize, partition: &TopicPartition, offset: i64) -> bool {
+        let expires = self.plan.retention_ms.is_some();
+        let log = self.at(node).and_then(|one| one.shard.log_mut(partition));
+        expires && log.is_some_and(|log| offset < log.log_start())
+    }
+
     fn records(
         &mut self,
         node: usize,
@@ -138,6 +151,7 @@ impl World {
         // it may have committed more in this moment
         let looked = committed.min(offsets.high_watermark);
         process.looked.insert(partition.clone(), looked);
+        let started_at = process.started_at;
         let records = self.records(node, partition, (committed - TAIL).max(0), committed);
         self.coverage.happened("leader elected");
         self.doom(node);
@@ -147,19 +161,65 @@ impl World {
             epoch,
             end: offsets.log_end,
             records: &records,
+            is_registered: self.is_registered(node),
+            started_at,
+            now: self.now,
+        });
+    }
+
+    /// The client that waits at the other end of a connection.
+    fn client_at(&self, conn: u64) -> Option<usize> {
+        match self.conns.get(&conn).filter(|conn| !conn.is_left)?.client {
+            Party::Client(client) => Some(client),
+            _ => None,
+        }
+    }
+
+    /// A leader acknowledges a client's batch.
+    pub(super) fn observe_append(&mut self, broker: usize, conn: u64, first: i64) {
+        let Some(client) = self.client_at(conn).map(|at| &self.clients[at]) else {
+            return;
+        };
+        let (partition, values) = (
+            client.partition.clone(),
+            client.sent_with_acks_one().to_vec(),
+        );
+        for (offset, value) in (first..).zip(values) {
+            self.see(&Seen::Appended {
+                broker,
+                partition: &partition,
+                offset,
+                value,
+            });
+        }
+    }
+
+    /// A broker sends an answer, which may be one that only a leader or a coordinator can give.
+    pub(super) fn observe_answer(&mut self, conn: u64, answer: &Answer) {
+        let (Some(client), true) = (self.client_at(conn), answer.confirms()) else {
+            return;
+        };
+        let partition = self.clients[client].partition.clone();
+        self.see(&Seen::Serves {
+            broker: self.conns[&conn].server,
+            partition: &partition,
+            is_coordinator: !matches!(answer, Answer::Produced(_)),
+            now: self.now,
         });
     }
 
     /// A consumer is served: is this the log that it has read until now?
     pub(super) fn reads_on(&mut self, node: usize, conn: u64, partition: &TopicPartition) {
         // one that has asked elsewhere meanwhile is further on
-        let conn = self.conns.get(&conn).filter(|conn| !conn.is_left);
-        let Some(Party::Client(client)) = conn.map(|conn| conn.client) else {
+        let Some(client) = self.client_at(conn) else {
             return;
         };
         let Some((offset, before)) = self.clients[client].last_read() else {
             return;
         };
+        if self.has_expired(node, partition, offset - 1) {
+            return;
+        }
         let there = self.records(node, partition, offset - 1, offset);
         self.see(&Seen::ReadsOn {
             partition,
@@ -175,10 +235,10 @@ impl World {
             session,
             path,
             data,
+            ..
         } = change;
         if let Some(broker) = paths::broker_of(path) {
-            self.facts.registered.insert(broker, self.now);
-            return self.see(&Seen::Registered { broker });
+            return self.observe_registration(broker, change);
         }
         let Some(data) = data else { return };
         if path == paths::CONTROLLER_EPOCH {
@@ -216,10 +276,14 @@ impl World {
             std::cmp::Ordering::Equal => "leader changed",
         };
         self.coverage.happened(what);
+        let mut brokers = self.nodes.iter().zip(1..);
+        let writer =
+            brokers.find_map(|(node, id)| (node.registered_by == Some(*session)).then_some(id));
         self.see(&Seen::Written {
             partition: &partition,
             state: &state,
             session: *session,
+            writer,
         });
         for (node, id) in self.nodes.iter_mut().zip(1..) {
             let is_in_sync = state.isr.contains(&id);
@@ -230,6 +294,69 @@ impl World {
             }
         }
         self.look_in_sync(&partition);
+    }
+
+    /// Whether a broker runs, and its own session has its registration.
+    fn is_registered(&self, broker: usize) -> bool {
+        let node = &self.nodes[broker];
+        // a process that has just started knows the session of the last one
+        let has_registered = node.process.as_ref().is_some_and(|one| one.epoch >= 0);
+        let own = node.former.as_ref().filter(|_| has_registered);
+        own.is_some_and(|own| Some(own.id) == node.registered_by)
+    }
+
+    /// A registration was made, marked or removed.
+    fn observe_registration(&mut self, id: i32, change: &Change) {
+        let broker = id as usize - 1;
+        let lives = self.is_registered(broker);
+        if change.op == Op::Set {
+            let info = change
+                .data
+                .as_ref()
+                .and_then(|data| BrokerInfo::decode(data).ok());
+            let standing = info.map(|info| info.standing());
+            self.log(|| format!("broker {id} is marked as {standing:?}"));
+            match standing {
+                Some(Standing::Replaced) => self.observe_replacement(broker, lives),
+                Some(Standing::Held) => self.coverage.happened("suspected broker objected"),
+                _ => {}
+            }
+            return;
+        }
+        self.log(|| format!("registration of broker {id}: {:?}", change.op));
+        let node = &mut self.nodes[broker];
+        node.registered_by = (change.op == Op::Create).then_some(change.session);
+        let silent_for = self.now - node.heard_by_zookeeper_at;
+        if change.op == Op::Expire {
+            if lives && self.plan.session_ms.is_none() {
+                self.see(&Seen::DefaultSessionExpired { broker, silent_for });
+            }
+            self.see(&Seen::LosesSession { broker });
+        }
+        self.facts.registered.insert(id, self.now);
+        self.see(&Seen::Registered { broker: id });
+    }
+
+    fn observe_replacement(&mut self, broker: usize, lives: bool) {
+        self.coverage
+            .happened("death noticed before the session ended");
+        if self.plan.lease_ms == 0 {
+            let broker = broker as i32 + 1;
+            return self.see(&Seen::TakenForDead { broker, lives });
+        }
+        let now_ms = self.now / MS;
+        let has_lapsed = |one: &mut Process| one.lease.machine.borrow().valid_until_ms() <= now_ms;
+        if self.at(broker).is_some_and(has_lapsed) {
+            self.see(&Seen::LeaseLapses { broker });
+        }
+    }
+
+    /// The number of replicas of a partition.
+    pub(super) fn replicas_of(&self, partition: &TopicPartition) -> usize {
+        match &*partition.topic == self.plan.topic {
+            true => self.plan.replicas,
+            false => 3,
+        }
     }
 
     /// Whether all replicas are in sync, and have been since their brokers have registered.
@@ -270,7 +397,12 @@ impl World {
         self.cuts.heal();
         self.unblock();
         self.slowness = 1;
+        self.firewalls.heal();
+        self.loss.until = now;
+        self.disturbed_at = now;
         for node in 0..self.nodes.len() {
+            self.nodes[node].space.filled_until = now;
+            self.free_disk(node);
             if self.nodes[node].paused_until > now {
                 self.nodes[node].paused_until = now;
                 self.schedule(now, Event::Resume { node });
@@ -284,9 +416,8 @@ impl World {
     pub(super) fn healed(&mut self) {
         self.look();
         self.coverage.check("Heals");
-        let all = self.plan.brokers;
         for (partition, state) in self.facts.states.clone() {
-            if state.leader < 0 || state.isr.len() < all.min(3) {
+            if state.leader < 0 || state.isr.len() < self.replicas_of(&partition) {
                 return self.fail("Heals", format!("{partition} is left with {state:?}"));
             }
             let node = state.leader as usize - 1;

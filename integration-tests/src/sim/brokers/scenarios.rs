@@ -1,8 +1,8 @@
-//! The situations of Kafka's known bugs, many times in each run.
+//! The situations of known bugs, Kafka's and this broker's, many times in each run.
 
 use crate::rng::Rng;
 
-use super::faults::Kind;
+use super::faults::{Fault, Kind, Planned};
 use super::plan::{MS, Plan, SECOND};
 
 /// A topic that allows leaders outside the ISR.
@@ -10,7 +10,7 @@ pub const UNCLEAN: &str = "unclean";
 
 pub struct Scenario {
     pub name: &'static str,
-    /// the issues and proposals that it is about
+    /// the issues and proposals that it is about, or a name for a bug of this broker's
     pub issues: &'static [&'static str],
     prepare: fn(&mut Plan, &mut Rng),
 }
@@ -124,6 +124,127 @@ pub const SCENARIOS: &[Scenario] = &[
             often(plan, rng, &kinds, 2 * SECOND);
         },
     },
+    Scenario {
+        name: "a broker keeps its clients and ZooKeeper, and loses its peers",
+        issues: &["cut-from-peers"],
+        prepare: |plan, rng| {
+            plan.lease_ms = *rng.pick(&[0, 1000, 3000]);
+            in_turn(plan, rng, &[Kind::CutFromPeers], 7 * SECOND);
+        },
+    },
+    Scenario {
+        name: "a broker keeps its clients, and loses its session",
+        issues: &["replaced-leader", "two-coordinators"],
+        prepare: |plan, rng| {
+            in_turn(plan, rng, &[Kind::CutOff], 10 * SECOND);
+            // ZooKeeper is back before the peers
+            let cuts = plan.faults.clone();
+            precede(plan, &cuts, 0, |node| {
+                aimed(Kind::CutFromPeers, node, 13 * SECOND, rng)
+            });
+        },
+    },
+    Scenario {
+        name: "a broker keeps its clients and its peers, and loses its session",
+        issues: &["vouched-leader"],
+        prepare: |plan, rng| in_turn(plan, rng, &[Kind::LoseSession], 4 * SECOND),
+    },
+    Scenario {
+        name: "the last replica in sync loses its peers",
+        issues: &["unclean-beside-live-leader"],
+        prepare: |plan, rng| {
+            plan.topic = UNCLEAN;
+            plan.transactional = 0;
+            plan.max_lag_ms = 500;
+            plan.limits.min_insync_replicas = 1;
+            plan.lease_ms = *rng.pick(&[0, 1000]);
+            in_turn(plan, rng, &[Kind::CutFromPeers, Kind::CutOff], 3500 * MS);
+            // the followers come back during the cut
+            let cuts = plan.faults.clone();
+            for follower in 1..3 {
+                precede(plan, &cuts, 1500 * MS, |node| {
+                    aimed(Kind::Kill, node + follower, 1600 * MS, rng)
+                });
+            }
+        },
+    },
+    Scenario {
+        name: "the only replica loses its peers",
+        issues: &["only-replica"],
+        prepare: |plan, rng| {
+            plan.replicas = 1;
+            plan.lease_ms = *rng.pick(&[0, 1000]);
+            let kinds = [Kind::CutFromPeers, Kind::CutOff, Kind::Reject];
+            in_turn(plan, rng, &kinds, 3 * SECOND);
+        },
+    },
+    Scenario {
+        name: "a broker with default settings loses ZooKeeper",
+        issues: &["short-session"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_default_session();
+            let kinds = [Kind::CutFromZooKeeper, Kind::LoseSession];
+            in_turn(plan, rng, &kinds, 11 * SECOND);
+        },
+    },
+    Scenario {
+        name: "packets are lost",
+        issues: &["packet-loss"],
+        prepare: |plan, rng| {
+            plan.lease_ms = *rng.pick(&[0, 1000, 3000]);
+            often(plan, rng, &[Kind::PacketLoss], 3 * SECOND);
+        },
+    },
+    Scenario {
+        name: "firewalls reject",
+        issues: &["firewall"],
+        prepare: |plan, rng| {
+            let kinds = [
+                Kind::Reject,
+                Kind::Reject,
+                Kind::CutFromZooKeeper,
+                Kind::Pause,
+            ];
+            often(plan, rng, &kinds, SECOND);
+        },
+    },
+    Scenario {
+        name: "one disk of three is full",
+        issues: &["full-disk"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_retention();
+            // the default: a full follower must not wait for it
+            plan.max_lag_ms = 30_000;
+            in_turn(plan, rng, &[Kind::FillDisk], 11 * SECOND);
+        },
+    },
+    Scenario {
+        name: "disks fill, while followers fall behind",
+        issues: &["full-leader"],
+        prepare: |plan, rng| {
+            plan.max_lag_ms = 3000;
+            in_turn(plan, rng, &[Kind::FillDisk], 3 * SECOND);
+            let fills = plan.faults.clone();
+            precede(plan, &fills, 300 * MS, |node| {
+                aimed(Kind::CutFromPeers, node, 2 * SECOND, rng)
+            });
+            let kinds = [
+                Kind::FillDisk,
+                Kind::CutFromZooKeeper,
+                Kind::SlowNet,
+                Kind::Kill,
+            ];
+            often(plan, rng, &kinds, 4 * SECOND);
+        },
+    },
+    Scenario {
+        name: "every limit has its smallest value",
+        issues: &["smallest-limits"],
+        prepare: |plan, rng| {
+            *plan = plan.clone().with_small_limits(rng, 100);
+            often(plan, rng, Kind::ALL, 3 * SECOND);
+        },
+    },
 ];
 
 impl Scenario {
@@ -137,6 +258,32 @@ impl Scenario {
         let mut rng = Rng::new(seed ^ 0x5CE9E);
         (self.prepare)(&mut plan, &mut rng);
         plan
+    }
+}
+
+/// Adds one of these faults for one broker after the other, with time to recover between them.
+fn in_turn(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) {
+    let (mut at, mut node) = (4 * SECOND + rng.next_u64() % SECOND, plan.seed);
+    while at < plan.heal_at {
+        let kind = *rng.pick(kinds);
+        let fault = aimed(kind, node, lasts, rng);
+        plan.faults.push(Planned { at, fault });
+        (at, node) = (at + lasts + 3 * SECOND, node + 1);
+    }
+}
+
+/// A fault of one of three brokers. A process that it kills stays away for as long as the fault lasts.
+fn aimed(kind: Kind, node: u64, lasts: u64, rng: &mut Rng) -> Fault {
+    let pick = rng.next_u64() >> 1 | u64::from(kind == Kind::Kill) << 40 | 4;
+    let pick = pick - pick % 3 + node % 3;
+    Fault { kind, pick, lasts }
+}
+
+/// Adds a fault `before` each of `faults`. `make` gets the broker of that one.
+fn precede(plan: &mut Plan, faults: &[Planned], before: u64, mut make: impl FnMut(u64) -> Fault) {
+    for planned in faults {
+        let (at, fault) = (planned.at - before, make(planned.fault.pick % 3));
+        plan.faults.push(Planned { at, fault });
     }
 }
 

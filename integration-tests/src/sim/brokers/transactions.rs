@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::controller::ConnectOutcome;
 use broker::coordinator::Producer;
 use broker::log::ProducerTxnStatus;
 use broker::names::TopicPartition;
@@ -18,7 +17,8 @@ use proto::records::{BatchHeader, EndTxnMarker, control_batch};
 use super::asks::{Answer, Ask, Asker};
 use super::broker::{Appender, Process, to_append};
 use super::coordinators::{Coordinator, Simulated, Which, at};
-use super::net::{Party, Purpose};
+use super::limits::Limits;
+use super::net::{ConnectOutcome, Party, Purpose};
 use super::world::World;
 
 pub(super) const TRANSACTIONS: &str = "__transaction_state";
@@ -52,9 +52,10 @@ pub(super) struct Errands {
     asked: BTreeMap<u64, Errand>,
 }
 
-pub(super) fn machine(now: u64) -> TransactionCoordinator {
+pub(super) fn machine(limits: &Limits, now: u64) -> TransactionCoordinator {
     let config = Config {
-        transaction_abort_timed_out_transaction_cleanup_interval_ms: 500,
+        transaction_abort_timed_out_transaction_cleanup_interval_ms: limits
+            .transaction_abort_timed_out_transaction_cleanup_interval_ms,
         ..Config::default()
     };
     TransactionCoordinator::new(config, at(now))

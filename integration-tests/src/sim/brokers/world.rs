@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use broker::controller::ConnectOutcome;
+use broker::controller::ControlRequest;
 use broker::log::FlushJob;
 use broker::names::TopicPartition;
 use service_common::pause;
@@ -16,16 +16,24 @@ use crate::sim::network::Cuts;
 use crate::sim::queue::Queue;
 use crate::sim::{Coverage, Failure, Verdict};
 
+use super::asks::Asker;
 use super::broker::{Node, Process};
-use super::clients::{Client, operator};
+use super::clients::Client;
 use super::coordinators::Which;
 use super::facts::{Facts, Seen};
 use super::faults::Fault;
 use super::invariants::INVARIANTS;
-use super::net::{Conn, Message};
+use super::net::{Conn, ConnectOutcome, Message};
+use super::operator::operator;
+use super::packets::Loss;
 use super::plan::{MS, Plan, SECOND};
-use super::session::{Input, Output, Shared, Task};
+use super::session::{Input, Output, Shared};
+use super::space::Space;
+use super::task::Task;
 use super::zookeeper::{Link, MORNING_MS, ZooKeeper};
+
+/// More events in one microsecond are a loop.
+const MAX_EVENTS_AT_ONCE: u64 = 100_000;
 
 /// Event of the world. Those with a life are for that run of a broker alone.
 #[derive(Debug)]
@@ -74,9 +82,23 @@ pub(super) enum Event {
         life: u64,
         id: i32,
     },
+    /// a controller's request has waited
+    Obey {
+        node: usize,
+        life: u64,
+        asker: Asker,
+        request: Box<ControlRequest>,
+    },
+    /// a broker's round of offers to leave ISRs
+    Withdraw {
+        node: usize,
+        life: u64,
+    },
     Watch {
         node: usize,
         life: u64,
+        id: i32,
+        conn: u64,
     },
     Fetch {
         node: usize,
@@ -142,6 +164,15 @@ pub(super) enum Event {
     Fault(Fault),
     Unblock,
     NetFast,
+    /// the program that has filled a disk removes its files
+    FreeDisk {
+        node: usize,
+    },
+    /// a full disk has been the only fault since then, unless another has come
+    JudgeFullDisk {
+        node: usize,
+        since: u64,
+    },
     Look,
     Heal,
     Healed,
@@ -154,7 +185,9 @@ impl Event {
             Self::PauseOver { node, life, .. }
             | Self::Stand { node, life }
             | Self::Channel { node, life, .. }
-            | Self::Watch { node, life }
+            | Self::Obey { node, life, .. }
+            | Self::Withdraw { node, life }
+            | Self::Watch { node, life, .. }
             | Self::Fetch { node, life, .. }
             | Self::InterruptFetch { node, life, .. }
             | Self::Parked { node, life }
@@ -177,6 +210,8 @@ pub struct World {
     pub(super) rng: Rng,
     /// simulated microseconds
     pub(super) now: u64,
+    /// events since the time has last moved
+    events_now: u64,
     queue: Queue<Event>,
     pub(super) nodes: Vec<Node>,
     pub(super) clients: Vec<Client>,
@@ -197,6 +232,11 @@ pub struct World {
     pub(super) next_transaction: u64,
     /// what they hold back is on its way to one end of a connection
     pub(super) cuts: Cuts<(u64, bool), Message>,
+    /// directions in which connections are refused
+    pub(super) firewalls: Cuts<(), ()>,
+    pub(super) loss: Loss,
+    /// when the last fault began
+    pub(super) disturbed_at: u64,
     /// times that messages take longer
     pub(super) slowness: u64,
     pub(super) is_healing: bool,
@@ -230,6 +270,9 @@ impl World {
             former: None,
             paused_until: 0,
             deferred: Vec::new(),
+            space: Space::default(),
+            registered_by: None,
+            heard_by_zookeeper_at: 0,
             is_dark: false,
             damaged: BTreeMap::new(),
             synced: BTreeMap::new(),
@@ -239,6 +282,7 @@ impl World {
         let mut world = Self {
             rng: Rng::new(plan.seed),
             now: 0,
+            events_now: 0,
             queue: Queue::default(),
             nodes: (0..plan.brokers).map(node).collect(),
             clients: Client::all(&plan),
@@ -255,6 +299,9 @@ impl World {
             next_producer: 1 << 32,
             next_transaction: 0,
             cuts: Cuts::default(),
+            firewalls: Cuts::default(),
+            loss: Loss::default(),
+            disturbed_at: 0,
             slowness: 1,
             is_healing: false,
             next_leader_dies: None,
@@ -300,6 +347,17 @@ impl World {
         let Some((at, event)) = self.queue.next_until(self.plan.end_at) else {
             return false;
         };
+        self.events_now = if at > self.now {
+            0
+        } else {
+            self.events_now + 1
+        };
+        if self.events_now > MAX_EVENTS_AT_ONCE {
+            self.fail(
+                "TimePasses",
+                format!("{event:?} comes again without a pause"),
+            );
+        }
         self.now = self.now.max(at);
         self.fingerprint.number(self.now);
         self.handle(event);
@@ -320,7 +378,8 @@ impl World {
             return;
         };
         if let Some((node, life)) = event.life() {
-            if self.process(node, life).is_some() {
+            if let Some(process) = self.process(node, life) {
+                process.set_clock(self.now / MS);
                 self.handle_own(node, life, event);
                 self.settle(node);
             }
@@ -351,6 +410,8 @@ impl World {
             Event::OperatorsPause { over } => drop(over.send(())),
             Event::Unblock => self.unblock(),
             Event::NetFast => self.slowness = 1,
+            Event::FreeDisk { node } => self.free_disk(node),
+            Event::JudgeFullDisk { node, since } => self.judge_full_disk(node, since),
             Event::Look => self.look(),
             Event::Heal => self.heal(),
             Event::Healed => self.healed(),
@@ -369,7 +430,9 @@ impl World {
                 }
             }
             Event::Channel { id, .. } => self.connect_channel(node, id),
-            Event::Watch { .. } => self.connect_watch(node),
+            Event::Obey { asker, request, .. } => self.answer_control(node, asker, *request),
+            Event::Withdraw { .. } => self.withdraw(node),
+            Event::Watch { id, conn, .. } => self.continue_watch(node, id, conn),
             Event::Fetch { leader, .. } => self.fetch(node, leader),
             Event::InterruptFetch { leader, .. } => self.interrupt_fetch(node, leader),
             Event::CheckFollowers { .. } => {
@@ -380,6 +443,7 @@ impl World {
                 self.schedule(self.now + every, Event::CheckFollowers { node, life });
             }
             Event::Checkpoint { .. } => {
+                self.check_space(node);
                 self.checkpoint(node);
                 self.schedule(self.now + SECOND, Event::Checkpoint { node, life });
             }

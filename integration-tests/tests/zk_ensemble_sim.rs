@@ -54,7 +54,6 @@ fn every_known_bug_is_held_by_something() {
             let there = match *shown {
                 Shown::Scenario(name) => Scenario::find(name).is_some(),
                 Shown::Test(file, name) => read(file).contains(&format!("fn {name}()")),
-                Shown::Documented(file, text) => read(file).contains(text),
             };
             assert!(there, "{bug}: {shown:?}");
         }

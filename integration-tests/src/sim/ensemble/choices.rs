@@ -4,6 +4,7 @@ use proto::zk::request::CreateMode;
 
 use crate::zk::oracle::Acls;
 
+use super::clients::Habit;
 use super::history::WatchKind;
 use super::observe::HEALS_WITHIN;
 use super::operation::Operation;
@@ -109,8 +110,40 @@ impl World {
         Operation::Multi { parts }
     }
 
+    /// Chooses what a client sends in this turn.
+    pub(super) fn operations(&mut self, index: usize) -> Vec<Operation> {
+        let client = &self.clients[index];
+        match client.habit {
+            Habit::Busy => {
+                let burst = 1 + self.rng.below(2);
+                (0..burst).map(|_| self.operation(index)).collect()
+            }
+            _ if !client.pending.is_empty() => Vec::new(),
+            _ if self.owes_write(index) => vec![self.operation(index)],
+            Habit::Holds if client.view.last_write == 0 && !client.view.read_only => {
+                vec![Operation::Create {
+                    path: format!("/lock{}", index % 2),
+                    data: Vec::new(),
+                    mode: CreateMode::Ephemeral,
+                    acl: Acls::Open,
+                }]
+            }
+            Habit::Reads if self.rng.chance(30) => {
+                let (path, watch) = ("/a".to_owned(), false);
+                vec![Operation::Sync, Operation::Data { path, watch }]
+            }
+            Habit::Holds | Habit::Reads => Vec::new(),
+        }
+    }
+
+    /// Whether a client can write when all is well is not left to chance.
+    fn owes_write(&self, index: usize) -> bool {
+        let well = self.plan.heal_at + HEALS_WITHIN;
+        self.now > well && self.clients[index].last_write < well
+    }
+
     /// Chooses a client's next operation.
-    pub(super) fn operation(&mut self, index: usize) -> Operation {
+    fn operation(&mut self, index: usize) -> Operation {
         const PLACES: &[&str] = &["/a", "/b", "/c", "/d", "/a/x", "/a/y", "/b/x"];
         let path = (*self.rng.pick(PLACES)).to_owned();
         let n = self.clients[index].made;
@@ -118,9 +151,7 @@ impl World {
         let data = format!("client {index} operation {n}").into_bytes();
         let watch = self.rng.chance(50) && !self.clients[index].view.read_only;
         let version = self.version(&path);
-        // Whether it can write when all is well is not left to chance.
-        let well = self.plan.heal_at + HEALS_WITHIN;
-        if self.now > well && self.clients[index].last_write < well {
+        if self.owes_write(index) {
             return Operation::Set {
                 path,
                 data,

@@ -1,8 +1,6 @@
 //! Simulated clients: one session each, over whatever server they reach, with requests under way,
 //! watches, pings, and a new connection when the old one is gone.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
 use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
 use proto::jute::Jute;
@@ -11,14 +9,11 @@ use proto::zk::error::ErrorCode;
 use proto::zk::op::xid;
 use proto::zk::request::{ConnectRequest, CreateMode};
 use proto::zk::response::{ConnectResponse, ReplyHeader};
-use zk_server::core::io::Input;
-use zk_server::ids::ConnId;
-use zk_server::peer::PeerInput;
 
-use crate::sim::network::Lane;
 use crate::zk::oracle::Request;
 use crate::zk::{frame, plain_connect};
 
+use super::connections::Conn;
 use super::history::{self, EXPIRY_IS_REAL, History, Pending, SessionView, WatchKind};
 use super::operation::Operation;
 use super::plan::MS;
@@ -34,8 +29,21 @@ enum Phase {
     Connected,
 }
 
+/// What a client does with its session. A client with a write under way gets no answers from a server without a quorum, so
+/// only the quiet ones see for how long such a server serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Habit {
+    /// sends requests of all kinds
+    Busy,
+    /// creates an ephemeral znode, and then only pings
+    Holds,
+    /// reads after `sync`
+    Reads,
+}
+
 #[derive(Debug)]
 pub struct Client {
+    pub(super) habit: Habit,
     turn: u64,
     phase: Phase,
     conn: u64,
@@ -44,7 +52,7 @@ pub struct Client {
     pub(super) view: SessionView,
     password: Vec<u8>,
     next_xid: i32,
-    pending: Vec<Pending>,
+    pub(super) pending: Vec<Pending>,
     input: BytesMut,
     last_received: u64,
     last_sent: u64,
@@ -57,28 +65,10 @@ pub struct Client {
     pub connected_at: u64,
 }
 
-/// A connection between a client and a server.
-#[derive(Debug)]
-pub struct Conn {
-    client: usize,
-    pub server: usize,
-    life: u64,
-    /// of the server, when it began
-    epoch: i64,
-    id: ConnId,
-    up: Lane,
-    down: Lane,
-}
-
-impl Default for Client {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl Client {
-    pub fn new() -> Self {
+    pub fn new(habit: Habit) -> Self {
         Self {
+            habit,
             turn: 0,
             phase: Phase::Away,
             conn: 0,
@@ -107,6 +97,11 @@ impl Client {
         self.phase == Phase::Connected && self.view.session == session
     }
 
+    /// The connection on which it has its session.
+    pub(super) fn open_conn(&self) -> Option<u64> {
+        (self.phase == Phase::Connected).then_some(self.conn)
+    }
+
     /// A connection is gone: whether the requests under way were carried out is unknown.
     fn lose(&mut self) {
         self.phase = Phase::Away;
@@ -118,8 +113,7 @@ impl Client {
 
 impl World {
     pub(super) fn timeout_us(&self) -> u64 {
-        // Some expire during a fault, most do not.
-        8 * self.plan.tick_time_ms * MS
+        self.plan.session_ticks * self.plan.tick_time_ms * MS
     }
 
     /// A client's turn.
@@ -133,6 +127,13 @@ impl World {
             Phase::Away => self.connect(index),
             Phase::Connecting | Phase::Connected
                 if self.now > client.last_received + timeout * 2 / 3 =>
+            {
+                self.hang_up(index);
+            }
+            // Java's client divides its timeout among the servers.
+            Phase::Connecting
+                if client.habit != Habit::Busy
+                    && self.now > client.last_received + timeout / self.servers.len() as u64 =>
             {
                 self.hang_up(index);
             }
@@ -152,8 +153,11 @@ impl World {
 
     fn connect(&mut self, index: usize) {
         let servers = self.servers.len();
-        let server = self.rng.below(servers);
         let client = &mut self.clients[index];
+        let server = match client.habit {
+            Habit::Holds | Habit::Reads if client.last_sent > 0 => (client.server + 1) % servers,
+            _ => self.rng.below(servers),
+        };
         client.view.read_only = false;
         if client.view.cut_off {
             // A session of a server that was cut off is worth nothing elsewhere (Java's clients too
@@ -166,15 +170,7 @@ impl World {
         }
         let number = self.next_conn;
         self.next_conn += 1;
-        let conn = Conn {
-            client: index,
-            server,
-            life: self.servers[server].life,
-            epoch: self.servers[server].epoch(),
-            id: ConnId(number),
-            up: Lane::default(),
-            down: Lane::default(),
-        };
+        let conn = Conn::new(index, &self.servers[server]);
         self.conns.insert(number, conn);
         let timeout = (self.timeout_us() / MS) as i32;
         let now = self.now;
@@ -223,75 +219,6 @@ impl World {
         }
     }
 
-    fn send_to_server(&mut self, conn: u64, what: FromClient) {
-        let delay = self.delay();
-        let now = self.now;
-        let Some(known) = self.conns.get_mut(&conn) else {
-            return;
-        };
-        let silent = self.clients[known.client].silent_until;
-        let at = known.up.arrival(silent.max(now + delay));
-        self.schedule(at, Event::ToServer { conn, what });
-    }
-
-    pub(super) fn send_to_client(&mut self, conn: u64, what: FromServer) {
-        let delay = self.delay();
-        let now = self.now;
-        let Some(known) = self.conns.get_mut(&conn) else {
-            return;
-        };
-        let silent = self.clients[known.client].silent_until;
-        let at = known.down.arrival(silent.max(now + delay));
-        self.schedule(at, Event::ToClient { conn, what });
-    }
-
-    pub(super) fn reach_server(&mut self, number: u64, what: FromClient) {
-        let Some(conn) = self.conns.get(&number) else {
-            return;
-        };
-        let (server, life, id) = (conn.server, conn.life, conn.id);
-        let there = self.servers[server].life == life && self.servers[server].live.is_some();
-        if !there {
-            if let Some(conn) = self.conns.get_mut(&number) {
-                conn.life = 0;
-            }
-            return self.send_to_client(number, FromServer::Closed);
-        }
-        let input = match what {
-            FromClient::Open => {
-                if let Some(live) = &mut self.servers[server].live {
-                    live.conns.insert(id, number);
-                }
-                let peer = SocketAddr::from((Ipv4Addr::new(10, 1, 0, 1), number as u16));
-                Input::Connected { conn: id, peer }
-            }
-            FromClient::Frames(frames) => {
-                if self.conn_of(server, id).is_none() {
-                    return;
-                }
-                Input::Frames { conn: id, frames }
-            }
-            FromClient::Closed => {
-                let live = self.servers[server].live.as_mut();
-                if live.and_then(|live| live.conns.remove(&id)).is_none() {
-                    return;
-                }
-                Input::Disconnected { conn: id }
-            }
-        };
-        self.input(server, life, PeerInput::Client(input));
-    }
-
-    /// The process of a server is gone: so are its connections.
-    pub(super) fn drop_conns(&mut self, server: usize) {
-        let Some(live) = &mut self.servers[server].live else {
-            return;
-        };
-        for number in std::mem::take(&mut live.conns).into_values() {
-            self.send_to_client(number, FromServer::Closed);
-        }
-    }
-
     pub(super) fn reach_client(&mut self, number: u64, what: FromServer) {
         let Some(conn) = self.conns.get(&number) else {
             return;
@@ -306,23 +233,26 @@ impl World {
                     self.clients[index].lose();
                 }
             }
-            FromServer::Bytes(bytes) if current => {
+            FromServer::Bytes { bytes, sent_at } if current => {
                 self.fingerprint.bytes(&bytes);
                 self.clients[index].last_received = self.now;
                 self.clients[index].input.extend_from_slice(&bytes);
                 while let Some(frame) = self.clients[index].next_frame() {
-                    self.frame(index, &frame);
+                    self.frame(index, &frame, sent_at);
                 }
             }
-            FromServer::Bytes(_) => {}
+            FromServer::Bytes { .. } => {}
         }
     }
 
-    fn frame(&mut self, index: usize, frame: &Bytes) {
-        let client = &mut self.clients[index];
-        if client.phase == Phase::Connecting {
-            return self.connected(index, frame);
+    fn frame(&mut self, index: usize, frame: &Bytes, sent_at: u64) {
+        if self.clients[index].phase == Phase::Connecting {
+            return self.connected(index, frame, sent_at);
         }
+        if history::confirms_session(frame) {
+            self.look_at_answer(index, sent_at);
+        }
+        let client = &mut self.clients[index];
         let head = frame.first_chunk::<4>().copied().unwrap_or_default();
         match i32::from_be_bytes(head) {
             xid::PING => {
@@ -394,15 +324,16 @@ impl World {
         }
     }
 
-    fn connected(&mut self, index: usize, frame: &Bytes) {
+    fn connected(&mut self, index: usize, frame: &Bytes, sent_at: u64) {
         let Ok(response) = ConnectResponse::from_bytes(frame) else {
             return self.fail(
                 EXPIRY_IS_REAL,
                 "a connect response that can't be read".to_owned(),
             );
         };
-        let client = &mut self.clients[index];
         if response.timeout == 0 {
+            self.look_at_loss(index);
+            let client = &mut self.clients[index];
             let session = client.view.session;
             client.view = SessionView::default();
             client.password = vec![0; 16];
@@ -410,6 +341,8 @@ impl World {
             let epoch = conn.map_or(i64::MAX, |conn| conn.epoch);
             return self.judge([history::expired(&self.facts, session, epoch)]);
         }
+        let timeout = self.timeout_us();
+        let client = &mut self.clients[index];
         let known = client.view.session == response.session_id;
         client.phase = Phase::Connected;
         client.connected_at = self.now;
@@ -424,12 +357,17 @@ impl World {
         }
         client.view.read_only = response.read_only;
         client.view.last_event = 0;
+        client.view.deadline.confirm(client.last_sent, timeout);
         if response.read_only {
             // What it shows may never have been: nothing to compare later states with.
             client.view.watches.clear();
             self.coverage.happened("read-only client served");
         } else if !known && !self.facts.model.knows_session(response.session_id) {
             self.coverage.happened("local session made");
+        }
+        // The id of a new session may be that of an old one, after the clock has jumped.
+        if known {
+            self.look_at_answer(index, sent_at);
         }
         self.watch_again(index);
     }
@@ -475,9 +413,13 @@ impl World {
     fn work(&mut self, index: usize) {
         let quiet = self.now > self.plan.quiet_at;
         let due = self.timeout_us() / 4;
+        let operations = match quiet || self.clients[index].pending.len() >= WINDOW {
+            true => Vec::new(),
+            false => self.operations(index),
+        };
         let client = &mut self.clients[index];
         let conn = client.conn;
-        if quiet || client.pending.len() >= WINDOW {
+        if operations.is_empty() {
             if self.now > client.last_sent + due {
                 client.last_sent = self.now;
                 let ping = frame(xid::PING, OpCode::Ping.code(), &[]);
@@ -485,10 +427,8 @@ impl World {
             }
             return;
         }
-        let burst = 1 + self.rng.below(2);
         let mut bytes = Vec::new();
-        for _ in 0..burst {
-            let operation = self.operation(index);
+        for operation in operations {
             let closes = operation == Operation::Close;
             bytes.extend(self.request(index, operation));
             // Sometimes a request follows the close, which no server may carry out.

@@ -71,4 +71,8 @@ pub const REQUIRED_EVENTS: &[&str] = &[
     "write of another version refused",
     "stranger at a quorum port",
     "leader without its port",
+    "leader cut off with learners",
+    "retransmission lost",
+    "log waited for room",
+    "request waited in a paused connection",
 ];

@@ -93,6 +93,8 @@ pub struct Facts {
     pub began: BTreeMap<i64, i64>,
     /// sessions that some leader has begun to close
     pub closing: BTreeSet<i64>,
+    /// sessions that have ended for a timeout, and when the first server applied that
+    pub timed_out: BTreeMap<i64, u64>,
     /// what is safe on each server's disk
     pub durable: BTreeMap<i64, i64>,
     /// what servers had there that have lost their files, until they are given a history again
@@ -289,6 +291,7 @@ impl Facts {
                 self.restored = zxid;
                 // Sessions that were made since are undone, and their ids may be given again.
                 self.requests.clear();
+                self.timed_out.clear();
             } else if let Some(proposal) = self.proposals.get(&zxid) {
                 let (session, cxid) = (proposal.session, proposal.cxid);
                 // What servers do by themselves has no number.
@@ -296,6 +299,9 @@ impl Facts {
                     self.repeated = Some(format!(
                         "request {cxid} of session 0x{session:x} is committed again at 0x{zxid:x}"
                     ));
+                }
+                if proposal.op == OpCode::CreateSession.code() {
+                    self.timed_out.remove(&session);
                 }
                 self.model.apply(&proposal.record)?;
             }

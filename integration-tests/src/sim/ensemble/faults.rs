@@ -41,6 +41,14 @@ kinds! {
     Partition = "partition",
     OneWay = "one-way partition",
     LeaderCut = "leader cut off",
+    /// with a minority of the followers and with observers; in one direction or both
+    LeaderSideCut = "leader's side cut off",
+    /// a minority of the followers and observers; in one direction or both
+    LearnersCut = "learners cut off",
+    PairCut = "leader cut off from one server",
+    LeaderPause = "leader paused",
+    /// which TCP sends again
+    PacketLoss = "packet loss",
     LinkLoss = "link loss",
     ElectionLoss = "election messages lost",
     Delay = "delay",
@@ -141,21 +149,14 @@ impl World {
                 self.power_cut(one);
                 self.schedule(until, Event::Start { server: one });
             }
-            Kind::DiskFull => {
-                let disk = &self.servers[one].disk;
-                disk.set_capacity(Some(disk.used() + rng.below(3000) as u64));
-                self.schedule(until, Event::DiskRoom { server: one });
-            }
+            Kind::DiskFull => self.fill_disk(one, rng.below(3000) as u64, until),
             Kind::FailedSync => self.servers[one].disk.fail_syncs(1),
             Kind::SlowDisk => {
                 self.servers[one].disk_us = 50 * MS + rng.next_u64() % (900 * MS);
                 self.schedule(until, Event::DiskFast { server: one });
             }
-            Kind::Pause => {
-                let server = &mut self.servers[one];
-                server.paused_until = server.paused_until.max(until);
-                self.schedule(until, Event::Resume { server: one });
-            }
+            Kind::Pause => self.pause(one, until),
+            Kind::LeaderPause => self.pause(self.leader().unwrap_or(one), until),
             Kind::ClockJump => {
                 let jump = rng.below(7_200_000) as i64 - 3_600_000;
                 self.servers[one].wall_offset_ms += jump;
@@ -174,6 +175,10 @@ impl World {
                 let leader = self.leader().unwrap_or(one);
                 self.block(|a, b| a == leader || b == leader, until);
             }
+            Kind::LeaderSideCut => self.cut_leader_side(&mut rng, until),
+            Kind::LearnersCut => self.cut_learners(&mut rng, until),
+            Kind::PairCut => self.cut_pair(&mut rng, until),
+            Kind::PacketLoss => self.lose_packets(&mut rng, until),
             Kind::LinkLoss => self.break_links(&mut rng),
             Kind::ElectionLoss => {
                 self.election_loss = 20 + rng.below(70);

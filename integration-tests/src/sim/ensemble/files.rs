@@ -6,12 +6,15 @@ use zk_server::quorum::View;
 use zk_server::store::epochs::Epoch;
 use zk_server::store::orders::{DiskDone, DiskOrder};
 use zk_server::store::txnlog::Synced;
-use zk_server::store::{Job, JobRunner};
+use zk_server::store::{Job, JobRunner, StoreError};
+
+use crate::disk::SimDisk;
 
 use super::facts::Seen;
 use super::faults::Kind;
 use super::history;
 use super::plan::{MS, SECOND};
+use super::server::Server;
 use super::world::{Event, World};
 
 /// Order to the thread that owns the files.
@@ -30,6 +33,9 @@ pub enum Order {
 struct Later {
     jobs: Vec<Job>,
     done: Vec<DiskDone>,
+    /// the disk, if the server waits for room on it
+    disk: Option<SimDisk>,
+    has_waited: bool,
 }
 
 impl JobRunner for Later {
@@ -44,12 +50,58 @@ impl JobRunner for Later {
     }
 
     fn synced(&mut self, _: &Synced, _: u64, _: bool) {}
+
+    /// The worker cannot block here. So it gets its room at once, and its answers are delayed until the disk has room.
+    fn wait_for_room(&mut self, _: &StoreError) -> bool {
+        let Some(disk) = self.disk.take() else {
+            return false;
+        };
+        disk.set_capacity(None);
+        self.has_waited = true;
+        true
+    }
 }
 
 impl World {
     pub(super) fn order(&mut self, index: usize, order: Order) {
         if let Some(live) = &mut self.servers[index].live {
             live.orders.push(order);
+        }
+    }
+
+    /// Another program takes all but `free` bytes of a disk.
+    pub(super) fn fill_disk(&mut self, index: usize, free: u64, until: u64) {
+        let server = &mut self.servers[index];
+        server.disk.set_capacity(Some(server.disk.used() + free));
+        server.full_until = server.full_until.max(until);
+        self.schedule(until, Event::DiskRoom { server: index });
+        self.report_disk_space(index);
+    }
+
+    pub(super) fn free_disk(&mut self, index: usize) {
+        let server = &self.servers[index];
+        if self.now >= server.full_until {
+            server.disk.set_capacity(None);
+            self.report_disk_space(index);
+        }
+    }
+
+    pub(super) fn report_disk_space(&mut self, index: usize) {
+        if self.plan.waits_for_room {
+            let Server {
+                life, full_until, ..
+            } = self.servers[index];
+            let input = PeerInput::DiskSpace {
+                is_full: self.now < full_until,
+            };
+            self.schedule(
+                self.now,
+                Event::Input {
+                    server: index,
+                    life,
+                    input,
+                },
+            );
         }
     }
 
@@ -91,7 +143,10 @@ impl World {
         let Some(orders) = live.busy.take() else {
             return;
         };
-        let mut later = Later::default();
+        let mut later = Later {
+            disk: self.plan.waits_for_room.then(|| server.disk.clone()),
+            ..Later::default()
+        };
         let mut done = Vec::new();
         let mut files = Vec::new();
         let mut logged = Vec::new();
@@ -111,6 +166,12 @@ impl World {
             }
         }
         let result = live.worker.execute_orders(files, &mut later, &mut done);
+        let mut done_at = self.now;
+        if later.has_waited {
+            self.coverage.happened("log waited for room");
+            done_at = server.full_until.min(self.plan.heal_at).max(self.now);
+            server.hangs = (self.now, done_at);
+        }
         self.look_at_configs(index, &logged);
         if result.is_ok() && !done.is_empty() {
             // Nothing relies on damaged files, which stay until they are replaced.
@@ -132,7 +193,7 @@ impl World {
             return;
         }
         for done in done {
-            let at = self.now + 1 + self.rng.next_u64() % 200;
+            let at = done_at + 1 + self.rng.next_u64() % 200;
             let at = self.servers[index].in_order(at);
             let input = PeerInput::Disk(done);
             self.schedule(
@@ -145,7 +206,7 @@ impl World {
             );
         }
         for job in later.jobs {
-            let at = self.now + MS + self.rng.next_u64() % (50 * MS);
+            let at = done_at + MS + self.rng.next_u64() % (50 * MS);
             self.schedule(
                 at,
                 Event::Job {

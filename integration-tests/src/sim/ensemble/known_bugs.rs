@@ -4,10 +4,14 @@
 use proto::quorum::PacketType;
 
 use super::faults::Kind;
+use super::lock_scenarios::{
+    DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT, LEARNERS_CUT, PACKET_LOSS,
+};
 use super::plan::{MS, SECOND};
 use super::scenarios::{
     DIFF, SNAP, Scenario, TRUNC, always, by_snapshot, often, uncommitted_tails,
 };
+use super::settings::Limit;
 use super::triggers::{Action, Point};
 
 /// Evidence that a known bug is absent.
@@ -17,11 +21,9 @@ pub enum Shown {
     Scenario(&'static str),
     /// a test: file and function
     Test(&'static str, &'static str),
-    /// The behaviour is the same as Java's: the file that documents it, and a text from there.
-    Documented(&'static str, &'static str),
 }
 
-use Shown::{Documented, Scenario as In, Test};
+use Shown::{Scenario as In, Test};
 
 /// Issues (of ZOOKEEPER where no project is named) and where they are held.
 pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
@@ -172,11 +174,24 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         ],
     ),
     (
-        "sync and read is not linearizable when the leader has been replaced",
-        &[Documented(
-            "zk-server/ARCHITECTURE.md",
-            "`sync` and a read behind it",
-        )],
+        "a read after sync misses the writes of the next leader",
+        &[In(LEADER_CUT.name), In(LEADER_SIDE_CUT.name)],
+    ),
+    (
+        "a replaced leader, or a learner on its side, answers a session that has ended",
+        &[
+            In(LEADER_CUT.name),
+            In(LEADER_SIDE_CUT.name),
+            In(LEADER_PAUSE.name),
+        ],
+    ),
+    (
+        "a learner that is cut off answers a session that its leader has ended",
+        &[In(LEARNERS_CUT.name), In(PACKET_LOSS.name)],
+    ),
+    (
+        "a live client loses its session when the leader changes",
+        &[In(LEADER_CUT.name), In(DARK_LEADER.name)],
     ),
     (
         "ClickHouse#116690: sessions that live told as lost",
@@ -599,4 +614,31 @@ pub const SCENARIOS: &[Scenario] = &[
             often(plan, rng, Kind::Restore, 0);
         },
     },
+    Scenario {
+        name: "disks fill and get room again",
+        issues: &[],
+        premise: &["log waited for room"],
+        build: |plan, rng| {
+            plan.waits_for_room = true;
+            plan.holders = 2;
+            often(plan, rng, Kind::DiskFull, 4 * SECOND);
+        },
+    },
+    Scenario {
+        name: "every limit has its smallest value",
+        issues: &[],
+        premise: &["request waited in a paused connection", SNAP],
+        build: |plan, rng| {
+            plan.minimize(Limit::ALL.to_vec());
+            (plan.clients, plan.holders, plan.observers) = (2, 1, 2);
+            often(plan, rng, Kind::SlowDisk, SECOND);
+            often(plan, rng, Kind::Kill, SECOND);
+        },
+    },
+    LEADER_CUT,
+    LEADER_SIDE_CUT,
+    LEARNERS_CUT,
+    LEADER_PAUSE,
+    DARK_LEADER,
+    PACKET_LOSS,
 ];

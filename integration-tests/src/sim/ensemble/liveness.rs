@@ -10,6 +10,7 @@ use crate::rng::Rng;
 
 use super::faults::{Fault, Kind, Planned};
 use super::net::Message;
+use super::partitions::SEGMENT_RTO;
 use super::plan::{MS, Plan, SECOND};
 use super::world::{Event, World};
 
@@ -67,6 +68,8 @@ impl Plan {
         plan.tick_time_ms = 2000;
         plan.sync_limit = 5;
         plan.clients = 1 + rng.below(2);
+        plan.holders = 1;
+        plan.keeps_sessions = true;
         plan.think_us = 300 * MS;
         plan.proxies = rng.chance(30);
         let mut at = 4 * SECOND;
@@ -134,13 +137,7 @@ impl World {
                 self.servers[server].hangs = (from, until);
                 self.break_all_links();
             }
-            _ => {
-                let server = rng.below(voters);
-                let server = &mut self.servers[server];
-                server.paused_until = server.paused_until.max(until);
-                let server = server.index;
-                self.schedule(until, Event::Resume { server });
-            }
+            _ => self.pause(rng.below(voters), until),
         }
     }
 
@@ -176,13 +173,28 @@ impl World {
         else {
             return;
         };
-        if self.answers(from, to) {
-            return;
-        }
-        let life = self.servers[from].life;
+        let (server, life) = (from, self.servers[from].life);
         let at = self.now + PROBE_TIMEOUT_MS * MS;
-        let server = from;
-        self.schedule(at, Event::Unanswered { server, life, to });
+        if !self.answers(from, to) {
+            return self.schedule(at, Event::Unanswered { server, life, to });
+        }
+        let acknowledged_at = self.now + self.retransmission_delay(&[from, to], SEGMENT_RTO);
+        if acknowledged_at > at {
+            for (at, gone) in [(at, true), (acknowledged_at, false)] {
+                let input = PeerInput::OutOfReach {
+                    server: to as i64 + 1,
+                    gone,
+                };
+                self.schedule(
+                    at,
+                    Event::Input {
+                        server,
+                        life,
+                        input,
+                    },
+                );
+            }
+        }
     }
 
     fn answers(&self, from: usize, to: usize) -> bool {
@@ -261,7 +273,7 @@ impl World {
         })
     }
 
-    fn is_quorum(&self, servers: impl Iterator<Item = usize>) -> bool {
+    pub(super) fn is_quorum(&self, servers: impl Iterator<Item = usize>) -> bool {
         let ids: BTreeSet<i64> = servers.map(|index| index as i64 + 1).collect();
         self.facts.active().is_quorum(&ids)
     }

@@ -6,6 +6,7 @@
 
 mod choices;
 pub mod clients;
+mod connections;
 pub mod coverage;
 pub mod facts;
 pub mod faults;
@@ -14,16 +15,20 @@ pub mod history;
 pub mod invariants;
 pub mod known_bugs;
 pub mod liveness;
+mod lock_scenarios;
 pub mod members;
 pub mod model;
 pub mod net;
 mod observe;
 pub mod operation;
+mod partitions;
 pub mod plan;
 pub mod ports;
 pub mod restores;
 pub mod scenarios;
 pub mod server;
+mod sessions;
+pub mod settings;
 pub mod triggers;
 pub mod world;
 

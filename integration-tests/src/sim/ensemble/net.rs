@@ -11,6 +11,7 @@ use crate::rng::Rng;
 use crate::sim::network::Lane;
 
 use super::liveness::Dial;
+use super::partitions::{SEGMENT_RTO, SYN_RTO};
 use super::plan::MS;
 use super::ports::Stranger;
 use super::triggers::Point;
@@ -125,7 +126,8 @@ impl World {
             );
             return;
         }
-        let mut at = self.now + self.delay();
+        let mut at =
+            self.now + self.delay() + self.retransmission_delay(&[server, target], SYN_RTO);
         if let Some(Dial::Slow(us)) = self.dial_from(server, target) {
             at += us;
         }
@@ -216,11 +218,14 @@ impl World {
         if let Message::Snapshot(bytes) = &message {
             delay += bytes.len() as u64 / 20;
         }
-        let Some(link) = self.links.get_mut(&number) else {
+        let Some(link) = self.links.get(&number) else {
             return;
         };
-        let at = link.ends[to].incoming.arrival(self.now + delay);
         let pair = (link.ends[1 - to].server, link.ends[to].server);
+        let mut at = self.now + delay + self.retransmission_delay(&[pair.0, pair.1], SEGMENT_RTO);
+        if let Some(link) = self.links.get_mut(&number) {
+            at = link.ends[to].incoming.arrival(at);
+        }
         self.note_order(pair, at);
         self.schedule(
             at,
@@ -256,6 +261,7 @@ impl World {
                 self.fingerprint.number(packet.zxid as u64);
                 self.fingerprint
                     .bytes(packet.data.as_deref().unwrap_or(&[]));
+                self.look_at_touches(to.server, &packet);
                 PeerInput::Packet { link, packet }
             }
             Message::Snapshot(bytes) => match self.servers[to.server].receive(link, &bytes) {
@@ -350,7 +356,10 @@ impl World {
         if to != from && self.rng.chance(self.election_loss) {
             return;
         }
-        let delay = self.delay();
+        let mut delay = self.delay();
+        if to != from {
+            delay += self.retransmission_delay(&[from, to], SEGMENT_RTO);
+        }
         let at = self.notes[from][to].arrival(self.now + delay);
         self.note_order((from, to), at);
         self.schedule(

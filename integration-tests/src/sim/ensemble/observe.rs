@@ -17,6 +17,7 @@ use zk_server::zab;
 use super::facts::Seen;
 use super::history::{self, COMMITTED_ONCE, CONTAINERS_GO, EXPIRY_IS_REAL, SESSIONS_END};
 use super::plan::{MS, SECOND};
+use super::settings::Limit;
 use super::triggers::Point;
 use super::world::{Event, World};
 
@@ -78,6 +79,9 @@ impl World {
                 _ => {}
             }
         }
+        if self.servers[index].leads() {
+            self.led_until = self.now;
+        }
     }
 
     /// Checks that no connected client's session expires long after the last fault.
@@ -105,6 +109,7 @@ impl World {
             self.coverage.happened("leader of groups elected");
         }
         self.led_since = self.now;
+        self.renew_deadlines();
         self.facts.leaders.entry(epoch).or_default().insert(node);
         self.facts.began.entry(epoch).or_insert(zxid);
         // As in Java, a server may have written a configuration to its file and lost the transaction in a power cut. It
@@ -252,6 +257,7 @@ impl World {
         if !closes && proposal.op != OpCode::DeleteContainer.code() {
             return;
         }
+        let timed_out = (closes && proposal.cxid == 0).then_some(proposal.session);
         match Record::read(&proposal.record).map(|record| record.body) {
             Ok(Body::CloseSession(None)) => {
                 self.coverage
@@ -266,6 +272,9 @@ impl World {
                 self.coverage.happened(what);
             }
             _ => {}
+        }
+        if let Some(session) = timed_out {
+            self.look_at_timeout(session);
         }
     }
 
@@ -306,22 +315,25 @@ impl World {
         self.log(|| "heals".to_owned());
         self.slowness = 1;
         self.election_loss = 0;
+        self.packet_loss = None;
         self.cuts.heal();
         self.closed_port = None;
         self.release();
         for client in &mut self.clients {
-            client.silent_until = 0;
+            client.silent_until = client.silent_until.min(self.now);
         }
         for index in 0..self.servers.len() {
             let now = self.now;
             let server = &mut self.servers[index];
             server.disk.calm();
+            server.full_until = 0;
             (server.disk_us, server.hangs) = (0, (0, 0));
             server.paused_until = server.paused_until.min(now);
             if self.facts.active().server(server.id()).is_some() {
                 server.enlisted = true;
             }
             self.schedule(now, Event::Resume { server: index });
+            self.schedule(now, Event::DiskRoom { server: index });
             self.schedule(now, Event::PortFree { server: index });
             self.schedule(now + 10 * MS, Event::Start { server: index });
         }
@@ -379,6 +391,8 @@ impl World {
         });
         let now = self.facts.model.left_containers();
         let path = self.left_containers.intersection(&now).next();
+        // At one a minute, the next container goes after the run.
+        let path = path.filter(|_| !self.plan.smallest.contains(&Limit::ContainerRate));
         let gone = path.map_or(Ok(()), |path| {
             Err(format!("container {path} has lost its children and stays"))
         });

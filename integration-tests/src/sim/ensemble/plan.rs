@@ -7,6 +7,7 @@ use zk_server::quorum::View;
 use crate::rng::Rng;
 
 use super::faults::{Fault, Kind, Planned};
+use super::settings::Limit;
 use super::triggers::Trigger;
 
 /// Simulated microseconds.
@@ -18,7 +19,20 @@ pub struct Plan {
     pub seed: u64,
     pub voters: usize,
     pub observers: usize,
+    /// clients that send requests of all kinds
     pub clients: usize,
+    /// further clients that hold a lock and only ping
+    pub holders: usize,
+    /// further clients that read after `sync`
+    pub readers: usize,
+    /// the timeout of all sessions
+    pub session_ticks: u64,
+    /// the faults leave every client a way to keep its session
+    pub keeps_sessions: bool,
+    /// limits that have their smallest legal value
+    pub smallest: Vec<Limit>,
+    /// a server waits for room on a full disk; with `diskMinFreeBytes=0` its process ends
+    pub waits_for_room: bool,
     pub tick_time_ms: u64,
     pub init_limit: u64,
     pub sync_limit: u64,
@@ -69,10 +83,13 @@ const GROUPS: &[(usize, &str)] = &[
 ];
 
 impl Plan {
-    /// The random run of a seed: 60 seconds, of which faults fill the first 40. In one of five a quorum is healthy at any time.
+    /// The random run of a seed: 60 seconds, of which faults fill the first 40. In one of five a quorum is healthy at any time,
+    /// and one of five has long partial partitions.
     pub fn random(seed: u64) -> Self {
-        if seed % 5 == 4 {
-            return Self::healthy_quorum(seed);
+        match seed % 5 {
+            3 => return Self::partitioned(seed),
+            4 => return Self::healthy_quorum(seed),
+            _ => {}
         }
         let mut rng = Rng::new(seed ^ 0x5eed);
         let mut plan = Self::calm(seed);
@@ -103,6 +120,12 @@ impl Plan {
         plan.old_closings = rng.chance(20);
         if rng.chance(15) {
             plan.zxids_per_epoch = 60 + rng.below(200) as u32;
+        }
+        (plan.holders, plan.readers) = (1, rng.below(2));
+        plan.waits_for_room = rng.chance(60);
+        if rng.chance(10) {
+            let limits = Limit::ALL.iter().copied();
+            plan.minimize(limits.filter(|_| rng.chance(50)).collect());
         }
         plan.restore();
         plan.damage();
@@ -168,6 +191,13 @@ impl Plan {
             voters: 3,
             observers: 0,
             clients: 2,
+            holders: 0,
+            readers: 0,
+            // Some expire during a fault, most do not.
+            session_ticks: 8,
+            keeps_sessions: false,
+            smallest: Vec::new(),
+            waits_for_room: false,
             tick_time_ms: 500,
             init_limit: 10,
             sync_limit: 4,

@@ -6,18 +6,14 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use zk_server::auth::Providers;
-use zk_server::core::Settings as CoreSettings;
 use zk_server::core::io::{Input, Output};
-use zk_server::election;
 use zk_server::ids::{ConnId, LinkId, Now, Zxid};
 use zk_server::peer::io::Port;
-use zk_server::peer::{Peer, PeerInput, PeerOutput, PeerSettings, PeerStart, PeerStatus, ZabState};
+use zk_server::peer::{Peer, PeerInput, PeerOutput, PeerStart, PeerStatus, ZabState};
 use zk_server::quorum::View;
 use zk_server::store::snapshot::wire;
-use zk_server::store::{DatabaseSettings, Store, StoreConfig, Worker};
-use zk_server::tree::{Database, EphemeralTypes};
-use zk_server::zab;
+use zk_server::store::{Store, Worker};
+use zk_server::tree::Database;
 
 use crate::disk::SimDisk;
 use crate::sim::network::Lane;
@@ -28,12 +24,6 @@ use super::plan::{MS, Plan, SECOND};
 use super::ports::Stranger;
 use super::triggers::Point;
 use super::world::{Event, FromServer, World};
-
-/// `extendedTypesEnabled`: there are nodes with a TTL.
-const TYPES: EphemeralTypes = EphemeralTypes {
-    extended: true,
-    emulate_353: false,
-};
 
 /// Maximum time before a link dials a lost server again.
 const LONGEST_PAUSE_US: u64 = 2 * SECOND;
@@ -55,6 +45,8 @@ pub struct Server {
     pub paused_until: u64,
     /// from when until when its disk does nothing
     pub hangs: (u64, u64),
+    /// its disk has no room until then
+    pub full_until: u64,
     /// its machine has no power, and answers no packet
     pub is_dark: bool,
     /// the foreign process that holds its quorum port
@@ -126,6 +118,7 @@ impl Server {
             disk_us: 0,
             paused_until: 0,
             hangs: (0, 0),
+            full_until: 0,
             is_dark: false,
             stranger: None,
             deferred: Vec::new(),
@@ -219,14 +212,6 @@ impl Server {
         live.map_or(at, |live| live.answers.arrival(at))
     }
 
-    pub(super) fn database_settings(&self) -> DatabaseSettings {
-        DatabaseSettings {
-            types: TYPES,
-            digest: true,
-            commit_log: self.commit_log_count,
-        }
-    }
-
     /// Reads a snapshot from a leader.
     pub fn receive(&mut self, link: LinkId, bytes: &[u8]) -> Option<Box<Database>> {
         let settings = self.database_settings();
@@ -239,64 +224,11 @@ impl Server {
         }
     }
 
-    fn peer_settings(&self, plan: &Plan) -> PeerSettings {
-        PeerSettings {
-            id: self.id(),
-            server: CoreSettings {
-                server_id: self.id(),
-                tick_time_ms: plan.tick_time_ms,
-                min_session_timeout_ms: 2 * plan.tick_time_ms as i32,
-                max_session_timeout_ms: 20 * plan.tick_time_ms as i32,
-                snap_count: self.snap_count,
-                reconfig_enabled: plan.reconfig,
-                providers: Providers {
-                    // Every client may be the operator.
-                    skip_acl: plan.reconfig,
-                    ..Providers::default()
-                },
-                local_sessions: plan.local_sessions,
-                types: TYPES,
-                enforce_quota: plan.quotas,
-                close_session_txn: !plan.old_closings,
-                container_check_interval_ms: 700,
-                zxids_per_epoch: plan.zxids_per_epoch,
-                local_sessions_upgrading: plan.local_sessions,
-                seed: (plan.seed as i64) ^ self.id(),
-                ..CoreSettings::default()
-            },
-            zab: zab::Settings {
-                tick_time_ms: plan.tick_time_ms,
-                init_limit: plan.init_limit,
-                sync_limit: self.sync_limit,
-                snapshot_size_factor: plan.snapshot_size_factor,
-                reconfig_enabled: plan.reconfig,
-                observer_masters: plan.observer_masters,
-                ..zab::Settings::default()
-            },
-            election: election::Settings {
-                reconfig: plan.reconfig,
-                ..election::Settings::default()
-            },
-            commit_log_count: self.commit_log_count,
-            read_only: plan.read_only,
-            oracle: None,
-            sync_enabled: true,
-            observer_election_delay_ms: 200,
-        }
-    }
-
     fn now(&self, world: u64) -> Now {
         Now {
             mono_us: world + 1_000_000,
             wall_ms: CLOCK_START_MS + (world / 1000) as i64 + self.wall_offset_ms,
         }
-    }
-}
-
-fn store_config(plan: &Plan) -> StoreConfig {
-    StoreConfig {
-        pre_alloc: if plan.seed % 2 == 0 { 4096 } else { 1 << 16 },
-        ..StoreConfig::new("/data")
     }
 }
 
@@ -339,7 +271,7 @@ impl World {
         let server = &mut self.servers[index];
         let text = |error: zk_server::store::StoreError| error.to_string();
         let store =
-            Store::open(Arc::new(server.disk.clone()), store_config(&self.plan)).map_err(text)?;
+            Store::open(Arc::new(server.disk.clone()), self.plan.store_config()).map_err(text)?;
         let id = server.id();
         let others = server.view.voters().iter().copied();
         let others: Vec<i64> = others.filter(|&other| other != id).collect();
@@ -406,6 +338,7 @@ impl World {
             )
         });
         self.try_port(index);
+        self.report_disk_space(index);
         self.input(index, life, PeerInput::Tick);
         self.dialled_again(index);
         Ok(())
@@ -436,6 +369,13 @@ impl World {
         self.servers[index].keeps_files = true;
     }
 
+    /// The process stands still, and its machine acknowledges packets.
+    pub(super) fn pause(&mut self, index: usize, until: u64) {
+        let server = &mut self.servers[index];
+        server.paused_until = server.paused_until.max(until);
+        self.schedule(until, Event::Resume { server: index });
+    }
+
     /// The machine is gone, with what was not synced.
     pub(super) fn power_cut(&mut self, index: usize) {
         let notify = self.rng.chance(30);
@@ -451,7 +391,7 @@ impl World {
             return;
         }
         self.log(|| format!("server {} goes down", index + 1));
-        self.drop_conns(index);
+        self.drop_conns(index, notify);
         self.drop_links(index, notify);
         let server = &mut self.servers[index];
         server.live = None;
@@ -568,7 +508,9 @@ impl World {
         match output {
             Output::Send { conn, bytes } => {
                 if let Some(conn) = self.conn_of(index, conn) {
-                    self.send_to_client(conn, FromServer::Bytes(bytes));
+                    self.look_at_send(index, conn);
+                    let sent_at = self.now;
+                    self.send_to_client(conn, FromServer::Bytes { bytes, sent_at });
                 }
             }
             Output::Close { conn } => {
@@ -579,8 +521,8 @@ impl World {
                     self.send_to_client(number, FromServer::Closed);
                 }
             }
-            // Clients keep few requests under way and read at once.
-            Output::Pause { .. } | Output::Resume { .. } => {}
+            Output::Pause { conn } => self.set_paused(index, conn, true),
+            Output::Resume { conn } => self.set_paused(index, conn, false),
             Output::Choke { conn } => {
                 let input = PeerInput::Client(Input::Drained { conn });
                 let at = self.now + 50;

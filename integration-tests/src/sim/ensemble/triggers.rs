@@ -177,16 +177,9 @@ impl World {
                 let process_only = matches!(action, Action::KillAtWrite(_));
                 self.servers[server].fail_after(n, process_only);
             }
-            Action::DiskFull => {
-                let disk = &self.servers[server].disk;
-                disk.set_capacity(Some(disk.used()));
-                self.schedule(soon, Event::DiskRoom { server });
-            }
+            Action::DiskFull => self.fill_disk(server, 0, soon),
             Action::LinksBreak => self.break_links_of(server),
-            Action::Pause => {
-                self.servers[server].paused_until = soon;
-                self.schedule(soon, Event::Resume { server });
-            }
+            Action::Pause => self.pause(server, soon),
             Action::SlowDisk => {
                 self.servers[server].disk_us = 200 * MS;
                 self.schedule(soon, Event::DiskFast { server });

@@ -2,6 +2,7 @@
 //! that happens is taken from the queue, done, and looked at by the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::repeat_n;
 
 use bytes::Bytes;
 use proto::quorum::Notification;
@@ -17,7 +18,8 @@ use crate::sim::network::{Cuts, Lane};
 use crate::sim::queue::Queue;
 use crate::sim::{Coverage, Failure, Verdict};
 
-use super::clients::{Client, Conn};
+use super::clients::{Client, Habit};
+use super::connections::Conn;
 use super::facts::{Facts, Seen};
 use super::faults::Fault;
 use super::history::{History, Judgement};
@@ -25,6 +27,7 @@ use super::invariants::INVARIANTS;
 use super::liveness::ClosedPort;
 use super::net::{Link, Message, Way};
 use super::operation::Operation;
+use super::partitions::PacketLoss;
 use super::plan::Plan;
 use super::restores::Kept;
 use super::server::Server;
@@ -77,6 +80,10 @@ pub enum Event {
     ToClient {
         conn: u64,
         what: FromServer,
+    },
+    /// the server reads from a connection again
+    Read {
+        conn: u64,
     },
     Act {
         client: usize,
@@ -146,7 +153,7 @@ pub enum FromClient {
 
 #[derive(Debug)]
 pub enum FromServer {
-    Bytes(Bytes),
+    Bytes { bytes: Bytes, sent_at: u64 },
     Closed,
 }
 
@@ -168,6 +175,7 @@ pub struct World {
     pub(super) slowness: u64,
     /// percent of election messages that are lost
     pub(super) election_loss: usize,
+    pub(super) packet_loss: Option<PacketLoss>,
     pub(super) clients: Vec<Client>,
     pub(super) conns: BTreeMap<u64, Conn>,
     pub(super) next_conn: u64,
@@ -179,6 +187,8 @@ pub struct World {
     pub(super) asked_at: Option<u64>,
     /// when the present leader was established
     pub(super) led_since: u64,
+    /// when a leader last served
+    pub(super) led_until: u64,
     pub(super) healing: bool,
     pub(super) closed_port: Option<ClosedPort>,
     /// when a quorum that could talk had a leader last, or there was none
@@ -200,6 +210,9 @@ pub struct World {
 impl World {
     pub fn new(plan: Plan) -> Self {
         let n = plan.servers();
+        let habits = repeat_n(Habit::Busy, plan.clients)
+            .chain(repeat_n(Habit::Holds, plan.holders))
+            .chain(repeat_n(Habit::Reads, plan.readers));
         let mut world = Self {
             rng: Rng::new(plan.seed),
             now: 0,
@@ -212,7 +225,8 @@ impl World {
             last_any: vec![vec![0; n]; n],
             slowness: 1,
             election_loss: 0,
-            clients: (0..plan.clients).map(|_| Client::new()).collect(),
+            packet_loss: None,
+            clients: habits.map(Client::new).collect(),
             conns: BTreeMap::new(),
             next_conn: 1,
             facts: Facts {
@@ -223,6 +237,7 @@ impl World {
             kept: None,
             asked_at: None,
             led_since: 0,
+            led_until: 0,
             healing: false,
             closed_port: None,
             served_at: 0,
@@ -335,6 +350,7 @@ impl World {
             } => self.dialled(server, life, link, (target, port)),
             Event::ToServer { conn, what } => self.reach_server(conn, what),
             Event::ToClient { conn, what } => self.reach_client(conn, what),
+            Event::Read { conn } => self.read_unread(conn),
             Event::Act { client, turn } => self.act(client, turn),
             Event::Fault(fault) => {
                 if !self.healing {
@@ -345,7 +361,7 @@ impl World {
             Event::Strike { server, action } => self.strike(server, action),
             Event::Start { server } => self.start(server),
             Event::Resume { server } => self.resume(server),
-            Event::DiskRoom { server } => self.servers[server].disk.set_capacity(None),
+            Event::DiskRoom { server } => self.free_disk(server),
             Event::DiskFast { server } => self.servers[server].disk_us = 0,
             Event::NotBound { server, life } => self.not_bound(server, life),
             Event::PortFree { server } => self.port_free(server),
@@ -385,7 +401,7 @@ impl World {
             Event::Note { to, .. } => *to,
             Event::Dialled { target, .. } => *target,
             Event::Arrive { link, end, .. } => self.links.get(link)?.ends[*end].server,
-            Event::ToServer { conn, .. } => self.conns.get(conn)?.server,
+            Event::ToServer { conn, .. } | Event::Read { conn } => self.conns.get(conn)?.server,
             _ => return Some(event),
         };
         let server = &mut self.servers[server];

@@ -8,6 +8,8 @@ mod committed_reads;
 mod config_before_log;
 mod expiry_is_real;
 mod linearizable_writes;
+mod live_session_stays;
+mod one_holder;
 mod sequential_once;
 mod session_order;
 mod sync_is_whole;
@@ -25,6 +27,8 @@ pub use answers::owner;
 pub use committed_log_is_whole::committed_log;
 pub use config_before_log::config_logged;
 pub use expiry_is_real::expired;
+pub use live_session_stays::ApacheDeadline;
+pub use one_holder::{answered, confirms_session, timed_out};
 use session_order::in_order;
 pub use sync_is_whole::abandoned;
 use synced_reads::synced;
@@ -46,6 +50,8 @@ pub const PROPERTIES: &[&str] = &[
     SEQUENTIAL_ONCE,
     COMMITTED_ONCE,
     EXPIRY_IS_REAL,
+    ONE_HOLDER,
+    LIVE_SESSION_STAYS,
     SESSIONS_END,
     CONTAINERS_GO,
     START_IS_DURABLE,
@@ -64,6 +70,8 @@ pub const WATCH_BEFORE_DATA: &str = "WatchBeforeData";
 pub const WATCH_HAS_CAUSE: &str = "WatchHasCause";
 pub const SEQUENTIAL_ONCE: &str = "SequentialOnce";
 pub const EXPIRY_IS_REAL: &str = "ExpiryIsReal";
+pub const ONE_HOLDER: &str = "OneHolder";
+pub const LIVE_SESSION_STAYS: &str = "LiveSessionStays";
 /// A session whose client is gone ends.
 pub const SESSIONS_END: &str = "SessionsEnd";
 /// A container that has lost its last child goes, too.
@@ -128,6 +136,7 @@ pub struct SessionView {
     pub cut_off: bool,
     /// zxid of the last event on this connection
     pub last_event: i64,
+    pub deadline: ApacheDeadline,
 }
 
 /// Observations of all sessions.

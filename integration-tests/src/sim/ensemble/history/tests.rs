@@ -187,7 +187,6 @@ fn a_read_shows_what_is_committed() {
     );
 }
 
-/// But what the next leader has had acknowledged may be missing.
 #[test]
 fn a_sync_brings_what_was_acknowledged() {
     let judge = |floor| {
@@ -199,7 +198,49 @@ fn a_sync_brings_what_was_acknowledged() {
     };
     assert!(judge(z(2)).is_empty());
     assert_eq!(judge(z(3)), [SYNCED_READS]);
-    assert!(judge(2 << 32 | 1).is_empty());
+    assert_eq!(judge(2 << 32 | 1), [SYNCED_READS], "by the next leader");
+}
+
+#[test]
+fn session_is_not_answered_after_its_timeout() {
+    let mut facts = facts();
+    assert!(answered(&facts, SESSION, 11).1.is_ok());
+    facts.timed_out.insert(SESSION, 10);
+    assert!(answered(&facts, SESSION, 10).1.is_ok());
+    assert!(answered(&facts, SESSION, 11).1.is_err());
+    assert!(confirms_session(&reply(
+        3,
+        z(2),
+        ErrorCode::NoNode as i32,
+        &[]
+    )));
+    assert!(!confirms_session(&reply(
+        3,
+        z(2),
+        ErrorCode::SessionExpired as i32,
+        &[]
+    )));
+}
+
+#[test]
+fn session_outlasts_the_read_timeout_of_its_client() {
+    assert!(timed_out(SESSION, 3999, 6000).1.is_err());
+    assert!(timed_out(SESSION, 4000, 6000).1.is_ok());
+}
+
+#[test]
+fn apache_deadline_restarts_with_each_touch_and_leader() {
+    let is_kept = |deadline: ApacheDeadline, now| deadline.judge(SESSION, now).1.is_err();
+    let mut deadline = ApacheDeadline::default();
+    deadline.touch(1, 6);
+    assert!(!is_kept(deadline, 2), "never confirmed");
+    deadline.confirm(10, 6);
+    deadline.touch(15, 6);
+    assert!(is_kept(deadline, 20) && !is_kept(deadline, 21));
+    deadline.renew(30, 20, 6);
+    assert!(is_kept(deadline, 35), "no leader could end it");
+    deadline.renew(40, 36, 6);
+    assert!(!is_kept(deadline, 41), "the last leader has ended it");
 }
 
 #[test]

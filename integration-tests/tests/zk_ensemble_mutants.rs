@@ -10,6 +10,9 @@ use zk_server::mutants::{self, Mutant};
 /// Limit of the seeds that are tried for one bug.
 const SEEDS: u64 = 200;
 
+const LEADER_CUT: &str = "the leader loses its peers and keeps its clients";
+const LEADER_SIDE_CUT: &str = "a follower and observers stay with the former leader";
+
 /// The first seed that fails with this bug in.
 fn found(mutant: Mutant, plan: impl Fn(u64) -> Plan) -> Option<Failure> {
     mutants::set(Some(mutant));
@@ -218,4 +221,44 @@ fn a_dark_machine_that_is_missed_late() {
 #[test]
 fn a_leader_that_waits_for_a_disk_that_hangs() {
     is_found(Mutant::WaitForDisk, "ServesSoon", Plan::healthy_quorum);
+}
+
+#[test]
+fn replaced_leader_answers_ended_session() {
+    is_found_in(Mutant::LeaderWithoutLease, LEADER_CUT, "OneHolder");
+}
+
+#[test]
+fn paused_leader_answers_ended_session() {
+    is_found_in(Mutant::LeaderWithoutLease, "the leader is paused and continues", "OneHolder");
+}
+
+#[test]
+fn learner_of_replaced_leader_answers_ended_session() {
+    is_found_in(Mutant::LearnerWithoutLease, LEADER_SIDE_CUT, "OneHolder");
+}
+
+#[test]
+fn cut_off_learner_answers_ended_session() {
+    is_found_in(Mutant::LearnerWithoutLease, "learners lose their leader and keep their clients", "OneHolder");
+}
+
+#[test]
+fn followers_leave_apaches_leader_early() {
+    is_found_in(Mutant::LeaveLeaderWithoutLease, "Apache's leader loses its peers and keeps its clients", "OneHolder");
+}
+
+#[test]
+fn new_leader_shortens_live_sessions() {
+    is_found_in(Mutant::SessionsKeepAge, "the leader's machine goes dark under its clients", "LiveSessionStays");
+}
+
+#[test]
+fn replaced_leader_answers_sync() {
+    is_found_in(Mutant::SyncWithoutRound, LEADER_SIDE_CUT, "SyncedReads");
+}
+
+#[test]
+fn replaced_leader_refuses_session_of_successor() {
+    is_found(Mutant::ExpiredWithoutRound, "ExpiryIsReal", Plan::partitioned);
 }

@@ -230,7 +230,11 @@ fn replaced_leader_answers_ended_session() {
 
 #[test]
 fn paused_leader_answers_ended_session() {
-    is_found_in(Mutant::LeaderWithoutLease, "the leader is paused and continues", "OneHolder");
+    is_found_in(
+        Mutant::LeaderWithoutLease,
+        "the leader is paused and continues",
+        "OneHolder",
+    );
 }
 
 #[test]
@@ -240,17 +244,29 @@ fn learner_of_replaced_leader_answers_ended_session() {
 
 #[test]
 fn cut_off_learner_answers_ended_session() {
-    is_found_in(Mutant::LearnerWithoutLease, "learners lose their leader and keep their clients", "OneHolder");
+    is_found_in(
+        Mutant::LearnerWithoutLease,
+        "learners lose their leader and keep their clients",
+        "OneHolder",
+    );
 }
 
 #[test]
 fn followers_leave_apaches_leader_early() {
-    is_found_in(Mutant::LeaveLeaderWithoutLease, "Apache's leader loses its peers and keeps its clients", "OneHolder");
+    is_found_in(
+        Mutant::LeaveLeaderWithoutLease,
+        "Apache's leader loses its peers and keeps its clients",
+        "OneHolder",
+    );
 }
 
 #[test]
 fn new_leader_shortens_live_sessions() {
-    is_found_in(Mutant::SessionsKeepAge, "the leader's machine goes dark under its clients", "LiveSessionStays");
+    is_found_in(
+        Mutant::SessionsKeepAge,
+        "the leader's machine goes dark under its clients",
+        "LiveSessionStays",
+    );
 }
 
 #[test]
@@ -260,5 +276,9 @@ fn replaced_leader_answers_sync() {
 
 #[test]
 fn replaced_leader_refuses_session_of_successor() {
-    is_found(Mutant::ExpiredWithoutRound, "ExpiryIsReal", Plan::partitioned);
+    is_found(
+        Mutant::ExpiredWithoutRound,
+        "ExpiryIsReal",
+        Plan::partitioned,
+    );
 }

@@ -90,10 +90,16 @@ thread_local! {
     static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-/// Puts a bug into whatever runs on this thread from now on, or takes it out.
+/// Puts a bug into whatever runs on this thread from now on, or takes it out. Returns the former one.
 #[cfg(debug_assertions)]
-pub fn set(mutant: Option<Mutant>) {
-    ACTIVE.set(mutant);
+pub fn set(mutant: Option<Mutant>) -> Option<Mutant> {
+    ACTIVE.replace(mutant)
+}
+
+/// Does nothing.
+#[cfg(not(debug_assertions))]
+pub fn set(_: Option<Mutant>) -> Option<Mutant> {
+    None
 }
 
 /// Whether this bug is in.

@@ -19,7 +19,7 @@ use super::world::{Event, FromClient, FromServer, World};
 pub(super) struct Conn {
     pub(super) client: usize,
     pub(super) server: usize,
-    life: u64,
+    pub(super) life: u64,
     /// of the server, when it began
     pub(super) epoch: i64,
     up: Lane,

@@ -5,7 +5,8 @@ use proto::quorum::PacketType;
 
 use super::faults::Kind;
 use super::lock_scenarios::{
-    DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT, LEARNERS_CUT, PACKET_LOSS,
+    APACHE_LEADER_CUT, DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT, LEARNERS_CUT,
+    PACKET_LOSS,
 };
 use super::plan::{MS, SECOND};
 use super::scenarios::{
@@ -188,6 +189,10 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     (
         "a learner that is cut off answers a session that its leader has ended",
         &[In(LEARNERS_CUT.name), In(PACKET_LOSS.name)],
+    ),
+    (
+        "followers end the sessions of Apache's leader while it serves them",
+        &[In(APACHE_LEADER_CUT.name)],
     ),
     (
         "a live client loses its session when the leader changes",
@@ -636,6 +641,7 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     LEADER_CUT,
+    APACHE_LEADER_CUT,
     LEADER_SIDE_CUT,
     LEARNERS_CUT,
     LEADER_PAUSE,

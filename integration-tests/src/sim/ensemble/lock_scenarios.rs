@@ -10,6 +10,7 @@ use super::scenarios::Scenario;
 fn twice(plan: &mut Plan, rng: &mut Rng, kind: Kind) {
     *plan = Plan::calm(plan.seed);
     plan.hold_locks(rng);
+    plan.has_single_faults = true;
     for start in [3 * SECOND, 24 * SECOND] {
         let at = start + rng.next_u64() % (2 * SECOND);
         let (pick, lasts) = (rng.next_u64(), 15 * SECOND);
@@ -25,6 +26,18 @@ pub(super) const LEADER_CUT: Scenario = Scenario {
     build: |plan, rng| {
         twice(plan, rng, Kind::LeaderCut);
         plan.keeps_sessions = true;
+    },
+};
+
+pub(super) const APACHE_LEADER_CUT: Scenario = Scenario {
+    name: "Apache's leader loses its peers and keeps its clients",
+    issues: &[],
+    premise: &["Apache's leader elected", "role abandoned"],
+    build: |plan, rng| {
+        twice(plan, rng, Kind::LeaderCut);
+        plan.keeps_sessions = true;
+        // The highest id wins the first election.
+        (plan.apache, plan.without_detection) = (Some(2), vec![2]);
     },
 };
 

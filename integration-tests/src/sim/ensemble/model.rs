@@ -242,12 +242,6 @@ impl Model {
         lives.is_some_and(|lives| lives_at(lives, zxid))
     }
 
-    /// The zxid that made it, or 0.
-    pub fn session_began(&self, session: i64) -> i64 {
-        let first = self.sessions.get(&session).and_then(|lives| lives.first());
-        first.map_or(0, |&(start, _)| start)
-    }
-
     pub fn knows_session(&self, session: i64) -> bool {
         self.sessions.contains_key(&session)
     }

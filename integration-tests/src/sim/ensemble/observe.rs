@@ -108,6 +108,9 @@ impl World {
         if !self.plan.groups.is_empty() {
             self.coverage.happened("leader of groups elected");
         }
+        if self.plan.apache == Some(index) {
+            self.coverage.happened("Apache's leader elected");
+        }
         self.led_since = self.now;
         self.renew_deadlines();
         self.facts.leaders.entry(epoch).or_default().insert(node);

@@ -60,6 +60,9 @@ impl Plan {
             plan.session_ticks = 2;
             plan.think_us = 100 * MS;
         }
+        if rng.chance(25) {
+            plan.without_detection = (0..plan.members()).filter(|_| rng.chance(50)).collect();
+        }
         for _ in 0..5 + rng.below(6) {
             let at = 2 * SECOND + rng.next_u64() % (plan.heal_at - 8 * SECOND);
             let fault = Fault {

@@ -29,6 +29,12 @@ pub struct Plan {
     pub session_ticks: u64,
     /// the faults leave every client a way to keep its session
     pub keeps_sessions: bool,
+    /// no fault begins before the last one has ended
+    pub has_single_faults: bool,
+    /// servers with `failureDetectionMs=0`
+    pub without_detection: Vec<usize>,
+    /// the server that also keeps no lease when it leads, as Apache's
+    pub apache: Option<usize>,
     /// limits that have their smallest legal value
     pub smallest: Vec<Limit>,
     /// a server waits for room on a full disk; with `diskMinFreeBytes=0` its process ends
@@ -196,6 +202,9 @@ impl Plan {
             // Some expire during a fault, most do not.
             session_ticks: 8,
             keeps_sessions: false,
+            has_single_faults: false,
+            without_detection: Vec::new(),
+            apache: None,
             smallest: Vec::new(),
             waits_for_room: false,
             tick_time_ms: 500,

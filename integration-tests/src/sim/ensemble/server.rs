@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use zk_server::core::io::{Input, Output};
 use zk_server::ids::{ConnId, LinkId, Now, Zxid};
+use zk_server::mutants::{self, Mutant};
 use zk_server::peer::io::Port;
 use zk_server::peer::{Peer, PeerInput, PeerOutput, PeerStart, PeerStatus, ZabState};
 use zk_server::quorum::View;
@@ -423,7 +424,12 @@ impl World {
             return;
         };
         let mut outputs = std::mem::take(&mut live.outputs);
+        let is_apache = self.plan.apache == Some(index);
+        let former = is_apache.then(|| mutants::set(Some(Mutant::LeaveLeaderWithoutLease)));
         live.peer.handle(now, input, &mut outputs);
+        if let Some(former) = former {
+            mutants::set(former);
+        }
         self.observe_before(index);
         for output in outputs.drain(..) {
             self.output(index, output);

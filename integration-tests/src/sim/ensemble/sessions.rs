@@ -3,6 +3,7 @@
 use proto::quorum::payload::Touch;
 use proto::quorum::{PacketType, QuorumPacket};
 
+use super::connections::Conn;
 use super::history::{self, LIVE_SESSION_STAYS};
 use super::world::World;
 
@@ -59,7 +60,15 @@ impl World {
             return;
         };
         let conn = client.open_conn().and_then(|conn| self.conns.get(&conn));
-        if let Some(conn) = conn.filter(|conn| !conn.is_closed) {
+        // A server that is cut off and then stops cannot close its connections at the end of their leases.
+        let is_judged = |conn: &&Conn| {
+            let server = &self.servers[conn.server];
+            let can_close = server.life == conn.life
+                && server.deferred.is_empty()
+                && self.now >= server.paused_until;
+            !conn.is_closed && (can_close || self.plan.has_single_faults)
+        };
+        if let Some(conn) = conn.filter(is_judged) {
             let since_answer = self.now - conn.answered_at;
             self.judge([history::timed_out(session, since_answer, self.timeout_us())]);
         }

@@ -40,6 +40,8 @@ pub enum Limit {
     InitTicks,
     /// `connectToLearnerMasterLimit`
     ConnectTicks,
+    /// `failureDetectionMs`
+    Detection,
     /// the timeout of sessions, two ticks
     SessionTicks,
     /// `znode.container.maxPerMinute`
@@ -58,6 +60,7 @@ impl Limit {
         Self::SyncTicks,
         Self::InitTicks,
         Self::ConnectTicks,
+        Self::Detection,
         Self::SessionTicks,
         Self::ContainerRate,
     ];
@@ -146,12 +149,16 @@ impl Server {
             observer_election_delay_ms: 200,
         };
         let (core, zab) = (&mut settings.server, &mut settings.zab);
+        if plan.without_detection.contains(&self.index) {
+            zab.failure_detection_ms = 0;
+        }
         for limit in &plan.smallest {
             match limit {
                 Limit::Outstanding => core.global_outstanding_limit = 1,
                 Limit::Throttle => core.throttle_max_requests = 1,
                 Limit::SnapSize => core.snap_size_bytes = 1024,
                 Limit::ContainerRate => core.container_max_per_minute = 1,
+                Limit::Detection => zab.failure_detection_ms = 1,
                 Limit::ConnectTicks => zab.connect_limit = 1,
                 Limit::ConcurrentSyncs => {
                     (zab.max_concurrent_snap_syncs, zab.max_concurrent_diff_syncs) = (1, 1);

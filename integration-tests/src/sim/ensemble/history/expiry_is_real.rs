@@ -6,11 +6,9 @@ use crate::sim::ensemble::facts::Facts;
 /// A server of this epoch has answered that a session is over.
 pub fn expired(facts: &Facts, session: i64, epoch: i64) -> Judgement {
     let lives = facts.model.session_lives(session, i64::MAX);
-    // A leader that has been replaced, and does not know it yet, cannot know the new leader's sessions. Its answer costs the
-    // client a session, but no client loses a lock that it holds. A restore since may have brought the session back.
-    let began = facts.model.session_began(session).max(facts.restored);
-    let later = began >> 32 > epoch;
-    if !lives || later || facts.closing.contains(&session) {
+    // A restore since the answer may have brought the session back.
+    let is_restored = facts.restored >> 32 > epoch;
+    if !lives || is_restored || facts.closing.contains(&session) {
         return (EXPIRY_IS_REAL, Ok(()));
     }
     let what = format!("session 0x{session:x} lives and was told that it is over");

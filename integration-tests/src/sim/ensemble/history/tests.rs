@@ -506,7 +506,7 @@ fn a_session_is_over_when_something_ends_it() {
     facts.commit(z(3)).unwrap();
     assert_eq!(facts.model.open_sessions(), BTreeSet::from([SESSION]));
     assert!(!over(&facts, 1));
-    assert!(over(&facts, 0), "a leader of before it");
+    assert!(!over(&facts, 0), "a leader of before it");
     let closed = record(z(4), OpCode::CloseSession, 0, |out| {
         Vec::<&str>::new().write(out);
     });

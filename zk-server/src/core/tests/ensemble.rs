@@ -102,10 +102,9 @@ impl Ensemble {
             };
             let mut db = db();
             db.committed_mut().set_limit(500);
-            let mut server = Server::serve(settings, mode, db, epoch, now);
-            let confirmed = FromQuorum::Confirmed { at_us: now.mono_us };
-            server.handle(now, Input::Quorum(confirmed), &mut Vec::new());
-            Node::new(server, id < voters)
+            let mut node = Node::new(Server::serve(settings, mode, db, epoch, now), id < voters);
+            node.down.push_back(Down::Confirmed(now.mono_us));
+            node
         };
         Self {
             nodes: (0..=voters).map(node).collect(),

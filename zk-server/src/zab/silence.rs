@@ -64,7 +64,7 @@ impl Silence {
         Some((self.since_us + first_us).max(self.probed_us + PROBE_INTERVAL_US))
     }
 
-    /// What is due at this time.
+    /// Returns what is due at this time.
     pub(super) fn tick(&mut self, settings: &Settings, now: Now) -> Option<Due> {
         self.next_deadline(settings)
             .filter(|&at| at <= now.mono_us)?;

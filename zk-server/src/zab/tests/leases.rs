@@ -17,7 +17,7 @@ impl Alone {
             .on_packet(link, packet, &self.db, at(ms), &mut self.out);
     }
 
-    /// That learner answers the last ping that it was sent.
+    /// Answers the last ping to that learner.
     pub(super) fn answers_ping(&mut self, ms: u64, from: i64) {
         let ping = self.to(from).into_iter().rfind(|sent| sent.0 == Ping);
         self.gets_at(ms, from, QuorumPacket::new(Ping, ping.unwrap().1));

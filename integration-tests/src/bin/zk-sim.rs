@@ -1,11 +1,12 @@
 //! Runs ensembles in the deterministic world, seed after seed, and prints what was exercised:
 //! `integration_tests::sim::program` has its arguments.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-use integration_tests::sim::Coverage;
 use integration_tests::sim::ensemble::{Plan, SCENARIOS, Scenario, World, coverage};
 use integration_tests::sim::program::{self, Run, Simulator};
+use integration_tests::sim::{Coverage, Failure};
 
 struct Ensembles;
 
@@ -29,9 +30,18 @@ impl Simulator for Ensembles {
     }
 
     fn run(plan: Plan, trace: bool) -> Run {
+        let seed = plan.seed;
         let mut world = World::new(plan);
         world.trace = trace;
-        let result = world.run();
+        // An assertion of the server fails this seed alone, so that the seed is printed.
+        let result = catch_unwind(AssertUnwindSafe(|| world.run())).unwrap_or_else(|_| {
+            Err(Failure {
+                seed,
+                at_us: world.now(),
+                property: "NoPanic",
+                what: "see the message above".to_owned(),
+            })
+        });
         let fingerprint = world.fingerprint();
         Run {
             coverage: world.coverage,

@@ -69,7 +69,6 @@ impl Plan {
         plan.sync_limit = 5;
         plan.clients = 1 + rng.below(2);
         plan.holders = 1;
-        plan.keeps_sessions = true;
         plan.has_single_faults = true;
         plan.think_us = 300 * MS;
         plan.proxies = rng.chance(30);

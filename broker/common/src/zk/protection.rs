@@ -37,6 +37,9 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
         &config.zookeeper_connect,
         config.zookeeper_session_timeout(),
     );
+    if config.lease_ms().is_none() {
+        client.silence = None;
+    }
     client.tls = tls_connector(config)?.map(Arc::new);
     log_in(&mut client)?;
     let settings = &config.settings;

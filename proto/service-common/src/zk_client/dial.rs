@@ -13,7 +13,6 @@ use tokio::time::timeout;
 use super::handle::{random_seed, shuffle};
 use crate::names::ipv4_first;
 use crate::resolver;
-use crate::silence;
 use crate::tls::{Connector, Stream};
 
 /// A server and where it is at the moment.
@@ -38,8 +37,6 @@ pub(super) async fn dial(found: Found, tls: Option<Arc<Connector>>) -> io::Resul
         match TcpStream::connect(address).await {
             Ok(stream) => {
                 stream.set_nodelay(true)?;
-                // the next server is there before the session ends
-                silence::set_dead_peer_timeout(&stream, silence::DARK_AFTER)?;
                 return match tls {
                     Some(tls) => tls.connect(&server.host, stream).await,
                     None => Ok(Stream::Plain(stream)),

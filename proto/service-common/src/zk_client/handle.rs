@@ -24,6 +24,9 @@ use super::task::{Command, MAX_UNREAD_EVENTS, Status, Task, ZkEvents};
 /// Requests without answer beyond which callers wait.
 pub(super) const MAX_OUTSTANDING: usize = 4096;
 
+/// Default of [`ClientConfig::silence`]. The next server is reached long before a session ends.
+const DEFAULT_SILENCE: Duration = Duration::from_secs(2);
+
 /// Addresses of a service, and timeout of a session.
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
@@ -37,6 +40,8 @@ pub struct ClientConfig {
     pub read_only: bool,
     /// see `proto::zk::client::Config::expire_when_silent`
     pub expire_when_silent: bool,
+    /// silence of a server's machine after which the next server is tried; `None`: two thirds of the timeout, as in Java
+    pub silence: Option<Duration>,
     /// longest reply that is read
     pub max_frame: usize,
     /// connections have TLS, with these stores
@@ -59,6 +64,7 @@ impl ClientConfig {
             session: None,
             read_only: false,
             expire_when_silent: false,
+            silence: Some(DEFAULT_SILENCE),
             max_frame: 64 << 20,
             tls: None,
             login: None,
@@ -121,6 +127,7 @@ impl ZkClient {
             status_sender,
             reach.clone(),
         );
+        let task = task.with_silence(config.silence);
         tokio::spawn(task.with_kerberos(config.kerberos).run());
         let client = Self {
             calls: Calls {

@@ -24,6 +24,7 @@ use super::dial::{Found, dial, is_read_write, look_up};
 use super::kerberos_login::KerberosLogin;
 use super::reach::ConnectHistory;
 use crate::kerberos::{ClientExchange, KerberosError};
+use crate::silence::SilenceWatch;
 use crate::tls::{Connector, Stream};
 
 /// Maximum number of unread events. Beyond it nothing more is read from the server.
@@ -153,6 +154,8 @@ struct Open {
     stream: Stream,
     input: BytesMut,
     output: BytesMut,
+    /// resolves when the server's machine has gone dark
+    dark: Boxed<()>,
 }
 
 /// A new connection with the login for it.
@@ -188,9 +191,15 @@ impl Connection {
                     stream,
                     input,
                     output,
+                    dark,
                 } = &mut **open;
                 input.reserve(READ_SIZE);
                 poll_fn(|context| {
+                    if dark.as_mut().poll(context).is_ready() {
+                        let why = "the server's machine does not answer";
+                        let error = io::Error::new(io::ErrorKind::TimedOut, why);
+                        return Poll::Ready(Step::Read(Err(error)));
+                    }
                     if output.has_remaining() {
                         if let Poll::Ready(n) = pin!(stream.write_buf(output)).poll(context) {
                             return Poll::Ready(Step::Written(n));
@@ -215,6 +224,8 @@ pub(super) struct Task {
     session: Session,
     tls: Option<Arc<Connector>>,
     kerberos: Option<KerberosLogin>,
+    /// see `ClientConfig::silence`
+    silence: Option<Duration>,
     /// the server that was dialled last
     host: String,
     start: Instant,
@@ -255,6 +266,7 @@ impl Task {
             session,
             tls,
             kerberos: None,
+            silence: None,
             host: String::new(),
             start,
             commands,
@@ -271,6 +283,10 @@ impl Task {
 
     pub(super) fn with_kerberos(self, kerberos: Option<KerberosLogin>) -> Self {
         Self { kerberos, ..self }
+    }
+
+    pub(super) fn with_silence(self, silence: Option<Duration>) -> Self {
+        Self { silence, ..self }
     }
 
     fn now(&self) -> u64 {
@@ -400,7 +416,14 @@ impl Task {
     }
 
     fn open(&mut self, stream: Stream) {
+        // Without a watch the session's own timeout ends the connection.
+        let watch = |limit| SilenceWatch::new(stream.socket(), limit).ok();
+        let dark: Boxed<()> = match self.silence.and_then(watch) {
+            Some(watch) => Box::pin(async move { watch.wait().await }),
+            None => Box::pin(pending()),
+        };
         self.connection = Connection::Open(Box::new(Open {
+            dark,
             stream,
             input: BytesMut::new(),
             output: BytesMut::new(),

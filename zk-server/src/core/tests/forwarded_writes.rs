@@ -181,6 +181,7 @@ fn a_role_ends_with_every_connection_closed_and_what_is_not_committed() {
 #[test]
 fn a_proposal_that_was_logged_during_synchronisation_is_not_logged_again() {
     let mut e = Ensemble::new();
+    e.pump();
     e.auto = false;
     e.connect(0, 0, &[0; 16], 0);
     let Some(Down::Proposal(zxid, record)) = e.nodes[1].down.pop_front() else {

@@ -261,6 +261,7 @@ impl Run<'_> {
             replicas: partitions.iter().map(|p| p.replica_nodes.clone()).collect(),
             ranges: Vec::new(),
         };
+        let mut min_in_sync = 1;
         for config in self.brokers.fetch_configs(name).await? {
             let is_set = is_set_for_topic(&config);
             let Some(value) = config.value else { continue };
@@ -268,11 +269,22 @@ impl Run<'_> {
             if config.name == "delete.retention.ms" {
                 source.tombstone_retention_ms = value.parse().unwrap_or(i64::MAX);
             }
+            if config.name == "min.insync.replicas" {
+                min_in_sync = value.parse().unwrap_or(1);
+            }
             if is_set {
                 source.configs.insert(config.name.into(), value.into());
             }
         }
-        for index in 0..partitions.len() {
+        for (index, partition) in partitions.iter().enumerate() {
+            if partition.isr_nodes.len() < partition.replica_nodes.len().min(min_in_sync) {
+                progress::suspend(|| {
+                    eprintln!(
+                        "{name}-{index} has fewer replicas in sync than min.insync.replicas. Records that were written \
+                         with acks=1 since then are not committed, and this run cannot read them"
+                    );
+                });
+            }
             let range = self.offset_range(&source.partition(index)).await;
             let range = self.ok_or_report(&format!("{name}-{index}"), range);
             source.ranges.push(range);

@@ -102,7 +102,17 @@ pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Resul
         println!("Nothing was changed. Add --execute to restore.");
         return Ok(0);
     }
-    plan.execute(&mut brokers).await
+    let code = plan.execute(&mut brokers).await?;
+    // a failure of the groups' offsets, or of a topic's metadata, marks no partition
+    let why = match topic.failed_partitions() {
+        0 => backup.manifest.incomplete_reason(),
+        failed => Some(format!(
+            "its last run has not copied all of {failed} partition(s)"
+        )),
+    };
+    let Some(why) = why else { return Ok(code) };
+    eprintln!("The backup is incomplete: {why}. {name} has only what the backup has.");
+    Ok(1)
 }
 
 fn choose_topic<'a>(
@@ -290,13 +300,6 @@ impl Plan<'_> {
         let mut code = self.commit_groups(brokers, &translated).await;
         if let Err(why) = self.set_own_configs(brokers).await {
             eprintln!("{name} still has the configs of the restore: {why}\n{advice}");
-            code = 1;
-        }
-        if let failed @ 1.. = self.topic.failed_partitions() {
-            eprintln!(
-                "The backup is incomplete: its last run has not copied all of {failed} partition(s). {name} has only what the \
-                 backup has."
-            );
             code = 1;
         }
         Ok(code)

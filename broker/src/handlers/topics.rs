@@ -16,8 +16,8 @@ use crate::metadata::ClusterImage;
 pub(super) use crate::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use crate::names::{LONGEST_TOPIC, is_legal_in_topics};
 use crate::service::Broker;
-use crate::zk::ZkError;
-use crate::zk::json::{Assignment, TopicAssignment};
+use crate::zk::json::{Assignment, BrokerInfo, TopicAssignment};
+use crate::zk::{ZkError, paths};
 
 /// KRaft's own topic, which no client may create
 pub(super) const KRAFT_TOPIC: &str = "__cluster_metadata";
@@ -331,6 +331,21 @@ fn initial_replication_factor(wanted: i32, min_in_sync: i32, live: usize) -> i32
     }
 }
 
+/// Whether the controller adds the missing replicas of internal topics. Ours does, and announces a lease.
+async fn controller_adds_replicas(broker: &Broker, controller: i32) -> bool {
+    if controller == broker.id {
+        return true;
+    }
+    let Ok(client) = broker.zk.client() else {
+        return false;
+    };
+    let node = client.get_data(&paths::broker_id(controller), false).await;
+    let info = node
+        .ok()
+        .and_then(|(data, _)| BrokerInfo::decode(&data?).ok());
+    info.is_some_and(|info| info.lease.is_some())
+}
+
 /// Creates a topic that a client has asked about, with the broker's defaults; an internal one with its own. The error
 /// is for the client's answer meanwhile.
 pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut TimeLeft) -> Refused {
@@ -340,13 +355,16 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         pairs.iter().map(owned).collect()
     };
+    let may_grow = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
+        && controller_adds_replicas(broker, image.controller_id.unwrap_or(-1)).await;
+    let live = if may_grow { image.nodes.len() } else { 0 };
     let (partitions, factor, overrides) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
             initial_replication_factor(
                 config.offsets_topic_replication_factor.into(),
                 config.topic_defaults.min_insync_replicas,
-                image.nodes.len(),
+                live,
             ),
             overrides(&[
                 ("cleanup.policy", "compact"),
@@ -362,7 +380,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut Tim
             initial_replication_factor(
                 config.transaction_state_log_replication_factor.into(),
                 config.transaction_state_log_min_isr,
-                image.nodes.len(),
+                live,
             ),
             overrides(&[
                 ("cleanup.policy", "compact"),

@@ -172,7 +172,7 @@ async fn load<M: Machine>(
         }
     }
     if M::ACTS_ON_RECORDS {
-        wait_until_committed(shards, &name, offsets.log_end).await?;
+        wait_until_replicated(shards, &name, offsets.log_end).await?;
     }
     Ok(())
 }
@@ -181,15 +181,17 @@ async fn load<M: Machine>(
 /// being committed would be ended twice, by the next coordinator as aborted.
 ///
 /// Different from Java on purpose, whose coordinator writes markers at once.
-async fn wait_until_committed(
+async fn wait_until_replicated(
     shards: &Shards,
     partition: &TopicPartition,
     end: i64,
 ) -> Result<(), LoadError> {
     loop {
-        let offsets = shards.run_on(partition.clone(), |hosted| Ok(hosted.log.offsets()));
-        let committed = offsets.await.map_err(|_| LoadError::Gone)??.high_watermark;
-        if committed >= end {
+        let ends = shards.run_on(partition.clone(), |hosted| {
+            Ok((hosted.replicated_end(), hosted.log.high_watermark()))
+        });
+        let (replicated, committed) = ends.await.map_err(|_| LoadError::Gone)??;
+        if replicated >= end {
             return Ok(());
         }
         // answered when there is more

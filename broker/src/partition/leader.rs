@@ -113,6 +113,8 @@ pub struct Leader {
     since: i32,
     /// its first record in this epoch has this offset
     epoch_start: i64,
+    /// the highest end that the whole ISR has had; the high watermark is lower while the ISR is too small
+    replicated_end: i64,
     isr: Isr,
     followers: Vec<Follower>,
 }
@@ -125,6 +127,7 @@ impl Leader {
             epoch: assigned.leader_epoch,
             since: assigned.leader_epoch,
             epoch_start: log_end,
+            replicated_end: UNKNOWN,
             isr: Isr::new(assigned.isr.clone(), assigned.partition_epoch),
             followers: Vec::new(),
         };
@@ -284,6 +287,15 @@ impl Leader {
             .unwrap_or(log_end)
     }
 
+    /// Records a result of [`Self::high_watermark`], whether or not it commits anything.
+    pub fn record_replicated(&mut self, end: i64) {
+        self.replicated_end = self.replicated_end.max(end);
+    }
+
+    pub fn replicated_end(&self) -> i64 {
+        self.replicated_end
+    }
+
     /// Where the logs of all replicas that live have started: what DeleteRecords has reached.
     pub fn low_watermark(&self, log_start: i64, live: &[i32]) -> i64 {
         let alive = |f: &&Follower| live.binary_search(&f.id).is_ok();
@@ -302,8 +314,8 @@ impl Leader {
         nearest.map(|f| f.id)
     }
 
-    /// Proposes to add a follower to the ISR after its fetch: it joins the ISR. It has to have what is
-    /// committed, and all that was there when this epoch began: some of that may have been committed by the
+    /// Proposes to add a follower to the ISR after its fetch: it joins the ISR. It has to have what the
+    /// ISR has, and all that was there when this epoch began: some of that may have been committed by the
     /// leader before.
     pub fn propose_expand(
         &mut self,
@@ -314,7 +326,9 @@ impl Leader {
         let follower = self.followers.iter().find(|f| f.id == replica)?;
         let least = match mutants::is_active(Mutant::JoinBeforeEpochStart) {
             true => high_watermark,
-            false => high_watermark.max(self.epoch_start),
+            false => high_watermark
+                .max(self.replicated_end)
+                .max(self.epoch_start),
         };
         let has_all = follower.log_end >= least;
         let joins =
@@ -356,13 +370,17 @@ impl Leader {
     }
 
     /// Returns the followers that can lead without a loss, even of records with acks=1: they are in the ISR, have room,
-    /// and have the whole log.
-    pub fn successors(&self, log_end: i64) -> Vec<i32> {
+    /// have the whole log, and have fetched since `heard_ms`. A silent follower stays in the ISR of an idle partition.
+    pub fn successors(&self, log_end: i64, heard_ms: i64) -> Vec<i32> {
         let has_all = |f: &Follower| {
             f.log_end == log_end || mutants::is_active(Mutant::HandOverBeforeCaughtUp)
         };
-        let is_able =
-            |f: &&Follower| f.has_room && has_all(f) && self.isr.committed().contains(&f.id);
+        let is_able = |f: &&Follower| {
+            f.has_room
+                && f.fetched_ms >= heard_ms
+                && has_all(f)
+                && self.isr.committed().contains(&f.id)
+        };
         self.followers
             .iter()
             .filter(is_able)
@@ -488,9 +506,20 @@ mod tests {
         let mut leader = Leader::new(&assigned(1, &LIVE), 5, 0);
         leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
         leader.record_fetch(&position(3, 4), 5, 1).unwrap();
-        assert!(leader.successors(5).is_empty());
+        assert!(leader.successors(5, 0).is_empty());
         leader.record_fetch(&position(3, 5), 5, 2).unwrap();
-        assert_eq!(leader.successors(5), [3]);
+        assert_eq!(leader.successors(5, 0), [3]);
+        assert!(leader.successors(5, 3).is_empty(), "3 is silent");
+    }
+
+    #[test]
+    fn follower_joins_small_isr_only_with_all_that_the_isr_has() {
+        let mut leader = Leader::new(&assigned(1, &[1]), 5, 0);
+        leader.record_replicated(9);
+        leader.record_fetch(&position(2, 5), 9, 1).unwrap();
+        assert!(leader.propose_expand(2, 5, &at(1)).is_none());
+        leader.record_fetch(&position(2, 9), 9, 2).unwrap();
+        assert!(leader.propose_expand(2, 5, &at(2)).is_some());
     }
 
     #[test]

@@ -179,16 +179,17 @@ impl Partition {
     /// Commits what all have that may be in sync, if they are as many as min.insync.replicas asks for. So no consumer
     /// reads a record that fewer replicas have, as since Kafka 3.7.
     pub(super) fn raise_high_watermark(&mut self) {
-        let Role::Leader(leader) = &self.role else {
+        let (mut to, min_isr) = (self.local_end_offset(), self.min_isr());
+        let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        let mut to = self.local_end_offset();
         if leader.has_followers() {
-            if self.isr_status().is_some_and(|isr| isr.in_sync < isr.least) {
-                return;
-            }
             let live = self.context.live.load();
             to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
+            leader.record_replicated(to);
+            if leader.isr().committed().len() < min_isr {
+                return;
+            }
         }
         debug_assert!(to <= self.log.log_end(), "{}: {to}", self.name);
         if to > self.log.high_watermark() {
@@ -196,6 +197,12 @@ impl Partition {
             self.log.set_high_watermark(to);
             self.newly_committed = true;
         }
+    }
+
+    /// The offset up to which the whole ISR has the log, even if the ISR is too small to commit it.
+    pub fn replicated_end(&self) -> i64 {
+        let replicated = self.leader().map_or(-1, Leader::replicated_end);
+        replicated.max(self.log.high_watermark())
     }
 
     /// Checks and numbers records; they are in the log and readers see them after [`Self::write_staged`].
@@ -336,7 +343,7 @@ impl Partition {
 
     /// Counts the last request of each follower's session as a fetch of this partition, where the session did not read it
     /// because it was idle.
-    fn record_idle_followers(&mut self) {
+    pub(super) fn record_idle_followers(&mut self) {
         if let Role::Leader(leader) = &mut self.role {
             for (replica, offset, fetched_ms) in self.reads.idle_followers() {
                 leader.record_idle_fetch(replica, offset, fetched_ms);

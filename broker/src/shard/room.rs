@@ -8,8 +8,8 @@ use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::partition::Withdrawal;
 
-/// A follower leaves the ISR only this soon after an answer of its leader. Without a leader it may have to lead.
-const MAX_LEADER_SILENCE_MS: i64 = 2500;
+/// A replica leaves the ISR only this soon after it has heard from those that take over. Without them it has to lead.
+const MAX_PEER_SILENCE_MS: i64 = 2500;
 
 /// State of one replica that concerns a full disk.
 #[derive(Debug, Default)]
@@ -80,11 +80,13 @@ impl Partition {
     /// until the next epoch, or until [`Self::cancel_handover`].
     pub fn offer_withdrawal(&mut self) -> Option<Withdrawal> {
         let has_room = self.has_room();
+        self.record_idle_followers();
         let offer = match self.role() {
             Role::Leader(_) if mutants::is_active(Mutant::FullLeaderKeepsLeading) => return None,
             Role::Leader(leader) => {
                 let min_isr = self.min_isr();
-                let mut successors = leader.successors(self.log.log_end());
+                let heard_ms = self.context.now_ms() - MAX_PEER_SILENCE_MS;
+                let mut successors = leader.successors(self.log.log_end(), heard_ms);
                 if has_room || successors.len() < min_isr {
                     successors.clear();
                 }
@@ -100,7 +102,7 @@ impl Partition {
             }
             Role::Follower { epoch, .. } => {
                 let behind_at_ms = self.room.behind_at_ms.filter(|_| !has_room)?;
-                let is_led = self.context.now_ms() - behind_at_ms <= MAX_LEADER_SILENCE_MS;
+                let is_led = self.context.now_ms() - behind_at_ms <= MAX_PEER_SILENCE_MS;
                 let leaves = is_led && !mutants::is_active(Mutant::FullFollowerStaysInIsr);
                 return leaves.then_some(Withdrawal::Follower { epoch: *epoch });
             }

@@ -192,6 +192,8 @@ impl Controller {
 
     /// Only the broker itself knows which replicas are affected: its answer names them.
     pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<i32>) {
+        // a broker withholds vouches from a LeaderAndIsr until the next UpdateMetadata
+        self.batch.add_update_metadata(brokers.iter().copied(), []);
         for id in brokers {
             for tp in self.context.partitions_on_broker(*id) {
                 // a replica that was deleted must not start again

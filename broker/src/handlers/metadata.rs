@@ -330,7 +330,9 @@ impl View<'_> {
         let offline =
             offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
         let broker = &self.call.broker;
+        // while the lease is only in doubt, consumers read on: they get committed records alone
         let (error_code, leader_id) = if partition.leader == broker.id
+            && broker.lease.is_lost()
             && !broker.may_lead(topic, partition)
         {
             (ErrorCode::LEADER_NOT_AVAILABLE, -1)

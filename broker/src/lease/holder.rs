@@ -92,6 +92,11 @@ impl Lease {
         self.lost_epoch = self.lost_epoch.filter(is_still_lost);
     }
 
+    /// Whether others may lead this broker's partitions, and no controller has sent their present leaders yet.
+    pub fn is_lost(&self) -> bool {
+        self.lost_epoch.is_some()
+    }
+
     /// The moment until which this broker may lead all of its partitions.
     pub fn valid_until_ms(&self) -> u64 {
         match self.lost_epoch {

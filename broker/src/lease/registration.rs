@@ -57,8 +57,8 @@ pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Rene
     }
 }
 
-/// Exchanges a replaced registration for one with a new broker epoch. It is one step, so that no controller sees the broker
-/// unregistered and elects uncleanly.
+/// Exchanges a replaced registration for one with a new broker epoch. It is one step, so that our controller never sees the
+/// broker unregistered and elects uncleanly. Java's treats it as a restart.
 pub async fn register_again(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<(), Error> {
     let path = paths::broker_id(id);
     let delete = Op::Delete {

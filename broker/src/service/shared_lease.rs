@@ -45,6 +45,11 @@ impl SharedLease {
         self.now_ms() < self.valid_until_ms.load(Ordering::Acquire)
     }
 
+    /// See [`Lease::is_lost`].
+    pub(crate) fn is_lost(&self) -> bool {
+        !self.is_valid() && self.with(|lease, _| lease.is_lost())
+    }
+
     /// Calls the machine with the present time.
     pub(crate) fn with<T>(&self, call: impl FnOnce(&mut Lease, u64) -> T) -> T {
         let mut lease = self.lease.lock().unwrap_or_else(PoisonError::into_inner);
@@ -100,7 +105,10 @@ impl Broker {
         let image = self.metadata.load();
         let partitions = image.topic(topic).into_iter();
         let partitions = partitions.flat_map(|topic| topic.partitions.values());
-        let mut led = partitions.filter(|partition| partition.leader == self.id);
-        led.all(|partition| self.may_lead(topic, partition))
+        // after a loss the metadata names the successors before the coordinator has unloaded their partitions
+        let is_lost = self.lease.is_lost();
+        let mut loaded = partitions
+            .filter(|one| one.leader == self.id || is_lost && one.replicas.contains(&self.id));
+        loaded.all(|one| one.leader == self.id && self.may_lead(topic, one))
     }
 }

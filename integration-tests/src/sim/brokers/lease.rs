@@ -139,9 +139,11 @@ impl World {
         self.may_lead(node, partition).unwrap_or(false)
     }
 
-    /// The same for a partition that its metadata has it lead: `Broker::may_coordinate`.
+    /// The same for a partition that its coordinator may have loaded: `Broker::may_coordinate`.
     pub(super) fn may_coordinate(&self, node: usize, partition: &TopicPartition) -> bool {
-        self.may_lead(node, partition).unwrap_or(true)
+        let process = self.nodes[node].process.as_ref();
+        let is_lost = process.is_some_and(|one| one.lease.machine.borrow().is_lost());
+        self.may_lead(node, partition).unwrap_or(!is_lost)
     }
 
     /// `None`: the lease has ended, and the metadata names another leader.

@@ -16,6 +16,8 @@ use integration_tests::peers::broker_count;
 use integration_tests::proc::{Finished, install, repo_root, run, skipped, wait_until};
 use integration_tests::zk::four_letter;
 
+use crate::lab::show_logs;
+
 const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
 const TOPICS: &str = "/opt/kafka/bin/kafka-topics.sh --bootstrap-server pi-node13:9092,pi-node14:9092,pi-node15:9092";
 
@@ -215,6 +217,18 @@ impl Pis {
         let script = "set -e; cd /opt; mkdir card; mount -t tmpfs -o size=256m card card
             for data in zookeeper_data kafka_data; do cp -a $data card; mount --bind card/$data $data; done";
         self.on(machine, script).success();
+    }
+}
+
+impl Drop for Pis {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for name in NAMES {
+                for logs in ["opt/zookeeper/logs", "opt/kafka/logs"] {
+                    show_logs(&self.dir.path().join(name).join(logs));
+                }
+            }
+        }
     }
 }
 

@@ -265,7 +265,7 @@ impl Drop for Lab {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for log in ["zookeeper/logs", "kafka/logs"] {
-                self.show_logs(&self.path("/opt").join(log));
+                show_logs(&self.path("/opt").join(log));
             }
         }
         for pid in self.processes() {
@@ -274,17 +274,16 @@ impl Drop for Lab {
     }
 }
 
-impl Lab {
-    fn show_logs(&self, dir: &Path) {
-        let Ok(entries) = std::fs::read_dir(dir) else {
-            return;
-        };
-        for path in entries.flatten().map(|entry| entry.path()) {
-            let text = std::fs::read_to_string(&path).unwrap_or_default();
-            let lines: Vec<&str> = text.lines().collect();
-            let from = lines.len().saturating_sub(60);
-            eprintln!("---- {} (last lines) ----", path.display());
-            eprintln!("{}", lines[from..].join("\n"));
-        }
+/// Prints the end of each file in `dir`.
+pub(crate) fn show_logs(dir: &Path) {
+    let Ok(entries) = std::fs::read_dir(dir) else {
+        return;
+    };
+    for path in entries.flatten().map(|entry| entry.path()) {
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let lines: Vec<&str> = text.lines().collect();
+        let from = lines.len().saturating_sub(60);
+        eprintln!("---- {} (last lines) ----", path.display());
+        eprintln!("{}", lines[from..].join("\n"));
     }
 }

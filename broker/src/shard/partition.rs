@@ -420,7 +420,10 @@ impl Partition {
     }
 
     pub(super) fn read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
-        self.check_reader(item.leader_epoch, item.any_replica)?;
+        // a consumer without a leader epoch would wait for good at a follower that drops records
+        let is_consumer = item.isolation != Isolation::LogEnd;
+        let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());
+        self.check_reader(item.leader_epoch, any_replica)?;
         if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
             let nearest = leader.preferred_read_replica(near, item.offset);
             if nearest.is_some() {

@@ -27,6 +27,10 @@ impl ReplicaRoom {
         (self.is_handing_over, self.behind_at_ms) = (false, None);
     }
 
+    pub(super) fn is_behind(&self) -> bool {
+        self.behind_at_ms.is_some()
+    }
+
     pub(super) fn on_failed_write(&mut self) {
         self.has_failed_write = true;
     }

@@ -55,7 +55,7 @@ impl<M: Machine> Coordinator<M> {
     }
 }
 
-/// Pause of a coordinator whose log is not committed yet.
+/// Pause of a coordinator whose log is not replicated yet.
 const LOOKS_AGAIN: u64 = 5 * MS;
 
 /// Differences between the two coordinators.
@@ -132,7 +132,8 @@ impl World {
         if M::of(process).machine.epoch_of(partition) != Some(epoch) {
             return; // a later epoch loads for itself
         }
-        if M::ACTS_ON_RECORDS && offsets.high_watermark < offsets.log_end {
+        let hosted = process.shard.partitions().find(|one| one.name == name);
+        if M::ACTS_ON_RECORDS && hosted.is_some_and(|one| one.replicated_end() < offsets.log_end) {
             let loaded = Event::CoordinatorLoaded {
                 node,
                 life: process.life,

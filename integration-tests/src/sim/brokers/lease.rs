@@ -139,11 +139,20 @@ impl World {
         self.may_lead(node, partition).unwrap_or(false)
     }
 
-    /// The same for a partition that its coordinator may have loaded: `Broker::may_coordinate`.
+    /// The same for a coordinator's partition: `Broker::may_coordinate`.
     pub(super) fn may_coordinate(&self, node: usize, partition: &TopicPartition) -> bool {
+        let may_lead = self.may_lead(node, partition);
+        may_lead.unwrap_or_else(|| !self.is_lease_lost(node))
+    }
+
+    /// Whether a broker's answer to Metadata names the leader that it knows.
+    pub(super) fn names_leader(&self, node: usize, partition: &TopicPartition) -> bool {
+        !self.is_lease_lost(node) || self.may_lead(node, partition).unwrap_or(true)
+    }
+
+    fn is_lease_lost(&self, node: usize) -> bool {
         let process = self.nodes[node].process.as_ref();
-        let is_lost = process.is_some_and(|one| one.lease.machine.borrow().is_lost());
-        self.may_lead(node, partition).unwrap_or(!is_lost)
+        process.is_some_and(|process| process.lease.machine.borrow().is_lost())
     }
 
     /// `None`: the lease has ended, and the metadata names another leader.

@@ -23,7 +23,7 @@ impl World {
         }
         let may_serve = match &ask {
             Ask::Produce { partition, .. } => self.may_acknowledge(node, partition),
-            Ask::Leader(partition) => self.may_coordinate(node, partition),
+            Ask::Leader(partition) => self.names_leader(node, partition),
             _ => true,
         };
         let Some(process) = self.at(node) else { return };

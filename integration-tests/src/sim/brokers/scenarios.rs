@@ -3,7 +3,7 @@
 use crate::rng::Rng;
 
 use super::faults::{Fault, Kind, Planned};
-use super::plan::{MS, Plan, SECOND};
+use super::plan::{MIN_SESSION_MS, MS, Plan, SECOND};
 
 /// A topic that allows leaders outside the ISR.
 pub const UNCLEAN: &str = "unclean";
@@ -91,7 +91,15 @@ pub const SCENARIOS: &[Scenario] = &[
             plan.topic = UNCLEAN;
             plan.transactional = 0;
             plan.max_lag_ms = 500;
-            often(plan, rng, &[Kind::Kill, Kind::CutOff, Kind::Kill], SECOND);
+            plan.limits.min_insync_replicas = 1;
+            plan.session_ms = Some(MIN_SESSION_MS);
+            cut_last_replica(plan, rng, &[Kind::CutOff, Kind::Unplug], 9 * SECOND);
+            often(
+                plan,
+                rng,
+                &[Kind::Kill, Kind::CutOff, Kind::Kill],
+                3 * SECOND,
+            );
         },
     },
     Scenario {
@@ -159,14 +167,7 @@ pub const SCENARIOS: &[Scenario] = &[
             plan.max_lag_ms = 500;
             plan.limits.min_insync_replicas = 1;
             plan.lease_ms = *rng.pick(&[0, 1000]);
-            in_turn(plan, rng, &[Kind::CutFromPeers, Kind::CutOff], 3500 * MS);
-            // the followers come back during the cut
-            let cuts = plan.faults.clone();
-            for follower in 1..3 {
-                precede(plan, &cuts, 1500 * MS, |node| {
-                    aimed(Kind::Kill, node + follower, 1600 * MS, rng)
-                });
-            }
+            cut_last_replica(plan, rng, &[Kind::CutFromPeers, Kind::CutOff], 3500 * MS);
         },
     },
     Scenario {
@@ -270,6 +271,17 @@ fn in_turn(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) {
         let fault = aimed(kind, node, lasts, rng);
         plan.faults.push(Planned { at, fault });
         (at, node) = (at + lasts + 3 * SECOND, node + 1);
+    }
+}
+
+/// As [`in_turn`], after the other brokers were killed. They come back during the fault.
+fn cut_last_replica(plan: &mut Plan, rng: &mut Rng, kinds: &[Kind], lasts: u64) {
+    in_turn(plan, rng, kinds, lasts);
+    let cuts = plan.faults.clone();
+    for other in 1..3 {
+        precede(plan, &cuts, 1500 * MS, |node| {
+            aimed(Kind::Kill, node + other, 1600 * MS, rng)
+        });
     }
 }
 

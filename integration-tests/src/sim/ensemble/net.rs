@@ -261,7 +261,10 @@ impl World {
                 self.fingerprint.number(packet.zxid as u64);
                 self.fingerprint
                     .bytes(packet.data.as_deref().unwrap_or(&[]));
-                self.look_at_touches(to.server, &packet);
+                // A paused leader reads old reports of learners that have left it.
+                if from.open {
+                    self.look_at_touches(to.server, &packet);
+                }
                 PeerInput::Packet { link, packet }
             }
             Message::Snapshot(bytes) => match self.servers[to.server].receive(link, &bytes) {

@@ -17,22 +17,31 @@ impl World {
         }
     }
 
+    /// Whether Apache's servers keep a session that this server hears from. A replaced leader counts too after a single
+    /// fault, because Apache's followers then leave no sooner than it gives up.
+    fn renews_sessions(&self, server: usize) -> bool {
+        let server = &self.servers[server];
+        let is_latest = || self.facts.leaders.keys().next_back() == Some(&server.epoch());
+        server.leads() && (self.plan.has_single_faults || is_latest())
+    }
+
     /// A server sends something on a connection.
     pub(super) fn look_at_send(&mut self, server: usize, number: u64) {
         let (now, timeout) = (self.now, self.timeout_us());
+        let renews = self.renews_sessions(server);
         let Some(conn) = self.conns.get_mut(&number) else {
             return;
         };
         conn.answered_at = now;
         let client = &mut self.clients[conn.client];
-        if client.open_conn() == Some(number) && self.servers[server].leads() {
+        if client.open_conn() == Some(number) && renews {
             client.view.deadline.touch(conn.read_at, timeout);
         }
     }
 
     /// A learner's answer to a ping lists the sessions that it has heard from.
     pub(super) fn look_at_touches(&mut self, server: usize, packet: &QuorumPacket) {
-        if packet.kind != PacketType::Ping || !self.servers[server].leads() {
+        if packet.kind != PacketType::Ping || !self.renews_sessions(server) {
             return;
         }
         let timeout = self.timeout_us();

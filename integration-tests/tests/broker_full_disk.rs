@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
-use integration_tests::broker::{BrokerConfig, RawKafka, create_on, metadata, produce};
+use integration_tests::broker::{BrokerConfig, RawKafka, create_on, fetch, metadata, produce};
 use integration_tests::java_or_skip;
 use integration_tests::peers::{JavaBroker, broker_count};
 use integration_tests::proc::{Port, Process, binary, exchange, skipped, wait_until};
@@ -283,6 +283,11 @@ fn full_leader_hands_over_without_loss_and_rejoins() {
     assert_eq!(write(&addrs, "t", -1, 100), 41);
     assert_eq!(state(&addrs, "t"), (1, 1, vec![1, 2]));
     wait_for_isr(&addrs, "idle", &[1, 2]);
+    // without a leader epoch, as older clients send it
+    wait_until("the former leader to send its consumer away", || {
+        let answer = brokers[0].client().call(11, &fetch("t", 0)).unwrap();
+        answer.responses[0].partitions[0].error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER
+    });
 
     let election = ElectLeadersRequest {
         topic_partitions: None,

@@ -345,7 +345,7 @@ impl Partition {
             return Err(self.not_here_error());
         };
         self.check_epoch(leader_epoch, epoch)?;
-        self.append_or_drop(records, now_ms)?;
+        self.append_or_drop(records, high_watermark, now_ms)?;
         let end = self.log.log_end();
         if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
             return Ok(end);
@@ -392,7 +392,7 @@ impl Partition {
         any_replica: bool,
     ) -> Result<(), LogError> {
         match self.role {
-            Role::Follower { epoch, .. } if any_replica => {
+            Role::Follower { epoch, .. } if any_replica && !self.is_stalled() => {
                 reader_epoch.map_or(Ok(()), |asked| self.check_epoch(asked, epoch))
             }
             _ => self.check_leader(reader_epoch),

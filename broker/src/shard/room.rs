@@ -18,7 +18,7 @@ pub(super) struct ReplicaRoom {
     has_failed_write: bool,
     /// as leader: ZooKeeper may name a successor already, and that one would not get further records
     is_handing_over: bool,
-    /// as follower that has dropped records: the time of its leader's last answer
+    /// as follower that is behind for want of room: the time of its leader's last answer
     behind_at_ms: Option<i64>,
 }
 
@@ -60,7 +60,12 @@ impl Partition {
     }
 
     /// Appends what a leader has sent. Without room the records are dropped, and fetched again later.
-    pub(super) fn append_or_drop(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
+    pub(super) fn append_or_drop(
+        &mut self,
+        records: &Bytes,
+        high_watermark: i64,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
         if self.has_room() {
             match self.log.append_as_follower(records, now_ms) {
                 Err(LogError::DiskFull { .. }) => {}
@@ -70,10 +75,20 @@ impl Partition {
                 }
             }
         }
-        if !records.is_empty() || self.room.behind_at_ms.is_some() {
+        // an answer has records only for its first partition
+        let is_behind = !records.is_empty() || high_watermark > self.log.log_end();
+        if is_behind && !self.is_stalled() {
+            self.mark_changed(); // waiting consumers must go to the leader
+        }
+        if is_behind || self.is_stalled() {
             self.room.behind_at_ms = Some(self.context.now_ms());
         }
         Ok(())
+    }
+
+    /// Whether this follower is behind for want of room. A consumer that does not name a leader epoch would wait here for good.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.room.behind_at_ms.is_some()
     }
 
     /// Returns the offer of a replica without room to leave the ISR. After its offer a leader takes no producer's records

@@ -392,7 +392,7 @@ impl Partition {
         any_replica: bool,
     ) -> Result<(), LogError> {
         match self.role {
-            Role::Follower { epoch, .. } if any_replica && !self.is_stalled() => {
+            Role::Follower { epoch, .. } if any_replica => {
                 reader_epoch.map_or(Ok(()), |asked| self.check_epoch(asked, epoch))
             }
             _ => self.check_leader(reader_epoch),
@@ -400,7 +400,10 @@ impl Partition {
     }
 
     pub(super) fn read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
-        self.check_reader(item.leader_epoch, item.any_replica)?;
+        // a consumer without a leader epoch would wait for good at a follower that drops records
+        let is_consumer = item.isolation != Isolation::LogEnd;
+        let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());
+        self.check_reader(item.leader_epoch, any_replica)?;
         if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
             let nearest = leader.preferred_read_replica(near, item.offset);
             if nearest.is_some() {

@@ -27,6 +27,10 @@ impl ReplicaRoom {
         (self.is_handing_over, self.behind_at_ms) = (false, None);
     }
 
+    pub(super) fn is_behind(&self) -> bool {
+        self.behind_at_ms.is_some()
+    }
+
     pub(super) fn on_failed_write(&mut self) {
         self.has_failed_write = true;
     }
@@ -77,18 +81,13 @@ impl Partition {
         }
         // an answer has records only for its first partition
         let is_behind = !records.is_empty() || high_watermark > self.log.log_end();
-        if is_behind && !self.is_stalled() {
+        if is_behind && !self.room.is_behind() {
             self.mark_changed(); // waiting consumers must go to the leader
         }
-        if is_behind || self.is_stalled() {
+        if is_behind || self.room.is_behind() {
             self.room.behind_at_ms = Some(self.context.now_ms());
         }
         Ok(())
-    }
-
-    /// Whether this follower is behind for want of room. A consumer that does not name a leader epoch would wait here for good.
-    pub(super) fn is_stalled(&self) -> bool {
-        self.room.behind_at_ms.is_some()
     }
 
     /// Returns the offer of a replica without room to leave the ISR. After its offer a leader takes no producer's records

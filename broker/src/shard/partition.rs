@@ -365,7 +365,7 @@ impl Partition {
             return Err(self.not_here_error());
         };
         self.check_epoch(leader_epoch, epoch)?;
-        self.append_or_drop(records, now_ms)?;
+        self.append_or_drop(records, high_watermark, now_ms)?;
         let end = self.log.log_end();
         if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
             return Ok(end);

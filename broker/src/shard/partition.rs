@@ -18,7 +18,6 @@ use super::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Isolation, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
 };
-use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::names::TopicPartition;
 use crate::partition::Assignment;

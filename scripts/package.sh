@@ -57,6 +57,7 @@ build() {
 # What people read, with the folders that its links name.
 documents() { # folder
   install -D -m 644 -t "$1" README.md SECURITY.md LICENSE
+  install -D -m 644 -t "$1/docs" docs/*.md
   for page in zk-server broker scripts; do
     install -D -m 644 -t "$1/$page" "$page/README.md"
     [ ! -d "$page/docs" ] || install -D -m 644 -t "$1/$page/docs" "$page"/docs/*.md

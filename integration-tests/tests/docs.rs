@@ -12,7 +12,8 @@ use proto::kafka::ApiKey;
 const LENGTHS: [(&str, usize); 2] = [("README.md", 90), ("ARCHITECTURE.md", 150)];
 
 /// First folders of paths that are given from the root.
-const FOLDERS: [&str; 6] = [
+const FOLDERS: [&str; 7] = [
+    "docs/",
     "scripts/",
     "conf/",
     "proto/",
@@ -386,6 +387,37 @@ fn numbers_at_the_top_are_those_of_the_tables() {
             .map(|row| format!("README.md: not a row of integration-tests/benchmarks.md: {row}"))
             .collect(),
     );
+}
+
+/// Text of all Rust sources below a folder.
+fn rust_sources(folder: &Path) -> String {
+    let entries = fs::read_dir(folder).expect("a readable folder");
+    let paths = entries.map(|entry| entry.expect("a readable entry").path());
+    let text = |path: PathBuf| match path.extension() {
+        _ if path.is_dir() && !path.ends_with("target") => rust_sources(&path),
+        Some(ending) if ending == "rs" => fs::read_to_string(&path).expect("UTF-8"),
+        _ => String::new(),
+    };
+    paths.map(text).collect()
+}
+
+#[test]
+fn guarantees_name_tests_that_exist() {
+    let crates = ["zk-server", "broker", "integration-tests"];
+    let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
+    let page = read("docs/guarantees.md");
+    let rows = page.lines().filter(|line| line.starts_with("| "));
+    let cells = rows.filter_map(|row| row.rsplit('|').nth(1).map(str::trim));
+    let mut complaints = Vec::new();
+    for cell in cells.filter(|cell| !["test", "---"].contains(cell)) {
+        for name in cell.split(", ").map(|name| name.trim_matches('`')) {
+            let (test, rule) = (format!("fn {name}("), format!("\"{name}\""));
+            if !sources.contains(&test) && !sources.contains(&rule) {
+                complaints.push(format!("docs/guarantees.md: no test or rule {name}"));
+            }
+        }
+    }
+    none(complaints);
 }
 
 /// Log lines and `kafka-configs.sh` know the broker's modules by Kafka's classes.

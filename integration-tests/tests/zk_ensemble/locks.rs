@@ -188,6 +188,36 @@ fn paused_follower_does_not_answer_an_expired_session() {
     assert_eq!(holder.client.receive(), Err(Gone));
 }
 
+/// The client is on a follower, or on the leader, whose followers have no client then.
+#[test]
+fn session_outlasts_a_paused_leader() {
+    for id in [2, 3] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut ensemble = Ensemble::local(dir.path(), 3, 0).line("syncLimit=1200");
+        ensemble.start_all_led_by_highest(&[OURS; 3]);
+        let mut holder = Holder::new(&ensemble, id, HOLDER_MS);
+        // The followers learn that all keep leases with the pings that these cause.
+        for id in [1, 2, 1, 2] {
+            let mut client = ZkClient::connect(ensemble.addr(id), SESSION_MS).unwrap();
+            assert!(client.synced(&holder.path).unwrap().is_some());
+        }
+        ensemble.pause(3);
+        if id == 2 {
+            ensemble.wait_log(2, "and clients have no lease");
+            assert!(!holder.is_served());
+        }
+        let ticket = holder.client.ticket();
+        wait_until("another member to answer", || {
+            let moved = ZkClient::resume(ensemble.addr(1), &ticket, HOLDER_MS, ATTEMPT);
+            moved.is_ok_and(|mut client| {
+                assert_eq!(client.session, ticket.session, "it has expired");
+                owner(&mut client, &holder.path) == Some(ticket.session)
+            })
+        });
+        ensemble.unpause(3);
+    }
+}
+
 #[test]
 fn leader_that_is_cut_off_gives_up_and_its_client_keeps_its_session() {
     let dir = tempfile::tempdir().unwrap();

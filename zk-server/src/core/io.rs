@@ -83,7 +83,7 @@ pub enum FromQuorum {
     Synced,
     /// No later leader existed at that time of the monotonic clock.
     Confirmed { at_us: u64 },
-    /// Learner: the leader has got the oldest report. Its own confirmation had that age when it answered.
+    /// Learner: the leader has got the oldest report. Its own confirmation had that age when the report arrived.
     Renewed { age_us: u64 },
     /// Leader: the configuration in force, and the last one that was proposed. Sent first, and whenever one
     /// of them changes but for `ToQuorum::Reconfig`.
@@ -114,6 +114,8 @@ pub enum ToQuorum {
     },
     /// Leader, learner: a lease needs a confirmation before the next ping.
     Renew,
+    /// Learner: a client depends on a confirmation, and has no lease once the leader has been silent for this time.
+    ClientWaiting { lease_ms: u64 },
     /// Leader: the `Append` that comes next proposes this configuration.
     Reconfig { zxid: Zxid, view: View },
     /// The server cannot continue in this role: the counter of zxids is used up, or the leader sent

@@ -89,6 +89,10 @@ impl Leases {
         now_us < self.confirmed_us + timeout_us / RENEW_DIVISOR
     }
 
+    fn has_ended(&self, timeout_us: u64, now_us: u64) -> bool {
+        self.confirmed_us + timeout_us / CLOSE_DIVISOR <= now_us
+    }
+
     fn add(&mut self, conn: &Conn, is_learner: bool) {
         let lower = |bound: &mut Option<u64>, value: u64| {
             *bound = Some(bound.map_or(value, |bound| bound.min(value)));
@@ -98,6 +102,12 @@ impl Leases {
             lower(&mut self.reports_end_us, report_end_us(conn));
         }
     }
+}
+
+/// The notice that a session with that timeout waits for the leader's answer.
+pub(super) fn client_waiting(timeout_ms: i32) -> Output {
+    let lease_ms = u64::try_from(timeout_ms).unwrap_or(0) / CLOSE_DIVISOR;
+    Output::Quorum(ToQuorum::ClientWaiting { lease_ms })
 }
 
 /// When the leader may expire the session of a learner's connection.
@@ -150,7 +160,7 @@ impl Server {
                 self.close(slot, out);
                 return true;
             }
-            if !self.leases.is_fresh(u64::from(timeout_ms) * 1000, now_us) {
+            if self.leases.has_ended(u64::from(timeout_ms) * 1000, now_us) {
                 return false;
             }
             self.begin_lease(slot);
@@ -215,8 +225,7 @@ impl Server {
             if conn.lease.timeout_ms == 0 {
                 continue;
             }
-            let is_unconfirmed =
-                leases.confirmed_us + conn.lease.timeout_us() / CLOSE_DIVISOR <= now_us;
+            let is_unconfirmed = leases.has_ended(conn.lease.timeout_us(), now_us);
             if is_unconfirmed || is_learner && report_end_us(conn) <= now_us {
                 unconfirmed += usize::from(is_unconfirmed);
                 ended.push(slot as u32);
@@ -232,6 +241,9 @@ impl Server {
         if unconfirmed > 0 {
             let connections = unconfirmed;
             self.push_event(super::Event::LeasesEnded { connections, ms });
+            if is_learner {
+                out.push(Output::Quorum(ToQuorum::ClientWaiting { lease_ms: 0 }));
+            }
         }
         for slot in ended {
             self.close(slot, out);
@@ -250,7 +262,7 @@ impl Server {
         touched
     }
 
-    /// The leader has got the oldest report. Its own confirmation had that age when it answered.
+    /// The leader has got the oldest report. Its own confirmation had that age when the report arrived.
     pub(crate) fn on_renewed(&mut self, age_us: u64, out: &mut Vec<Output>) {
         let Some(Report { sent_us, sessions }) = self.leases.reports.pop_front() else {
             return;

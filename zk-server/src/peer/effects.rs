@@ -394,6 +394,9 @@ impl Peer {
             (Role::Leading(leader), ToQuorum::Forward { .. }) => {
                 leader.on_sync(None, self.now, &mut effects)
             }
+            (Role::Learning(learner), ToQuorum::ClientWaiting { lease_ms }) => {
+                learner.on_client_waiting(lease_ms, self.now)
+            }
             (Role::Leading(leader), ToQuorum::Renew) => {
                 leader.request_round(self.now, &mut effects)
             }

@@ -123,7 +123,7 @@ pub enum Effect {
         observer: LinkId,
         is_urgent: bool,
     },
-    /// Learner: the leader has answered the oldest renewal. Its own confirmation had that age.
+    /// Learner: the leader has answered the oldest renewal. Its own confirmation had that age when that arrived.
     Renewed {
         age_us: u64,
     },

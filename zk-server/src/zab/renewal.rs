@@ -9,14 +9,16 @@ pub(super) const RENEWAL_SESSION: i64 = 0;
 /// Bits in the timeout of a renewal.
 const URGENT: i32 = 1;
 const ALL_KEEP_LEASES: i32 = 2;
+/// Java's observer master reports the session of a valid answer with this timeout. Session 0 without one means a full disk.
+const ALWAYS: i32 = 4;
 
-/// A learner's renewal. An urgent one makes the leader send a ping at once. `all_keep_leases` is false if the learner has
-/// an observer that keeps no lease.
+/// A learner's renewal. An urgent one makes the leader send a ping at once. `all_keep_leases` is false unless the learner
+/// knows that all servers behind the leader's link keep leases.
 pub(super) fn request(is_urgent: bool, all_keep_leases: bool) -> QuorumPacket {
     let bit = |is_set, bit| if is_set { bit } else { 0 };
     let ask = Revalidate {
         session: RENEWAL_SESSION,
-        timeout_ms: bit(is_urgent, URGENT) | bit(all_keep_leases, ALL_KEEP_LEASES),
+        timeout_ms: ALWAYS | bit(is_urgent, URGENT) | bit(all_keep_leases, ALL_KEEP_LEASES),
     };
     ask.packet()
 }
@@ -29,7 +31,7 @@ pub(super) fn all_keep_leases(ask: Revalidate) -> bool {
     ask.timeout_ms & ALL_KEEP_LEASES != 0
 }
 
-/// The answer of a leader whose last confirmation has that age. It is "valid" if the leader and all its learners keep
+/// The answer of a leader whose confirmation is that much older than the renewal. It is "valid" if the leader and all its learners keep
 /// leases.
 pub(super) fn answer(age_us: u64, all_keep_leases: bool) -> QuorumPacket {
     let answer = Revalidated {

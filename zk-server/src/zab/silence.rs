@@ -1,5 +1,5 @@
 //! Detects a peer whose machine has gone dark, before `syncLimit`. A silent peer's machine is probed. A process that stands
-//! still has a machine that answers, and gets the whole `syncLimit`.
+//! still has a machine that answers, and gets the whole `syncLimit` unless clients lose their leases.
 
 use crate::ids::Now;
 use crate::mutants::{self, Mutant};
@@ -18,6 +18,8 @@ pub(super) struct Silence {
     probed_us: u64,
     /// its machine has not answered a probe during this silence
     is_dark: bool,
+    /// when this silence is a failure whatever the machine answers
+    overdue_us: Option<u64>,
 }
 
 impl Silence {
@@ -30,7 +32,15 @@ impl Silence {
 
     /// The peer has sent something, or its turn begins.
     pub(super) fn reset(&mut self, now: Now) {
-        (self.since_us, self.is_dark) = (now.mono_us, false);
+        (self.since_us, self.is_dark, self.overdue_us) = (now.mono_us, false, None);
+    }
+
+    /// Makes this silence a failure after `limit_us`, but not before `failureDetectionMs`.
+    pub(super) fn limit_to(&mut self, limit_us: u64, settings: &Settings, now: Now) {
+        let least_us = longest_pause_us(settings).max(settings.failure_detection_ms * 1000);
+        // This process may have stood still itself, with the peer's packets still unread.
+        let at = (self.since_us + limit_us.max(least_us)).max(now.mono_us + PING_SLACK_US);
+        self.overdue_us = Some(self.overdue_us.map_or(at, |earlier| earlier.min(at)));
     }
 
     pub(super) fn since_us(&self) -> u64 {
@@ -57,11 +67,12 @@ impl Silence {
         if limit_us == 0 || mutants::is_active(Mutant::WaitForSyncLimit) {
             return None;
         }
-        if self.is_dark {
-            return Some(self.since_us + limit_us);
-        }
         let first_us = longest_pause_us(settings).max(limit_us.saturating_sub(PROBE_INTERVAL_US));
-        Some((self.since_us + first_us).max(self.probed_us + PROBE_INTERVAL_US))
+        let at = match self.is_dark {
+            true => self.since_us + limit_us,
+            false => (self.since_us + first_us).max(self.probed_us + PROBE_INTERVAL_US),
+        };
+        Some(self.overdue_us.map_or(at, |overdue| overdue.min(at)))
     }
 
     /// Returns what is due at this time.
@@ -70,6 +81,9 @@ impl Silence {
             .filter(|&at| at <= now.mono_us)?;
         if self.is_dark {
             return Some(Due::Failed);
+        }
+        if self.overdue_us.is_some_and(|at| at <= now.mono_us) {
+            return Some(Due::Overdue);
         }
         self.probed_us = now.mono_us;
         Some(Due::Probe)
@@ -81,6 +95,8 @@ pub(super) enum Due {
     Probe,
     /// The peer has been silent for `failureDetectionMs`, and its machine does not answer.
     Failed,
+    /// The peer has been silent for longer than a client can wait.
+    Overdue,
 }
 
 fn longest_pause_us(settings: &Settings) -> u64 {

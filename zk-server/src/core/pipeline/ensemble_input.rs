@@ -173,6 +173,7 @@ impl Server {
         conn.phase = Phase::Connecting;
         let waiting = self.revalidations.entry(session).or_default();
         waiting.push_back((slot, conn.id));
+        out.push(crate::core::lease::client_waiting(conn.timeout_ms));
         out.push(Output::Quorum(ToQuorum::Revalidate {
             session,
             timeout_ms: conn.timeout_ms,

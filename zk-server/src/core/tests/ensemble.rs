@@ -153,6 +153,7 @@ impl Ensemble {
                 self.nodes[node].abandoned = Some(reason);
             }
             Output::Quorum(ToQuorum::Reconfig { zxid, view }) => self.views.push((zxid, view)),
+            Output::Quorum(ToQuorum::ClientWaiting { .. }) if node > 0 => {}
             Output::Quorum(message) if node > 0 => self.nodes[node].up.push_back(message),
             Output::Quorum(ToQuorum::Revalidated {
                 link,

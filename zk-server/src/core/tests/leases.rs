@@ -84,6 +84,18 @@ fn lease_follows_the_timeout_that_a_later_leader_knows() {
 }
 
 #[test]
+fn handshake_is_answered_until_the_lease_ends() {
+    let mut e = Ensemble::new();
+    let m = e.client(0);
+    e.nodes[0].cut = true;
+    for (ms, answers) in [(4900, 1), (100, 0)] {
+        e.pass(ms);
+        let conn = e.connect(0, m.client.session, &m.client.password, 0);
+        assert_eq!(e.take(0, conn).len(), answers);
+    }
+}
+
+#[test]
 fn client_that_a_leader_turns_away_keeps_its_session() {
     let mut e = Ensemble::new();
     let m = e.client(0);

@@ -340,8 +340,8 @@ pub(super) fn parse_learner_info(
     })
 }
 
-/// Stands among the sessions of an answer to PING when the disk of a voter is nearly full. No session has this id, so
-/// Java's leaders pass over it.
+/// Stands with the timeout 0 among the sessions of an answer to PING when the disk of a voter is nearly full. No session
+/// has this id, so Java's leaders pass over it.
 pub(crate) const DISK_FULL_SESSION: i64 = 0;
 
 /// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
@@ -353,7 +353,7 @@ pub(super) fn read_ping_reply(
     for touch in Touch::read(packet) {
         let touch = touch.map_err(|error| error.to_string())?;
         if touch.session == DISK_FULL_SESSION {
-            is_disk_full = true;
+            is_disk_full |= touch.timeout_ms == 0;
             continue;
         }
         out.push(Effect::Touch {

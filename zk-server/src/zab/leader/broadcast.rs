@@ -74,7 +74,7 @@ impl Leader {
             }
         }
         self.outstanding.mark_logged(self.start.me, zxid);
-        self.commit(now, out);
+        self.commit(out);
     }
 
     /// A packet of a learner that serves.
@@ -157,12 +157,12 @@ impl Leader {
         }
         // The one after UPTODATE, and those of what is committed already, do not count.
         if !begins_epoch(zxid) && self.outstanding.acknowledge(server, zxid) {
-            self.commit(now, out);
+            self.commit(out);
         }
     }
 
     /// Commits what a quorum has logged, in order.
-    fn commit(&mut self, now: Now, out: &mut Vec<Effect>) {
+    fn commit(&mut self, out: &mut Vec<Effect>) {
         let mut done = None;
         let alone = self.is_backed_by_oracle().then_some(self.start.me);
         while !self.resigned {
@@ -174,7 +174,7 @@ impl Leader {
             debug_assert!(zxid <= self.last_proposed, "a commit was proposed");
             if self.rounds.has_waiting() {
                 out.extend(done.map(|zxid| Effect::Commit { zxid }));
-                self.send_answers_before(zxid, now, out);
+                self.send_answers_before(zxid, out);
             }
             self.last_committed = zxid;
             done = Some(zxid);
@@ -192,7 +192,7 @@ impl Leader {
         if let Some(zxid) = done {
             out.push(Effect::Commit { zxid });
         }
-        self.send_answers(now, out);
+        self.send_answers(out);
     }
 
     fn send_committed(&mut self, proposal: &Proposal, leader: Option<i64>, out: &mut Vec<Effect>) {
@@ -272,7 +272,7 @@ impl Leader {
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.ticks += u64::from(!self.half_tick);
         if std::mem::take(&mut self.has_lost_learner) || !self.half_tick {
-            self.check_quorum(now, out);
+            self.check_quorum(out);
         }
         self.half_tick = !self.half_tick;
         if self.phase == Phase::Serving {
@@ -281,14 +281,14 @@ impl Leader {
     }
 
     /// Gives up the role when the learners that have been heard within `syncLimit` are no quorum.
-    fn check_quorum(&mut self, now: Now, out: &mut Vec<Effect>) {
+    fn check_quorum(&mut self, out: &mut Vec<Effect>) {
         let counts = |ticks| move |l: &&Handler| l.counts_until_tick >= ticks;
         let synced = self.learners.values().filter(counts(self.ticks));
         let mut ids: BTreeSet<i64> = synced.filter_map(|learner| learner.server).collect();
         ids.insert(self.start.me);
         if self.is_backed_by_oracle() {
             // What the other server would have acknowledged.
-            self.commit(now, out);
+            self.commit(out);
         } else if !self.views.have_quorum(&ids) {
             let synced = self.views.describe(&ids);
             let reason =
@@ -305,7 +305,9 @@ impl Leader {
                 Some(Due::Probe) => {
                     out.extend(learner.server.map(|server| Effect::Probe { server }))
                 }
-                Some(Due::Failed) => failed.push((link, learner.silence.elapsed_ms(now))),
+                Some(Due::Failed | Due::Overdue) => {
+                    failed.push((link, learner.silence.elapsed_ms(now)))
+                }
                 None => {}
             }
         }
@@ -314,7 +316,7 @@ impl Leader {
             self.close(link, reason, out);
         }
         if !failed.is_empty() {
-            self.check_quorum(now, out);
+            self.check_quorum(out);
         }
     }
 }

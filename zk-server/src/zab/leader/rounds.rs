@@ -22,6 +22,7 @@ struct Waiting<T> {
     round_us: u64,
     /// the last proposal before the request
     zxid: i64,
+    arrived_us: u64,
     answer: T,
 }
 
@@ -119,7 +120,7 @@ impl Leader {
         debug_assert!(round_us <= self.rounds.sent_us);
         self.rounds.confirmed_us = round_us;
         out.push(Effect::Confirmed { at_us: round_us });
-        self.send_answers(now, out);
+        self.send_answers(out);
         if self.rounds.is_wanted {
             self.request_round(now, out);
         }
@@ -129,12 +130,12 @@ impl Leader {
     /// committed, and a later round is confirmed.
     pub fn on_sync(&mut self, link: Option<LinkId>, now: Now, out: &mut Vec<Effect>) {
         let needs_round = !mutants::is_active(Mutant::SyncWithoutRound);
-        let waiting = self.waiting(link, needs_round.then_some(self.rounds.sent_us + 1));
+        let waiting = self.waiting(link, needs_round.then_some(self.rounds.sent_us + 1), now);
         self.rounds.syncs.push_back(waiting);
         if needs_round {
             self.request_round(now, out);
         }
-        self.send_answers(now, out);
+        self.send_answers(out);
     }
 
     /// A learner's renewal waits for the round that it has just answered, so that it gets the lowest age.
@@ -192,38 +193,43 @@ impl Leader {
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let waiting = self.waiting((link, Revalidated { session, valid }), round_us);
+        let waiting = self.waiting((link, Revalidated { session, valid }), round_us, now);
         self.rounds.revalidations.push_back(waiting);
         if round_us.is_some_and(|us| us > self.rounds.sent_us) {
             self.request_round(now, out);
         }
-        self.send_answers(now, out);
+        self.send_answers(out);
     }
 
-    fn waiting<T>(&self, answer: T, round_us: Option<u64>) -> Waiting<T> {
+    fn waiting<T>(&self, answer: T, round_us: Option<u64>, now: Now) -> Waiting<T> {
         Waiting {
             round_us: round_us.unwrap_or(0),
             zxid: self.last_proposed,
+            arrived_us: now.mono_us,
             answer,
         }
     }
 
     /// Sends the answers whose round is confirmed.
-    pub(super) fn send_answers(&mut self, now: Now, out: &mut Vec<Effect>) {
-        self.send_answers_before(self.last_committed, now, out);
+    pub(super) fn send_answers(&mut self, out: &mut Vec<Effect>) {
+        self.send_answers_before(self.last_committed, out);
     }
 
     /// Also sends the answers to requests that came before proposal `logged`, which a quorum has logged. They must precede
     /// its commit: it may be the next write of the same client, or the end of the same session.
-    pub(super) fn send_answers_before(&mut self, logged: i64, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn send_answers_before(&mut self, logged: i64, out: &mut Vec<Effect>) {
         let confirmed_us = self.rounds.confirmed_us;
-        let age_us = now.mono_us.saturating_sub(confirmed_us);
         let is_proven = |round_us, zxid| round_us <= confirmed_us || zxid < logged;
         while let Some(next) = self.rounds.revalidations.front() {
             if !is_proven(next.round_us, next.zxid) {
                 break;
             }
             let (link, answer) = next.answer;
+            // The learner counts from its own send time, which is before the arrival. A later proposal confirms that too.
+            let age_us = match next.zxid < logged {
+                true => 0,
+                false => next.arrived_us.saturating_sub(confirmed_us),
+            };
             self.rounds.revalidations.pop_front();
             let has_age = answer.session == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);

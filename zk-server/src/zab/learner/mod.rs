@@ -306,7 +306,7 @@ impl Learner {
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
         if self.may_leave_early() {
-            self.detect_dark_master(now, out);
+            self.detect_failed_master(now, out);
         }
         if let Some(observers) = &mut self.observers {
             observers.tick(now, out);
@@ -347,11 +347,17 @@ impl Learner {
         at.filter(|_| self.may_leave_early())
     }
 
-    fn detect_dark_master(&mut self, now: Now, out: &mut Vec<Effect>) {
+    fn detect_failed_master(&mut self, now: Now, out: &mut Vec<Effect>) {
         match self.silence.tick(&self.settings, now) {
             Some(Due::Probe) => out.push(Effect::Probe {
                 server: self.master,
             }),
+            Some(Due::Overdue) => {
+                let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+                let reason =
+                    format!("{master} has been silent for {ms} ms, and clients have no lease");
+                self.abandon(reason, out);
+            }
             Some(Due::Failed) => {
                 let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
                 let reason = format!(

@@ -3,8 +3,9 @@
 use proto::quorum::QuorumPacket;
 
 use crate::config::Role;
-use crate::ids::LinkId;
+use crate::ids::{LinkId, Now};
 use crate::mutants::{self, Mutant};
+use crate::zab::event::Source;
 use crate::zab::io::Effect;
 use crate::zab::renewal;
 
@@ -15,7 +16,9 @@ impl Learner {
     pub fn renew(&mut self, observer: Option<LinkId>, is_urgent: bool, out: &mut Vec<Effect>) {
         if self.phase == Phase::Serving {
             self.renewals.push_back(observer);
-            let all_keep_leases = self.observers.as_ref().is_none_or(|o| o.all_keep_leases());
+            // Java's observer master passes the renewal on as if it were its own.
+            let all_keep_leases = matches!(self.source(), Source::Leader(_))
+                && self.observers.as_ref().is_none_or(|o| o.all_keep_leases());
             self.send(renewal::request(is_urgent, all_keep_leases), out);
         }
     }
@@ -35,6 +38,14 @@ impl Learner {
         });
         if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
             observers.send(link, answer, out);
+        }
+    }
+
+    /// A client depends on a confirmation, and has no lease once the leader has been silent for `lease_ms`. Its session may
+    /// not last until `syncLimit`, so a leader that stands still is left then.
+    pub fn on_client_waiting(&mut self, lease_ms: u64, now: Now) {
+        if self.all_keep_leases {
+            self.silence.limit_to(lease_ms * 1000, &self.settings, now);
         }
     }
 

@@ -49,7 +49,39 @@ fn confirmation_is_the_send_time_of_a_ping_that_a_quorum_answers() {
     assert_eq!(alone.count(2, Revalidate), 0);
     alone.answers_ping(1700, 3);
     assert_eq!(alone.confirmed_ms(), Some(1001));
-    assert_eq!(alone.to(2).last(), Some(&(Revalidate, 699_000)));
+    assert_eq!(alone.to(2).last(), Some(&(Revalidate, 99_000)));
+}
+
+#[test]
+fn renewal_that_a_later_round_or_proposal_releases_has_no_age() {
+    for is_round in [true, false] {
+        let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
+        alone.leader.tick(at(1001), &mut alone.out);
+        alone.gets_at(1100, 2, renewal::request(false, true));
+        assert_eq!(alone.count(2, Revalidate), 0);
+        if is_round {
+            alone.leader.tick(at(2002), &mut alone.out);
+            alone.answers_ping(3000, 3);
+        } else {
+            alone.write(z(5, 1), None);
+            alone.logged(z(5, 1));
+            alone.gets_at(3000, 3, QuorumPacket::new(Ack, z(5, 1)));
+        }
+        assert!(alone.to(2).contains(&(Revalidate, 0)), "{is_round}");
+    }
+}
+
+/// Java's observer master reports session 0 with the timeout of a renewal that was answered as valid.
+#[test]
+fn forwarded_renewal_is_not_taken_for_a_full_disk() {
+    let is_full = |timeout_ms: i32| {
+        let touch = [&0i64.to_be_bytes()[..], &timeout_ms.to_be_bytes()].concat();
+        let report = QuorumPacket::with_data(Ping, 0, touch);
+        crate::zab::handler::read_ping_reply(&report, &mut Vec::new()).unwrap()
+    };
+    let ask = proto::quorum::payload::Revalidate::read(&renewal::request(false, false));
+    assert!(!is_full(ask.unwrap().timeout_ms));
+    assert!(is_full(0));
 }
 
 #[test]

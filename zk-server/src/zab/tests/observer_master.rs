@@ -47,8 +47,13 @@ struct Master {
 
 impl Master {
     fn new() -> Self {
+        Self::serving(2, Vec::new())
+    }
+
+    /// Any learner of leader 1.
+    fn serving(me: i64, masters: Vec<i64>) -> Self {
         let mut out = Vec::new();
-        let learner = Learner::new(SETTINGS, start(2), 1, Vec::new(), UP, at(0), &mut out);
+        let learner = Learner::new(SETTINGS, start(me), 1, masters, UP, at(0), &mut out);
         let mut master = Self {
             learner,
             db: database(&[z(5, 1), z(5, 2)], 9),
@@ -236,6 +241,19 @@ fn observer_gets_the_leaders_answer_to_its_renewal() {
     master.gets(UP, renewal::answer(7, true));
     assert_eq!(master.sent(OBSERVERS[0]), []);
     assert_eq!(master.sent(OBSERVERS[1]), [(PacketType::Revalidate, 7)]);
+}
+
+#[test]
+fn observer_does_not_vouch_for_the_leases_of_its_master() {
+    for (masters, is_direct) in [(vec![], true), (vec![2], false)] {
+        let mut observer = Master::serving(4, masters);
+        observer.learner.renew(None, false, &mut observer.out);
+        let Some(Effect::Send { packet, .. }) = observer.out.pop() else {
+            panic!("{:?}", observer.out);
+        };
+        let ask = Revalidate::read(&packet).unwrap();
+        assert_eq!(renewal::all_keep_leases(ask), is_direct);
+    }
 }
 
 /// Java: `revalidateLearnerSession`.

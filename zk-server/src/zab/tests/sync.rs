@@ -493,6 +493,38 @@ fn dark_leader_is_left_early_only_if_all_keep_leases() {
 }
 
 #[test]
+fn paused_leader_is_left_when_a_client_has_no_lease() {
+    for (all_keep_leases, failure_detection_ms, lease_ms, leaves_ms) in [
+        (true, 2000, 0, 2001),
+        (true, 2000, 3000, 3001),
+        (true, 0, 0, 10_001),
+        (false, 2000, 0, 10_001),
+    ] {
+        let settings = Settings {
+            failure_detection_ms,
+            ..Settings::DEFAULT
+        };
+        let mut alone = Alone::renewed_by(settings, renewal::answer(0, all_keep_leases));
+        alone.learner.on_client_waiting(lease_ms, at(1000));
+        alone.learner.tick(at(leaves_ms - 1), &mut alone.out);
+        assert_eq!(alone.reason(), None);
+        assert_eq!(alone.learner.next_deadline(), Some(leaves_ms * 1000));
+        alone.learner.tick(at(leaves_ms), &mut alone.out);
+        assert!(alone.reason().is_some());
+    }
+}
+
+#[test]
+fn follower_that_wakes_from_a_pause_keeps_its_leader() {
+    let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));
+    alone.learner.on_client_waiting(0, at(5000));
+    alone.learner.tick(at(5000), &mut alone.out);
+    alone.gets(QuorumPacket::new(Ping, -2));
+    alone.learner.tick(at(6000), &mut alone.out);
+    assert_eq!(alone.reason(), None);
+}
+
+#[test]
 fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
     for (ms, later, leaves) in [(900, true, false), (1300, false, false), (1300, true, true)] {
         let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));

@@ -412,7 +412,8 @@ impl World {
         }
         // the session of a process that could not close it has to expire first
         let mut brokers = 0..self.nodes.len();
-        let is_orphan = |at| self.nodes[at].registered_by.is_some() && !self.is_registered(at);
+        let is_orphan =
+            |at: usize| self.nodes[at].registered_by.is_some() && !self.is_registered(at);
         let longer = match brokers.any(is_orphan) {
             true => (self.plan.session_timeout_ms() * MS).saturating_sub(SESSION_IN_THAT),
             false => 0,

@@ -48,6 +48,22 @@ pub(super) fn write_snapshot(dir: &Path, zxid: i64) {
 }
 
 #[test]
+fn zeros_before_whole_records_fail_the_backup() {
+    for zeros in [1024..1536, 0..512] {
+        let dir = tempfile::tempdir().unwrap();
+        let (source, backup) = (dir.path().join("version-2"), dir.path().join("backup"));
+        fs::create_dir(&source).unwrap();
+        write_snapshot(&source, 0);
+        let zxids: Vec<i64> = (EPOCH + 1..=EPOCH + 60).collect();
+        let mut bytes = [log(&zxids, 1), vec![0; 4096]].concat();
+        bytes[zeros].fill(0);
+        fs::write(source.join("log.100000001"), bytes).unwrap();
+        let done = zk_backup(&source, &["--to", text(&backup)]);
+        assert_refused(done, "is damaged at offset");
+    }
+}
+
+#[test]
 fn backup_never_mixes_histories() {
     let dir = tempfile::tempdir().unwrap();
     let (source, backup) = (dir.path().join("version-2"), dir.path().join("backup"));

@@ -142,6 +142,7 @@ impl Store {
             rules: Rules {
                 db_autocreate: self.config.db_autocreate,
                 trust_empty_snapshot: self.config.trust_empty_snapshot,
+                force_sync: self.config.force_sync,
             },
             found: Recovered::default(),
         };

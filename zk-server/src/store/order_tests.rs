@@ -302,3 +302,11 @@ fn a_damaged_member_is_refilled() {
         assert!(files.join(name).exists(), "{name}");
     }
 }
+
+#[test]
+fn one_sync_covers_no_more_than_a_start_repairs() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut worker, _) = open(dir.path());
+    let done = run(&mut worker, (1..=2001).map(append).collect());
+    assert_eq!(done, ["logged 3e8", "logged 7d0", "logged 7d1"]);
+}

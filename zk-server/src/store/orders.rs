@@ -22,7 +22,7 @@ use super::restoring::{DatabaseSettings, Restoring};
 use super::scan;
 use super::snapshot::{Snapshots, Written};
 use super::snapshot_upload::SnapshotUpload;
-use super::txnlog::Synced;
+use super::txnlog::{MAX_BATCH_RECORDS, Synced};
 use crate::ids::{LinkId, Zxid};
 use crate::image::Image;
 use crate::mutants::{self, Mutant};
@@ -349,7 +349,8 @@ impl Worker {
     ) -> Result<(), StoreError> {
         match order {
             DiskOrder::Append { zxid, record } => {
-                if zxid.0 >> 32 > self.claimed {
+                let is_batch_full = self.pending.is_some_and(|(_, n)| n >= MAX_BATCH_RECORDS);
+                if zxid.0 >> 32 > self.claimed || is_batch_full {
                     self.sync(beside, done)?;
                 }
                 retry_while_disk_full(beside, || self.claim_epoch(zxid))?;

@@ -14,7 +14,7 @@ use simd_adler32::adler32;
 use super::disk::{Access, Disk, DiskFile, clamp_len};
 use super::error::StoreError;
 use super::record::HEADER_LEN;
-use super::txnlog::{END_MARK, FILE_HEADER_LEN, MAGIC, PREFIX_LEN};
+use super::txnlog::{END_MARK, FILE_HEADER_LEN, MAGIC, MAX_BATCH_RECORDS, PREFIX_LEN};
 use crate::ids::Zxid;
 
 /// A whole record whose bytes are not those that were written.
@@ -77,6 +77,17 @@ pub struct Tail {
     pub records_after: u64,
     /// a sector of the first damaged record was never written
     pub hole: bool,
+    /// transactions from the damaged one to the last whole one, at least
+    pub transactions: u64,
+    /// zeros follow `used`
+    pub is_padded: bool,
+}
+
+impl Tail {
+    /// Whether all of it may be of one batch that was never synced.
+    pub fn fits_one_batch(&self) -> bool {
+        self.transactions <= MAX_BATCH_RECORDS
+    }
 }
 
 #[derive(Debug)]
@@ -96,11 +107,16 @@ pub struct LogReader {
 impl LogReader {
     /// Opens a file at its first record. The error is inner when the header is not whole.
     pub fn open(disk: &dyn Disk, path: &Path) -> Result<Result<Self, Damage>, StoreError> {
+        Self::open_unchecked(disk, path)?.check_header()
+    }
+
+    /// Opens a file whatever its header is, for [`Self::inspect_tail`].
+    pub fn open_unchecked(disk: &dyn Disk, path: &Path) -> Result<Self, StoreError> {
         let file = disk
             .open(path, Access::Read)
             .map_err(StoreError::io("open", path))?;
         let len = file.size().map_err(StoreError::io("read", path))?;
-        let mut reader = Self {
+        Ok(Self {
             path: path.to_owned(),
             file,
             len,
@@ -109,19 +125,22 @@ impl LogReader {
             buf: Vec::new(),
             buf_at: 0,
             buf_len: 0,
-        };
+        })
+    }
+
+    fn check_header(mut self) -> Result<Result<Self, Damage>, StoreError> {
         let damage = |why| Damage { offset: 0, why };
-        if len < FILE_HEADER_LEN as u64 {
+        if self.len < FILE_HEADER_LEN as u64 {
             return Ok(Err(damage("the file header is cut off")));
         }
-        let header = reader.bytes_at(0, FILE_HEADER_LEN)?;
+        let header = self.bytes_at(0, FILE_HEADER_LEN)?;
         if header.iter().all(|b| *b == 0) {
             return Ok(Err(damage("the file header was never written")));
         }
         if &header[..4] != MAGIC {
             return Ok(Err(damage(FOREIGN)));
         }
-        Ok(Ok(reader))
+        Ok(Ok(self))
     }
 
     pub fn path(&self) -> &Path {
@@ -203,12 +222,15 @@ impl LogReader {
     pub fn inspect_tail(&mut self, damage: Damage, last_good: Zxid) -> Result<Tail, StoreError> {
         let from = damage.offset;
         let used = self.end_of_nonzero(from)?;
-        let mut records_after = 0;
+        let (mut records_after, mut span) = (0, 0);
         let (mut end, mut behind) = (used, used);
         let mut at = from + 1;
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
-            match self.record_len_at(at, last_good)? {
-                Some(len) => {
+            match self.record_at(at, last_good)? {
+                Some((len, zxid)) => {
+                    if zxid >> 32 == last_good.0 >> 32 {
+                        span = zxid.abs_diff(last_good.0);
+                    }
                     if records_after == 0 {
                         // The zeros that it begins with may be those of a sector before it.
                         (end, behind) = (at, at + ZEROS);
@@ -223,6 +245,8 @@ impl LogReader {
             used,
             records_after,
             hole: self.has_hole(from, behind)? && !self.has_flipped_bit(from, end)?,
+            transactions: span.max(records_after + 1),
+            is_padded: used < self.len,
         })
     }
 
@@ -251,18 +275,18 @@ impl LogReader {
         Ok(last == END_MARK && sound(rest))
     }
 
-    /// The length of a record that begins exactly at `at`, if one does.
-    fn record_len_at(&mut self, at: u64, last_good: Zxid) -> Result<Option<usize>, StoreError> {
+    /// The length and zxid of a record that begins exactly at `at`, if one does.
+    fn record_at(&mut self, at: u64, last_good: Zxid) -> Result<Option<(usize, i64)>, StoreError> {
         let head = self.bytes_at(at, PREFIX_LEN + HEADER_LEN)?;
         // cheap tests first: an adler32 is never 0 and has 32 bits
         if head[..4] != [0; 4] || head[4..8] == [0; 4] {
             return Ok(None);
         }
-        match TxnHeader::from_bytes(&head[PREFIX_LEN..]) {
-            Ok(h) if h.zxid > last_good.0 && OpCode::from_code(h.op).is_some() => {}
+        let zxid = match TxnHeader::from_bytes(&head[PREFIX_LEN..]) {
+            Ok(h) if h.zxid > last_good.0 && OpCode::from_code(h.op).is_some() => h.zxid,
             _ => return Ok(None),
-        }
-        Ok(self.parse(at)?.ok().flatten())
+        };
+        Ok(self.parse(at)?.ok().flatten().map(|len| (len, zxid)))
     }
 
     /// Whether a sector between the two places was reserved and never written: one of zeros, or

@@ -16,7 +16,7 @@ use super::damaged_snapshots;
 use super::disk::{Access, Disk, DiskFile};
 use super::error::{REFILL, StoreError};
 use super::names::{self, INSTALLING, LOG, Named, REFILLING, WRITING};
-use super::reader::{CHECKSUM, LogReader, Step, Tail};
+use super::reader::{CHECKSUM, FOREIGN, LogReader, Step, Tail};
 use super::refill;
 use super::reserve;
 use super::scan::{DamagedFile, LogScan, ScanStep};
@@ -62,6 +62,7 @@ pub struct Recovered {
 pub(super) struct Rules {
     pub(super) db_autocreate: bool,
     pub(super) trust_empty_snapshot: bool,
+    pub(super) force_sync: bool,
 }
 
 pub(super) struct Recovery<'a> {
@@ -84,8 +85,8 @@ impl Recovery<'_> {
         if let Some((loaded, path)) = base {
             self.found.zxid = loaded.zxid;
             self.found.snapshot = Some(path);
-            self.replay_log(replay)?;
-            self.make_durable()?;
+            let torn = self.replay_log(replay)?;
+            self.make_durable(&torn)?;
             return Ok(self.found);
         }
         if !self.list_logs()?.is_empty() {
@@ -100,8 +101,8 @@ impl Recovery<'_> {
                  upgrading (snapshot.trust.empty is set)"
                     .to_owned(),
             );
-            self.replay_log(replay)?;
-            self.make_durable()?;
+            let torn = self.replay_log(replay)?;
+            self.make_durable(&torn)?;
             // The next start has to find one.
             let written = self.snapshots.write(&*replay.image().0)?;
             self.found.snapshot = Some(written.path);
@@ -120,11 +121,11 @@ impl Recovery<'_> {
 
     /// Syncs the files, as a process that ended before its sync may have left data in the system's
     /// memory only: from here on it counts as logged. Older logs were synced when the next one began.
-    fn make_durable(&self) -> Result<(), StoreError> {
+    fn make_durable(&self, torn: &[PathBuf]) -> Result<(), StoreError> {
         if mutants::is_active(Mutant::TrustUnsyncedLog) {
             return Ok(());
         }
-        reserve::trim_preallocation(self.disk, self.log_dir)?;
+        reserve::trim_preallocation(self.disk, self.log_dir, torn)?;
         if let Some(newest) = self.list_logs()?.last() {
             let path = &newest.path;
             let open = self.disk.open(path, Access::ReadWrite);
@@ -250,7 +251,8 @@ impl Recovery<'_> {
         }
     }
 
-    fn replay_log(&mut self, replay: &mut dyn Replay) -> Result<(), StoreError> {
+    /// Returns the older logs that have a torn end.
+    fn replay_log(&mut self, replay: &mut dyn Replay) -> Result<Vec<PathBuf>, StoreError> {
         let begun = self.disk.clock();
         let mut scan = LogScan::new(self.disk, self.log_dir, self.found.zxid)?;
         loop {
@@ -286,7 +288,8 @@ impl Recovery<'_> {
             self.found.zxid = entry.zxid();
         }
         self.found.replay_took = self.disk.clock().saturating_sub(begun);
-        self.remove_empty_logs()
+        self.remove_empty_logs()?;
+        Ok(scan.into_torn_files())
     }
 
     /// A log that was begun and never written to stands where the next one will be made.
@@ -312,7 +315,8 @@ impl Recovery<'_> {
         let (path, offset) = (&damaged.file.path, damaged.damage.offset);
         let tail = self.inspect_tail(&damaged)?;
         let torn = tail.hole || tail.records_after == 0 && !self.has_changed(&damaged, &tail)?;
-        if !damaged.newest || !torn {
+        let may_be_unsynced = damaged.newest && (tail.fits_one_batch() || !self.rules.force_sync);
+        if !may_be_unsynced || !torn {
             return Err(damaged_log_error(&damaged));
         }
         let kept = cut::cut_damaged_tail(self.disk, path, offset, tail.used)?;
@@ -324,7 +328,9 @@ impl Recovery<'_> {
             n => format!(" and {n} transactions after a place that was never written"),
         };
         // A sector of zeros may also be data of a record that was acknowledged, and has been damaged since.
-        let doubt = if damaged.damage.why == CHECKSUM {
+        let doubt = if tail.records_after > 0 {
+            ". If no power was lost, acknowledged transactions were damaged on the disk: check the disk"
+        } else if damaged.damage.why == CHECKSUM {
             ". If no power was lost, its last record was damaged on the disk afterwards: check the disk"
         } else {
             ""
@@ -353,21 +359,21 @@ impl Recovery<'_> {
             return reader.inspect_tail(damaged.damage, damaged.last_good);
         }
         // Without a header: cut short or never written is a power cut, other bytes are not.
-        let file = self
-            .disk
-            .open(path, Access::Read)
-            .map_err(StoreError::io("open", path))?;
-        let used = file.size().map_err(StoreError::io("read", path))?;
-        let mut header = [0; 16];
-        let n = file
-            .read_at(&mut header, 0)
-            .map_err(StoreError::io("read", path))?;
-        let foreign = n == header.len() && header != [0; 16];
+        let mut reader = LogReader::open_unchecked(self.disk, path)?;
+        let tail = reader.inspect_tail(damaged.damage, damaged.last_good)?;
+        let foreign = damaged.damage.why == FOREIGN;
         Ok(Tail {
-            used,
-            records_after: u64::from(foreign),
+            used: self.file_size(path)?,
+            records_after: tail.records_after.max(u64::from(foreign)),
             hole: !foreign,
+            ..tail
         })
+    }
+
+    fn file_size(&self, path: &Path) -> Result<u64, StoreError> {
+        let file = self.disk.open(path, Access::Read);
+        let file = file.map_err(StoreError::io("open", path))?;
+        file.size().map_err(StoreError::io("read", path))
     }
 }
 

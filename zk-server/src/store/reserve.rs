@@ -2,7 +2,7 @@
 //! (`preAllocSize`); the next start gives it back.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::disk::{Access, Disk, DiskFile, clamp_len};
 use super::error::StoreError;
@@ -13,11 +13,19 @@ const CHUNK: usize = 1 << 20;
 
 /// Shortens the logs of a folder to their last record. Syncs none: the caller syncs the newest one and knows what a failed
 /// sync means, and a shortening that a power cut takes back is repeated. Nothing may be writing them. Java's servers read such
-/// logs too; one without a record stays as it is, because these do not start with it when it is empty.
-pub(super) fn trim_preallocation(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
+/// logs too; one without a record stays as it is, because these do not start with it when it is empty. So do
+/// those in `torn`: their padding shows that Java's server has left them.
+pub(super) fn trim_preallocation(
+    disk: &dyn Disk,
+    dir: &Path,
+    torn: &[PathBuf],
+) -> Result<(), StoreError> {
     let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
     for log in names::sorted_by_zxid(dir, &entries, LOG) {
         let path = &log.path;
+        if torn.contains(path) {
+            continue;
+        }
         let file = disk.open(path, Access::Read);
         let end = file.and_then(|file| end_of_records(&*file));
         let Some(end) = end.map_err(StoreError::io("read", path))? else {
@@ -74,7 +82,7 @@ mod tests {
         log("snapshot.6", b"B", 100);
         let length = |name: &str| std::fs::metadata(dir.path().join(name)).unwrap().len();
         for _ in 0..2 {
-            trim_preallocation(&RealDisk, dir.path()).unwrap();
+            trim_preallocation(&RealDisk, dir.path(), &[]).unwrap();
             let files = ["log.1", "log.2", "log.3", "log.4", "log.5", "snapshot.6"];
             assert_eq!(files.map(length), [16, 16, 116, 100, 0, 101]);
         }

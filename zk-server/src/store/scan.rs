@@ -1,14 +1,14 @@
 //! The records of all log files after a zxid, in order: what recovery replays and what a learner
 //! is synced from (Java: `FileTxnIterator` over several files).
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
 use super::disk::Disk;
 use super::error::StoreError;
 use super::names::{self, LOG, Named, SNAPSHOT};
-use super::reader::{Damage, Entry, FOREIGN, LogReader, Step};
+use super::reader::{CHECKSUM, Damage, Entry, FOREIGN, LogReader, Step, Tail};
 use crate::ids::Zxid;
 
 /// Where [`LogScan::advance`] has arrived.
@@ -42,6 +42,7 @@ pub struct LogScan<'d> {
     last: Zxid,
     gaps: Vec<(Zxid, Zxid)>,
     skipped: u64,
+    torn: Vec<PathBuf>,
 }
 
 impl<'d> LogScan<'d> {
@@ -57,6 +58,7 @@ impl<'d> LogScan<'d> {
             last: after,
             gaps: Vec::new(),
             skipped: 0,
+            torn: Vec::new(),
         })
     }
 
@@ -73,6 +75,11 @@ impl<'d> LogScan<'d> {
     /// Records that repeated what an earlier file had.
     pub fn skipped(&self) -> u64 {
         self.skipped
+    }
+
+    /// Files whose torn ends were passed over.
+    pub fn into_torn_files(self) -> Vec<PathBuf> {
+        self.torn
     }
 
     /// The record that [`Self::advance`] has arrived at, and its file.
@@ -110,6 +117,7 @@ impl<'d> LogScan<'d> {
                     if let Some(found) = self.classify_damage(damage, reader)? {
                         return Ok(ScanStep::Damaged(found));
                     }
+                    self.torn.push(self.files[self.next - 1].path.clone());
                 }
             }
         }
@@ -150,10 +158,14 @@ impl<'d> LogScan<'d> {
                     let tail = reader.inspect_tail(damage, self.last)?;
                     let whole =
                         tail.records_after > 0 || reader.was_record_complete(damage, &tail)?;
-                    whole && !tail.hole
+                    whole && !(tail.hole && is_left_by_java(damage, &tail))
                 }
-                // No acknowledged record follows a header that was never written.
-                None => damage.why == FOREIGN,
+                None if damage.why == FOREIGN => true,
+                None => {
+                    let mut reader = LogReader::open_unchecked(self.disk, &file.path)?;
+                    // No server continues behind such a file: Java's refuses it, and ours removes it.
+                    reader.inspect_tail(damage, self.last)?.records_after > 0
+                }
             },
             _ => true,
         };
@@ -164,6 +176,12 @@ impl<'d> LogScan<'d> {
             newest: following.is_none(),
         }))
     }
+}
+
+/// Whether Java's server may have continued behind this hole after a power cut. It takes the hole for the file's end unless a
+/// checksum is wrong, and leaves the padding. Our start cuts a hole off.
+fn is_left_by_java(damage: Damage, tail: &Tail) -> bool {
+    damage.why != CHECKSUM && tail.is_padded && tail.fits_one_batch()
 }
 
 /// Whether nothing can be missing between the two: the next of the epoch, or a newer epoch.

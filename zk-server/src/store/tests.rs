@@ -186,6 +186,54 @@ fn a_batch_whose_middle_was_never_written_is_a_torn_end() {
     assert_eq!(kept(&dir).len(), 1);
 }
 
+#[test]
+fn zeros_before_more_than_one_batch_are_damage() {
+    // a sector, the file header, and most of the transactions
+    for zeros in [1024..1536, 0..512, 1024..150_016] {
+        let dir = filled(1100);
+        let path = file(&dir, "log.1");
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[zeros].fill(0);
+        fs::write(&path, &bytes).unwrap();
+        let error = start(dir.path()).unwrap_err();
+        assert!(matches!(error, StoreError::DamagedLog { .. }), "{error}");
+        assert!(fs::read(&path).unwrap() == bytes);
+
+        let unsynced = StoreConfig {
+            force_sync: false,
+            ..config(dir.path())
+        };
+        let mut store = Store::open(Arc::new(RealDisk), unsynced).unwrap();
+        store.recover(&mut Model::default()).unwrap();
+        assert_eq!(kept(&dir).len(), 1);
+    }
+}
+
+#[test]
+fn zeros_in_an_earlier_epoch_are_damage_unless_java_may_have_left_them() {
+    for (count, zeros, padding, starts) in [
+        (40, 1024..1536, 4096, true),
+        (40, 1024..1536, 0, false),
+        (40, 0..512, 4096, false),
+        (1100, 1024..1536, 4096, false),
+    ] {
+        let dir = filled(count);
+        let (mut store, ..) = start(dir.path()).unwrap();
+        let next = 1 << 32 | 1;
+        store.append(Zxid(next), &record(next, 9)).unwrap();
+        store.close().unwrap();
+        let path = file(&dir, "log.1");
+        let mut bytes = fs::read(&path).unwrap();
+        bytes.resize(16 + count as usize * RECORD + padding, 0);
+        bytes[zeros].fill(0);
+        fs::write(&path, bytes).unwrap();
+        // The first start must leave what the second one judges by.
+        for _ in 0..2 {
+            assert_eq!(start(dir.path()).is_ok(), starts, "{count}, {padding}");
+        }
+    }
+}
+
 /// A record begins with four zeros: what stands of them in the lost sector reads as if it were whole.
 #[test]
 fn a_sector_that_was_never_written_may_hold_the_zeros_of_the_next_record() {

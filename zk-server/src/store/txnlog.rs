@@ -28,6 +28,9 @@ pub const END_MARK: u8 = b'B';
 /// checksum and length before a record
 pub const PREFIX_LEN: usize = 12;
 
+/// Maximum number of records that one sync covers, and so that a power cut can tear (Java: the default of `maxBatchSize`).
+pub const MAX_BATCH_RECORDS: u64 = 1000;
+
 /// More than this is written out before the sync asks for it.
 const WRITE_OUT: usize = 4 << 20;
 /// Bytes that the log gives back of its reserve when a small file finds no room.

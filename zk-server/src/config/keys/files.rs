@@ -3,8 +3,7 @@
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Float, Hours, Int, Long, Text};
 
-const NO_BATCH_KEYS_NOTE: &str =
-    "the log thread writes all that waits and syncs once, without a delay";
+const NO_BATCH_KEYS_NOTE: &str = "the log thread writes all that waits and syncs once for up to 1,000 transactions, without a delay";
 
 pub(super) const KEYS: &[Key] = &[
     Key::cfg(

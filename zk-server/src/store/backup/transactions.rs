@@ -64,10 +64,13 @@ pub(super) fn is_unfinished(
 ) -> Result<bool, StoreError> {
     let open = || LogReader::open(&RealDisk, path);
     let Ok(mut reader) = open()? else {
-        return Ok(damage.why != FOREIGN);
+        let mut reader = LogReader::open_unchecked(&RealDisk, path)?;
+        let is_empty = reader.inspect_tail(damage, last_good)?.records_after == 0;
+        // A header that was being written is whole before the records are.
+        return Ok(damage.why != FOREIGN && (is_empty || open()?.is_ok()));
     };
     let tail = reader.inspect_tail(damage, last_good)?;
-    if tail.hole || tail.records_after == 0 && !reader.was_record_complete(damage, &tail)? {
+    if tail.records_after == 0 && (tail.hole || !reader.was_record_complete(damage, &tail)?) {
         return Ok(true);
     }
     // Its end or later records exist, so a record that was being written is whole by now.

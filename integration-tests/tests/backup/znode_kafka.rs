@@ -197,3 +197,57 @@ fn restore_never_sets_kafkas_counters_back() {
         assert_eq!(setup.client.synced(request).unwrap(), None);
     }
 }
+
+/// Creates the znodes that are missing on the way to `path`, without data.
+fn create_all(setup: &mut Setup, path: &str) {
+    let ends = path.match_indices('/').skip(1).map(|(end, _)| end);
+    for end in ends.chain([path.len()]) {
+        setup.client.create(&path[..end], 0).unwrap();
+    }
+}
+
+#[test]
+fn restore_leaves_out_a_topic_that_was_created_again() {
+    for ids in [["", ""], [r#""topic_id":"a","#, r#""topic_id":"b","#]] {
+        let mut setup = Setup::new();
+        let (topic, state) = ("/brokers/topics/t", "/brokers/topics/t/partitions/0/state");
+        let create_topic = |setup: &mut Setup, id: &str, epoch: i32| {
+            create_all(setup, state);
+            let assignment = format!(r#"{{{id}"partitions":{{"0":[1]}}}}"#);
+            set(&mut setup.client, topic, &assignment);
+            let leadership = format!(r#"{{"leader_epoch":{epoch}}}"#);
+            set(&mut setup.client, state, &leadership);
+        };
+        create_all(&mut setup, "/brokers/ids");
+        create_topic(&mut setup, ids[0], 9);
+        setup.back_up();
+        for node in setup.client.below(topic).iter().rev() {
+            delete(&mut setup.client, &node.path);
+        }
+        create_topic(&mut setup, ids[1], 0);
+        let wanted = content(&mut setup.client, topic);
+
+        let done = setup.restore("/", &["--execute"]).success();
+        assert_lines(&done, &["deleted and created again"]);
+        let alone = setup.restore(state, &["--execute"]);
+        assert_refused(alone, "belongs to Kafka's brokers");
+        assert_eq!(content(&mut setup.client, topic), wanted);
+    }
+}
+
+#[test]
+fn setting_above_the_restored_path_is_notified() {
+    let mut setup = Setup::new();
+    let (user, quota) = ("/config/users/ann", "/config/users/ann/clients/app");
+    for path in ["/brokers/ids", "/config/changes", quota] {
+        create_all(&mut setup, path);
+    }
+    setup.back_up();
+    for node in setup.client.below(user).iter().rev() {
+        delete(&mut setup.client, &node.path);
+    }
+    setup.restore(quota, &["--execute"]).success();
+    let first = "/config/changes/config_change_0000000000";
+    let data = setup.client.synced(first).unwrap().unwrap();
+    assert!(String::from_utf8_lossy(&data).contains(r#""users/ann""#));
+}

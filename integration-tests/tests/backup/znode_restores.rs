@@ -114,6 +114,10 @@ fn hidden_hash_of_another_password_gets_no_data() {
     set_acl(&mut setup.client, "/key", acl("owner:other"));
     assert_refused(setup.restore_with_login("/key"), "Insufficient permission");
     assert_eq!(setup.client.synced("/key").unwrap().unwrap(), b"bait");
+
+    // Only the password differs.
+    set(&mut setup.client, "/key", "secret");
+    assert_refused(setup.restore_with_login("/key"), "Insufficient permission");
 }
 
 #[test]
@@ -140,7 +144,10 @@ fn sequence_numbers_do_not_repeat_after_restore() {
         assert!(!skipped.contains("counter"), "{skipped}");
         let options = ["--at", at, "--execute"];
         let plan = setup.restore(root, &options).success();
-        assert_lines(&plan, &["of /q from 7 on", " writes, and "]);
+        assert_lines(
+            &plan,
+            &["of /q from 7 on", " writes, and ", "Stop the clients"],
+        );
         assert_lines(
             &setup.restore(root, &options).success(),
             &["Nothing to restore"],

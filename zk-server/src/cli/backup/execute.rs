@@ -12,7 +12,7 @@ use proto::zk::path::parent;
 use service_common::progress::{self, Unit};
 use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 
-use super::plan::{COUNTER_CHILD, Plan, Raise, child_path, is_same_acl, sequence_counter};
+use super::plan::{COUNTER_CHILD, Plan, Raise, child_path, has_former_acl, sequence_counter};
 use crate::store::backup::{Past, Znode};
 use crate::tree::ephemeral::{EphemeralType, ttl_of};
 
@@ -127,9 +127,7 @@ fn create(path: &str, node: &Znode<'_>, further_acl: Option<OwnedAcl>) -> Op {
 /// Gives a znode its former ACL before it gets its data. Returns the ACL's version, if that has an entry for this client.
 async fn protect(zk: &ZkClient, path: &str, node: &Znode<'_>) -> Result<Option<i32>, Error> {
     let (acl, stat) = zk.get_acl(path).await?;
-    // A hidden hash may be that of another password, unless the ACL has not been written since.
-    let is_untouched = (stat.czxid, stat.aversion) == (node.stat.czxid, node.stat.aversion);
-    if acl == node.acl || is_untouched && is_same_acl(&acl, &node.acl) {
+    if has_former_acl(&acl, &stat, node) {
         return Ok(None);
     }
     let write = async |entry: Option<OwnedAcl>| {

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
 use serde_json::{Value, json};
 use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
@@ -19,6 +20,7 @@ pub(super) enum Reason {
     Ahead,
     Request,
     UnknownTopic,
+    OtherTopic,
 }
 
 impl Reason {
@@ -28,6 +30,7 @@ impl Reason {
             Self::Ahead => "the logs of Kafka's brokers depend on its present data",
             Self::Request => "Kafka's controller would carry out this old request again",
             Self::UnknownTopic => "the running brokers do not have this topic",
+            Self::OtherTopic => "the topic has been deleted and created again since",
         }
     }
 }
@@ -161,6 +164,12 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
     })
 }
 
+/// Returns the id in a topic's assignment. Kafka writes one since 2.8.
+fn topic_id(assignment: &[u8]) -> Option<String> {
+    let json: Value = serde_json::from_slice(assignment).ok()?;
+    json["topic_id"].as_str().map(str::to_owned)
+}
+
 /// Turns `TransactionalId` into `TRANSACTIONAL_ID`.
 fn constant_name(resource_type: &str) -> String {
     let mut name = String::new();
@@ -265,6 +274,13 @@ impl<'a> Clusters<'a> {
             return Ok(Verdict::Restore);
         };
         let is_running = presence == Presence::Running;
+        if presence == Presence::Stopped && self.is_of_other_topic(chroot, path, exists).await? {
+            let is_same = exists && {
+                let live = self.zk.get_data(path, false).await?.0.unwrap_or_default();
+                live == node.data.unwrap_or_default()
+            };
+            return Ok(Verdict::LeaveOut((!is_same).then_some(Reason::OtherTopic)));
+        }
         Ok(match role {
             Role::Request => Verdict::LeaveOut((!exists).then_some(Reason::Request)),
             Role::EventFolder => Verdict::RestoreWithoutCounter,
@@ -300,6 +316,37 @@ impl<'a> Clusters<'a> {
                     false => Verdict::Restore,
                 }
             }
+        })
+    }
+
+    /// Whether `path` is at or below a topic's znode that belongs to a later topic of the same name by now.
+    async fn is_of_other_topic(
+        &self,
+        chroot: &str,
+        path: &str,
+        exists: bool,
+    ) -> Result<bool, Error> {
+        let folder = format!("{chroot}/brokers/topics/");
+        let Some(name) = path
+            .strip_prefix(&folder)
+            .and_then(|it| it.split('/').next())
+        else {
+            return Ok(false);
+        };
+        let topic = format!("{folder}{name}");
+        let Some(former) = self.past.get(&topic) else {
+            return Ok(false);
+        };
+        let (live, stat) = match self.zk.get_data(&topic, false).await {
+            Err(error) if error.code() == Some(ErrorCode::NoNode) => return Ok(false),
+            found => found?,
+        };
+        let (live, data) = (live.unwrap_or_default(), former.data.unwrap_or_default());
+        Ok(match (topic_id(&live), topic_id(data)) {
+            (Some(live), Some(former)) => live != former,
+            _ if State::Assignment.generation(&live).is_none() => false,
+            // An interrupted restore leaves the same assignment with another czxid, and children that are still missing.
+            _ => stat.czxid != former.stat.czxid && (exists || live != data),
         })
     }
 

@@ -61,8 +61,15 @@ fn is_sequential_name(path: &str) -> bool {
     path.bytes().rev().take_while(u8::is_ascii_digit).count() >= SEQUENCE_DIGITS
 }
 
+/// Whether a znode is known to have its ACL of the past.
+pub(super) fn has_former_acl(acl: &[OwnedAcl], stat: &Stat, node: &Znode<'_>) -> bool {
+    // A hidden hash may be that of another password, unless the ACL has not been written since.
+    let is_untouched = (stat.czxid, stat.aversion) == (node.stat.czxid, node.stat.aversion);
+    *acl == *node.acl || is_untouched && is_same_acl(acl, &node.acl)
+}
+
 /// Compares ACLs. A client without the right `a` gets `x` in the place of a password's hash.
-pub(super) fn is_same_acl(live: &[OwnedAcl], past: &[OwnedAcl]) -> bool {
+fn is_same_acl(live: &[OwnedAcl], past: &[OwnedAcl]) -> bool {
     let is_same = |(live, past): (&OwnedAcl, &OwnedAcl)| {
         let user = live
             .id
@@ -99,12 +106,29 @@ impl Plan {
         let ancestors = root.match_indices('/').map(|(end, _)| &root[..end.max(1)]);
         for path in ancestors.filter(|path| *path != root) {
             let live = zk.exists(path, false).await?;
-            if live.is_none() || path == parent(root) && is_sequential_name(root) {
-                compare_counter(path, live.as_ref());
+            if live.is_some() {
+                if path == parent(root) && is_sequential_name(root) {
+                    compare_counter(path, live.as_ref());
+                }
+                continue;
             }
-            if live.is_none() {
-                plan.create.push(path.to_owned());
+            let verdict = match past.get(path) {
+                Some(node) => clusters.judge(path, &node, false).await?,
+                None => Verdict::Restore,
+            };
+            if let Verdict::LeaveOut(reason) = verdict {
+                return Ok(Self {
+                    is_root_refused: true,
+                    left_out: Vec::from_iter(reason.map(|reason| (path.to_owned(), reason))),
+                    ..Self::default()
+                });
             }
+            if !matches!(verdict, Verdict::RestoreWithoutCounter) {
+                compare_counter(path, None);
+            }
+            plan.create.push(path.to_owned());
+            plan.add_notification(&mut clusters, path.to_owned(), verdict)
+                .await?;
         }
         let mut missing = HashSet::new();
         // A missing znode that is left out takes its children with it.
@@ -151,11 +175,8 @@ impl Plan {
                     true
                 }
             };
-            if let (true, Verdict::RestoreAndNotify(notification)) = (is_written, verdict) {
-                match clusters.prepare(&notification).await? {
-                    Some(op) => drop(plan.notifications.insert(path, op)),
-                    None => drop(plan.unnotified.insert(notification.folder)),
-                }
+            if is_written {
+                plan.add_notification(&mut clusters, path, verdict).await?;
             }
         }
         // A subtree of which only the brokers' znodes differ is not restored at all.
@@ -165,6 +186,22 @@ impl Plan {
             && plan.set_data.is_empty();
         plan.add_counters(behind);
         Ok(plan)
+    }
+
+    /// Plans the notification of a znode that is written, if it needs one.
+    async fn add_notification(
+        &mut self,
+        clusters: &mut Clusters<'_>,
+        path: String,
+        verdict: Verdict,
+    ) -> Result<(), Error> {
+        if let Verdict::RestoreAndNotify(notification) = verdict {
+            match clusters.prepare(&notification).await? {
+                Some(op) => drop(self.notifications.insert(path, op)),
+                None => drop(self.unnotified.insert(notification.folder)),
+            }
+        }
+        Ok(())
     }
 
     /// Plans the counters that the creation of the children does not raise far enough.
@@ -195,7 +232,7 @@ impl Plan {
             self.set_data.push((path.to_owned(), stat.version));
         }
         let (acl, stat) = zk.get_acl(path).await?;
-        if !is_same_acl(&acl, &node.acl) {
+        if !has_former_acl(&acl, &stat, node) {
             self.set_acl.push((path.to_owned(), stat.aversion));
         }
         if stat.num_children > 0 {
@@ -266,6 +303,10 @@ impl Plan {
         out!(
             "Raising the counters takes {writes} writes, and {size} in the log of each server. With --skip-counters, sequence \
              numbers may repeat instead."
+        );
+        out!(
+            "The counters are raised after all znodes are created, and numbers repeat until then. Stop the clients that \
+             create sequential children there until the restore has ended."
         );
     }
 }

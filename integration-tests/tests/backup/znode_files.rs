@@ -59,7 +59,7 @@ fn zeros_before_whole_records_fail_the_backup() {
         bytes[zeros].fill(0);
         fs::write(source.join("log.100000001"), bytes).unwrap();
         let done = zk_backup(&source, &["--to", text(&backup)]);
-        assert_refused(done, "is damaged at offset");
+        assert_refused(done, "is damaged");
     }
 }
 

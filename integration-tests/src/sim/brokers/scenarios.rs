@@ -50,6 +50,8 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "a controller that was away goes on",
         issues: &["KAFKA-6082", "KAFKA-3083"],
         prepare: |plan, rng| {
+            // with a short lease it is replaced while its session lives
+            plan.lease_ms = *rng.pick(&[0, 1000, 1000]);
             often(
                 plan,
                 rng,
@@ -122,6 +124,8 @@ pub const SCENARIOS: &[Scenario] = &[
         issues: &["KIP-98", "KIP-890", "KIP-664"],
         prepare: |plan, rng| {
             *plan = plan.clone().with_transactions();
+            // with a short lease a short cut moves the coordinator
+            plan.lease_ms = *rng.pick(&[0, 1000, 1000]);
             let kinds = [
                 Kind::Kill,
                 Kind::Balance,

@@ -23,7 +23,7 @@ fn is_found(mutant: Mutant, issue: &str, properties: &[&str]) {
     is_found_with(Some(mutant), issue, |_| {}, properties);
 }
 
-/// The same with a change of each plan.
+/// Applies `change` to each plan of the scenario.
 fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), properties: &[&str]) {
     let scenario = Scenario::find(issue).unwrap_or_else(|| panic!("{issue} has no scenario"));
     let plan = |seed| {

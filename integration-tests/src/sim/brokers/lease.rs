@@ -139,7 +139,7 @@ impl World {
         self.may_lead(node, partition).unwrap_or(false)
     }
 
-    /// The same for a coordinator's partition: `Broker::may_coordinate`.
+    /// Whether a broker may answer as the coordinator of a partition: `Broker::may_coordinate`.
     pub(super) fn may_coordinate(&self, node: usize, partition: &TopicPartition) -> bool {
         let may_lead = self.may_lead(node, partition);
         may_lead.unwrap_or_else(|| !self.is_lease_lost(node))

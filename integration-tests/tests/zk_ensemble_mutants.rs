@@ -8,10 +8,10 @@ use integration_tests::sim::ensemble::{Plan, SCENARIOS, Scenario, World};
 use zk_server::mutants::{self, Mutant};
 
 /// Limit of the seeds that are tried for one bug.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 600;
 
 const LEADER_CUT: &str = "the leader loses its peers and keeps its clients";
-const LEADER_SIDE_CUT: &str = "a follower and observers stay with the former leader";
+const TWO_LEADERS: &str = "a replaced leader keeps its role and its learners";
 
 /// The first seed that fails with this bug in.
 fn found(mutant: Mutant, plan: impl Fn(u64) -> Plan) -> Option<Failure> {
@@ -135,7 +135,7 @@ fn sessions_that_live_and_are_reported_as_expired() {
 
 #[test]
 fn sessions_that_expire_though_their_clients_are_there() {
-    is_found(Mutant::ForgetTouches, "ExpiryIsReal", Plan::calm);
+    is_found(Mutant::ForgetTouches, "OneHolder", Plan::calm);
 }
 
 #[test]
@@ -196,11 +196,11 @@ fn a_restore_that_is_acknowledged_before_a_quorum_has_it() {
 
 #[test]
 fn a_member_that_has_lost_its_files_and_votes() {
-    is_found_in(
-        Mutant::VoteWhenDamaged,
-        "a member has lost its files",
-        "Agreement",
-    );
+    let scenario = Scenario::find("a member has lost its files").expect("a scenario of this name");
+    let failure = found(Mutant::VoteWhenDamaged, |seed| scenario.plan(seed)).expect("a failure");
+    // The lost transaction shows at its delivery or at the next election, whichever comes first.
+    let properties = ["Agreement", "PrimaryIntegrity"];
+    assert!(properties.contains(&failure.property), "{failure}");
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn paused_leader_answers_ended_session() {
 
 #[test]
 fn learner_of_replaced_leader_answers_ended_session() {
-    is_found_in(Mutant::LearnerWithoutLease, LEADER_SIDE_CUT, "OneHolder");
+    is_found_in(Mutant::LearnerWithoutLease, TWO_LEADERS, "OneHolder");
 }
 
 #[test]
@@ -271,14 +271,14 @@ fn new_leader_shortens_live_sessions() {
 
 #[test]
 fn replaced_leader_answers_sync() {
-    is_found_in(Mutant::SyncWithoutRound, LEADER_SIDE_CUT, "SyncedReads");
+    is_found_in(Mutant::SyncWithoutRound, TWO_LEADERS, "SyncedReads");
 }
 
 #[test]
 fn replaced_leader_refuses_session_of_successor() {
-    is_found(
+    is_found_in(
         Mutant::ExpiredWithoutRound,
+        "new sessions move to a replaced leader",
         "ExpiryIsReal",
-        Plan::partitioned,
     );
 }

@@ -6,7 +6,7 @@ use proto::quorum::PacketType;
 use super::faults::Kind;
 use super::lock_scenarios::{
     APACHE_LEADER_CUT, DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT, LEARNERS_CUT,
-    PACKET_LOSS,
+    NEW_SESSIONS_MOVE, PACKET_LOSS, TWO_LEADERS,
 };
 use super::plan::{MS, SECOND};
 use super::scenarios::{
@@ -176,13 +176,14 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     ),
     (
         "a read after sync misses the writes of the next leader",
-        &[In(LEADER_CUT.name), In(LEADER_SIDE_CUT.name)],
+        &[In(LEADER_CUT.name), In(TWO_LEADERS.name)],
     ),
     (
         "a replaced leader, or a learner on its side, answers a session that has ended",
         &[
             In(LEADER_CUT.name),
             In(LEADER_SIDE_CUT.name),
+            In(TWO_LEADERS.name),
             In(LEADER_PAUSE.name),
         ],
     ),
@@ -193,6 +194,10 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     (
         "followers end the sessions of Apache's leader while it serves them",
         &[In(APACHE_LEADER_CUT.name)],
+    ),
+    (
+        "a replaced leader reports a session of its successor as expired",
+        &[In(NEW_SESSIONS_MOVE.name)],
     ),
     (
         "a live client loses its session when the leader changes",
@@ -643,6 +648,8 @@ pub const SCENARIOS: &[Scenario] = &[
     LEADER_CUT,
     APACHE_LEADER_CUT,
     LEADER_SIDE_CUT,
+    TWO_LEADERS,
+    NEW_SESSIONS_MOVE,
     LEARNERS_CUT,
     LEADER_PAUSE,
     DARK_LEADER,

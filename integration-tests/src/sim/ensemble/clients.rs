@@ -29,7 +29,7 @@ enum Phase {
     Connected,
 }
 
-/// What a client does with its session. A client with a write under way gets no answers from a server without a quorum, so
+/// The use that a client makes of its session. One with a write under way gets no answers from a server without a quorum, so
 /// only the quiet ones see for how long such a server serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Habit {

@@ -8,7 +8,7 @@ use super::world::World;
 
 /// Linux sends a lost segment again after this time, and doubles it with each further loss.
 pub(super) const SEGMENT_RTO: u64 = 200 * MS;
-/// The same for the first segment of a connection.
+/// Linux sends the first segment of a connection again after this time.
 pub(super) const SYN_RTO: u64 = SECOND;
 /// More losses in a row would outlast the faults of a run.
 const MAX_RETRANSMISSIONS: u32 = 5;

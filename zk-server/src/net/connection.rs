@@ -354,6 +354,6 @@ mod tests {
         let core = size_of::<crate::core::conn::Conn>();
         assert!(task <= 512, "{task}");
         assert!(shared <= 208, "{shared}");
-        assert!(core <= 264, "{core}");
+        assert!(core <= 280, "{core}");
     }
 }

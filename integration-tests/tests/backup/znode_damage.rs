@@ -1,4 +1,5 @@
 //! `zkBackup.sh` on backups that are cut, changed or incomplete, with and without a manifest.
+#![allow(clippy::print_stdout, reason = "prints the seed")]
 
 use std::fs;
 use std::path::{Path, PathBuf};

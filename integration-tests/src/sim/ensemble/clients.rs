@@ -357,7 +357,9 @@ impl World {
         }
         client.view.read_only = response.read_only;
         client.view.last_event = 0;
-        client.view.deadline.confirm(client.last_sent, timeout);
+        if !response.read_only {
+            client.view.deadline.confirm(client.last_sent, timeout);
+        }
         if response.read_only {
             // What it shows may never have been: nothing to compare later states with.
             client.view.watches.clear();

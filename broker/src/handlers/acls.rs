@@ -18,9 +18,11 @@ use proto::kafka::{ErrorCode, Str};
 use super::topics::{Refused, TimeLeft, zk_refusal};
 use super::{Call, Handled};
 use crate::security::{
-    AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
+    AclEntry, AclFilter, LITERAL_CHANGES, Operation, PatternType, Permission, Principal, Resource,
+    ResourceType,
 };
 use crate::service::AccessControl;
+use crate::zk::access;
 use crate::zk::acls::AclError;
 
 fn invalid_request(why: &str) -> Refused {
@@ -230,7 +232,11 @@ fn deletion_result(result: Result<(), Refused>) -> DeleteAclsFilterResult {
     }
 }
 
-/// Deletes what the filters find. An ACL that several find is in the result of the first.
+/// A filter with its index in the request.
+type IndexedFilter = (usize, AclFilter);
+
+/// Deletes what the filters find. An ACL that several find is in the result of the first. A filter that may have left an
+/// ACL has an error, on that ACL or on itself.
 async fn delete_all(
     call: &Call,
     control: &AccessControl,
@@ -243,13 +249,23 @@ async fn delete_all(
         ));
     }
     let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
-    for resource in &candidate_resources(control, &filters) {
+    let search = candidate_resources(call, control, &filters);
+    let candidates = match time_left.run_within(search).await {
+        Ok(candidates) => candidates,
+        Err(refused) => {
+            for (at, _) in &filters {
+                results[*at] = deletion_result(Err(refused.clone()));
+            }
+            return results;
+        }
+    };
+    for (resource, filters) in &candidates {
         let mut found = Vec::new();
         let delete = update_acls(call, resource, |entries| {
             found.clear();
             entries.retain(|entry| {
                 let mut finders = filters.iter();
-                let finder = finders.find(|(_, filter)| filter.matches(resource, entry));
+                let finder = finders.find(|(_, filter)| filter.matches_entry(entry));
                 found.extend(finder.map(|(at, _)| (*at, entry.clone())));
                 finder.is_none()
             });
@@ -259,6 +275,13 @@ async fn delete_all(
             results[*at]
                 .matching_acls
                 .push(matching_acl(resource, entry, &done));
+        }
+        let Err((code, why)) = done else { continue };
+        for (at, _) in filters {
+            if found.iter().all(|(finder, _)| finder != at) {
+                results[*at].error_code = code;
+                results[*at].error_message = error_message(&why);
+            }
         }
     }
     results
@@ -277,26 +300,55 @@ fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refused> {
     })
 }
 
-/// Resources that the filters may find: those known here, and those that a filter names. Another broker may have changed the
-/// latter a moment ago.
-fn candidate_resources(
+/// The resources that may have ACLs to delete, each with the filters that may find some, in the order of the request.
+/// Changes that another broker has acknowledged count, even if they are not in force here yet.
+async fn candidate_resources<'a>(
+    call: &Call,
     control: &AccessControl,
-    filters: &[(usize, AclFilter)],
-) -> BTreeSet<Resource> {
-    let authorizer = control.authorizer();
-    let known = authorizer.acls.iter().map(|(resource, _)| resource);
-    let is_found = |resource: &Resource| filters.iter().any(|(_, f)| f.matches_resource(resource));
-    let mut found: BTreeSet<Resource> = known.filter(is_found).collect();
-    for (_, filter) in filters {
-        let name = filter.name.as_deref().unwrap_or_default();
-        if filter.resource_type == ResourceType::Any || name.is_empty() || name.contains('/') {
-            continue;
-        }
-        let patterns = [PatternType::Literal, PatternType::Prefixed].into_iter();
-        let named = patterns.map(|pattern| Resource::new(filter.resource_type, pattern, name));
-        found.extend(named.filter(|resource| filter.matches_resource(resource)));
+    filters: &'a [IndexedFilter],
+) -> Result<BTreeMap<Resource, Vec<&'a IndexedFilter>>, Refused> {
+    let client = call.broker.zk.client().map_err(|e| zk_refusal(&e))?;
+    let synced = access::retry(|| client.sync(LITERAL_CHANGES)).await;
+    synced.map_err(|e| zk_refusal(&e.into()))?;
+    let mut pending = BTreeSet::new();
+    if filters
+        .iter()
+        .any(|(_, filter)| named_resources(filter).is_none())
+    {
+        let changed = control.pending_changes(&client).await;
+        pending = changed.map_err(|e| zk_refusal(&e.into()))?;
     }
-    found
+    // loaded last, so that it has each change that is no longer pending
+    let authorizer = control.authorizer();
+    let mut candidates: BTreeMap<Resource, Vec<&IndexedFilter>> = BTreeMap::new();
+    for indexed in filters {
+        let (_, filter) = indexed;
+        let resources = named_resources(filter).unwrap_or_else(|| {
+            let known = authorizer.acls.find(filter).into_iter();
+            let changed = pending.iter().filter(|one| filter.matches_resource(one));
+            let known = known.map(|(resource, _)| resource);
+            known.chain(changed.cloned()).collect()
+        });
+        for resource in resources {
+            candidates.entry(resource).or_default().push(indexed);
+        }
+    }
+    Ok(candidates)
+}
+
+/// The resources that a filter names by their type and name. `None`: it takes a search to find them.
+fn named_resources(filter: &AclFilter) -> Option<BTreeSet<Resource>> {
+    let name = filter.name.as_deref()?;
+    let has_znode = !name.is_empty() && !name.contains('/');
+    if filter.resource_type == ResourceType::Any
+        || filter.pattern_type == PatternType::Match
+        || !has_znode
+    {
+        return None;
+    }
+    let patterns = [PatternType::Literal, PatternType::Prefixed].into_iter();
+    let named = patterns.map(|pattern| Resource::new(filter.resource_type, pattern, name));
+    Some(named.filter(|one| filter.matches_resource(one)).collect())
 }
 
 fn matching_acl(

@@ -1,18 +1,14 @@
 //! Follows the notifications of changed ACLs. Mirrors the listeners of kafka.security.authorizer.AclAuthorizer.
 
-use std::collections::BTreeSet;
-
 use service_common::zk_client::{Error, ZkClient};
 use tracing::{error, info, warn};
 
 use super::configs::purge;
-use crate::security::{
-    EXTENDED_CHANGES, LITERAL_CHANGES, Operation, Principal, Resource, ResourceType, decode_change,
-};
+use crate::security::{CHANGE_FOLDERS, Operation, Principal, Resource, ResourceType};
 use crate::service::{AccessControl, Broker};
 use crate::start_error::{StartError, to_start_error};
 use crate::zk::access;
-use crate::zk::acls::AclError;
+use crate::zk::acls::{AclError, read_changes};
 
 /// Reads the ACLs before the first request, and warns where they keep out this broker itself.
 pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), StartError> {
@@ -51,13 +47,13 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
     Ok(())
 }
 
-/// Folders of notifications, each with the last one that was handled.
+/// A session's watches on the folders of notifications.
 #[derive(Debug)]
-pub(crate) struct AclChanges([(&'static str, Option<String>); 2]);
+pub(crate) struct AclChanges(());
 
 impl AclChanges {
     pub(crate) fn is_change_path(path: &str) -> bool {
-        [LITERAL_CHANGES, EXTENDED_CHANGES].contains(&path)
+        CHANGE_FOLDERS.contains(&path)
     }
 
     /// Begins to follow them in a new session, and reads all ACLs: notifications may have come and gone before it.
@@ -65,51 +61,39 @@ impl AclChanges {
         client: &ZkClient,
         control: &AccessControl,
     ) -> Result<Self, Error> {
-        let mut this = Self([(LITERAL_CHANGES, None), (EXTENDED_CHANGES, None)]);
-        for (folder, last) in &mut this.0 {
-            *last = access::children(client, folder, true)
-                .await?
-                .into_iter()
-                .max();
+        let mut newest = Vec::new();
+        for folder in CHANGE_FOLDERS {
+            let names = access::children(client, folder, true).await?;
+            newest.push((folder, names.into_iter().max()));
         }
         log_unreadable(control.load(client).await?);
-        Ok(this)
+        for (folder, name) in newest {
+            control.set_last_applied(folder, name);
+        }
+        Ok(Self(()))
     }
 
     /// Reads the ACLs of which new notifications are, and sets the watch for the next.
     pub(crate) async fn handle(
-        &mut self,
+        &self,
         client: &ZkClient,
         control: &AccessControl,
         path: &str,
     ) -> Result<(), Error> {
-        let Some((folder, last)) = self.0.iter_mut().find(|(folder, _)| *folder == path) else {
+        let Some(folder) = CHANGE_FOLDERS.into_iter().find(|folder| *folder == path) else {
             return Ok(());
         };
         let mut names = access::children(client, folder, true).await?;
         names.sort_unstable();
-        let is_new = |name: &&String| last.as_ref().is_none_or(|last| *name > last);
-        let new = names.iter().filter(is_new);
-        let paths = new.map(|name| format!("{folder}/{name}"));
-        let paths: Vec<String> = paths.collect();
-        let mut changed = BTreeSet::new();
-        for (path, node) in paths
-            .iter()
-            .zip(access::get_all(client, paths.clone(), false).await?)
-        {
-            match node.map(|(data, _)| decode_change(&data)) {
-                Some(Some(resource)) => {
-                    info!("Processing Acl change notification for {resource}");
-                    changed.insert(resource);
-                }
-                Some(None) => warn!("{path} names no resource that this version knows"),
-                None => {}
-            }
+        let last = control.last_applied(folder);
+        let changed = read_changes(client, folder, &names, last.as_deref()).await?;
+        for resource in &changed {
+            info!("Processing Acl change notification for {resource}");
         }
         if !changed.is_empty() {
             log_unreadable(control.reload(client, changed).await?);
         }
-        *last = names.last().cloned();
+        control.set_last_applied(folder, names.last().cloned());
         purge(client, folder, &names).await
     }
 }

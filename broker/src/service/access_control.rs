@@ -1,7 +1,7 @@
 //! The ACLs in force. Requests read them without a lock; the session's task and requests that change ACLs replace them.
 //! Mirrors the cache of kafka.security.authorizer.AclAuthorizer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,7 +10,10 @@ use service_common::zk_client::{Error, ZkClient};
 use tracing::info;
 
 use crate::config::AccessRules;
-use crate::security::{AclEntry, Acls, Authorizer, RefusalLog, Resource, acls_path};
+use crate::security::{
+    AclEntry, Acls, Authorizer, CHANGE_FOLDERS, RefusalLog, Resource, acls_path,
+};
+use crate::zk::access;
 use crate::zk::acls::{self, AclError, Found};
 
 #[derive(Debug)]
@@ -20,6 +23,8 @@ pub struct AccessControl {
     pub is_dry_run: bool,
     /// Held from a read in ZooKeeper until the result is in force: no older state replaces a newer one.
     order: tokio::sync::Mutex<()>,
+    /// By folder, the newest notification whose change is in force.
+    applied: Mutex<HashMap<&'static str, Option<String>>>,
     refusals: Mutex<RefusalLog>,
 }
 
@@ -34,6 +39,7 @@ impl AccessControl {
             authorizer: ArcSwap::from_pointee(authorizer),
             is_dry_run: rules.is_dry_run,
             order: tokio::sync::Mutex::default(),
+            applied: Mutex::default(),
             refusals: Mutex::default(),
         }
     }
@@ -47,6 +53,31 @@ impl AccessControl {
         let refusals = self.refusals.lock();
         let mut refusals = refusals.unwrap_or_else(PoisonError::into_inner);
         refusals.is_due(cause, now_ms)
+    }
+
+    /// The newest notification in `folder` whose change is in force.
+    pub(crate) fn last_applied(&self, folder: &str) -> Option<String> {
+        let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        applied.get(folder).cloned().flatten()
+    }
+
+    pub(crate) fn set_last_applied(&self, folder: &'static str, name: Option<String>) {
+        let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        applied.insert(folder, name);
+    }
+
+    /// Resources whose ACLs may be newer in ZooKeeper than here.
+    pub(crate) async fn pending_changes(
+        &self,
+        client: &ZkClient,
+    ) -> Result<BTreeSet<Resource>, Error> {
+        let mut changed = BTreeSet::new();
+        for folder in CHANGE_FOLDERS {
+            let names = access::children(client, folder, false).await?;
+            let last = self.last_applied(folder);
+            changed.extend(acls::read_changes(client, folder, &names, last.as_deref()).await?);
+        }
+        Ok(changed)
     }
 
     /// Reads all ACLs. What cannot be read stays as it was, and is returned as a list of paths.

@@ -11,6 +11,8 @@ const PREFIXED: &str = "/kafka-acl-extended/prefixed";
 pub const LITERAL_CHANGES: &str = "/kafka-acl-changes";
 /// Parent of the notifications of changes to prefixes.
 pub const EXTENDED_CHANGES: &str = "/kafka-acl-extended-changes";
+/// Both parents of notifications.
+pub const CHANGE_FOLDERS: [&str; 2] = [LITERAL_CHANGES, EXTENDED_CHANGES];
 
 /// The folders that have one of each resource type, with what the names in them are.
 pub fn roots() -> [(&'static str, PatternType); 2] {

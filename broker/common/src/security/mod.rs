@@ -15,8 +15,8 @@ pub use acl::{
     AclEntry, AclFilter, Operation, Operations, PatternType, Permission, Resource, ResourceType,
 };
 pub use acl_znodes::{
-    EXTENDED_CHANGES, LITERAL_CHANGES, acls_path, change_path, decode_acls, decode_change,
-    encode_acls, encode_change, resource_of, roots,
+    CHANGE_FOLDERS, EXTENDED_CHANGES, LITERAL_CHANGES, acls_path, change_path, decode_acls,
+    decode_change, encode_acls, encode_change, resource_of, roots,
 };
 pub use authorizer::{Acls, Authorizer};
 pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};

@@ -1,15 +1,18 @@
 //! ACLs of clients in ZooKeeper: read, and changed together with the notification for other brokers. Mirrors the ACLs'
 //! methods of kafka.zk.KafkaZkClient.
 
+use std::collections::BTreeSet;
+
 use proto::zk::ErrorCode;
 use service_common::pause::pause;
 use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use tracing::warn;
 
 use super::access::{self, MOST_AT_ONCE};
 use crate::join_bounded::try_join_bounded;
 use crate::security::{
     AclEntry, EXTENDED_CHANGES, LITERAL_CHANGES, Resource, ResourceType, acls_path, change_path,
-    decode_acls, encode_acls, encode_change, roots,
+    decode_acls, decode_change, encode_acls, encode_change, roots,
 };
 
 /// Bytes that paths and the notification take next to the ACLs.
@@ -70,6 +73,29 @@ pub async fn read_each(client: &ZkClient, resources: Vec<Resource>) -> Result<Ve
         Ok((resource, entries))
     });
     try_join_bounded(reads.collect()).await
+}
+
+/// The resources that the notifications `names` in `folder` are about, as far as they are newer than `after`.
+pub async fn read_changes(
+    client: &ZkClient,
+    folder: &str,
+    names: &[String],
+    after: Option<&str>,
+) -> Result<BTreeSet<Resource>, Error> {
+    let new = names.iter().filter(|name| Some(name.as_str()) > after);
+    let paths: Vec<String> = new.map(|name| format!("{folder}/{name}")).collect();
+    let nodes = access::get_all(client, paths.clone(), false).await?;
+    let mut changed = BTreeSet::new();
+    for (path, node) in paths.iter().zip(nodes) {
+        match node.map(|(data, _)| decode_change(&data)) {
+            Some(Some(resource)) => {
+                changed.insert(resource);
+            }
+            Some(None) => warn!("{path} names no resource that this version knows"),
+            None => {}
+        }
+    }
+    Ok(changed)
 }
 
 /// The ACLs of a resource, and the version of its znode where there is one.

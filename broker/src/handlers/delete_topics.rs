@@ -22,7 +22,7 @@ pub(super) fn handle(call: Call, request: DeleteTopicsRequest) -> Handled {
         let mut responses = Vec::new();
         let mut time_left = topics::TimeLeft::new(request.timeout_ms);
         let ambiguous = request.topics.iter().any(is_ambiguous);
-        for topic in requested_topics(&call, &request) {
+        for topic in requested_topics(&request) {
             responses.push(delete(&call, &mut time_left, topic, ambiguous).await);
         }
         wait_until_gone(&call, &mut responses, request.timeout_ms).await;
@@ -38,50 +38,43 @@ fn is_ambiguous(topic: &DeleteTopicState) -> bool {
     topic.name.is_some() && !topic.topic_id.is_zero()
 }
 
-/// A topic by its name or id. The other one is looked up.
+/// A topic by its name or id, as the client has sent it.
 struct Asked {
     name: Option<Str>,
     id: Uuid,
-    is_by_id: bool,
 }
 
-fn requested_topics(call: &Call, request: &DeleteTopicsRequest) -> Vec<Asked> {
-    let image = call.broker.metadata.load();
-    let by_name = |name: &Str| Asked {
+fn requested_topics(request: &DeleteTopicsRequest) -> Vec<Asked> {
+    let named = request.topic_names.iter().map(|name| Asked {
         name: Some(name.clone()),
-        id: image.topic_id(name),
-        is_by_id: false,
-    };
-    let stated = request.topics.iter().map(|topic| match &topic.name {
-        Some(name) if is_ambiguous(topic) => Asked {
-            id: topic.topic_id,
-            ..by_name(name)
-        },
-        Some(name) => by_name(name),
-        None => Asked {
-            name: image.topic_name(&topic.topic_id).cloned(),
-            id: topic.topic_id,
-            is_by_id: true,
-        },
+        id: Uuid::ZERO,
     });
-    let named = request.topic_names.iter().map(by_name);
+    let stated = request.topics.iter().map(|topic| Asked {
+        name: topic.name.clone(),
+        id: topic.topic_id,
+    });
     named.chain(stated).collect()
 }
 
-/// Whether the client may delete the topic. Of one that it may not, the answer has what the client knows.
-fn may_delete(call: &Call, topic: &mut Asked) -> bool {
-    let Some(name) = topic.name.clone() else {
+/// Whether the client may delete the topic. Looks up its name or id only for a client that may know it.
+fn resolve_and_authorize(call: &Call, topic: &mut Asked) -> bool {
+    let image = call.broker.metadata.load();
+    let may = |operation, name: &str| call.authorize(operation, ResourceType::Topic, name);
+    if let Some(name) = &topic.name {
+        let is_allowed = may(Operation::Delete, name);
+        if is_allowed && call.may_list(Operation::Describe, ResourceType::Topic, name) {
+            topic.id = image.topic_id(name);
+        }
+        return is_allowed;
+    }
+    let Some(name) = image.topic_name(&topic.id) else {
         return true;
     };
-    let may = |operation| call.authorize(operation, ResourceType::Topic, &name);
-    if topic.is_by_id && !may(Operation::Describe) {
-        topic.name = None;
-    } else if may(Operation::Delete) {
-        return true;
-    } else if !topic.is_by_id {
-        topic.id = Uuid::ZERO;
+    if !may(Operation::Describe, name) {
+        return false;
     }
-    false
+    topic.name = Some(name.clone());
+    may(Operation::Delete, name)
 }
 
 async fn delete(
@@ -91,15 +84,16 @@ async fn delete(
     ambiguous: bool,
 ) -> DeletableTopicResult {
     let config = call.broker.config().clone();
-    let is_open = call.broker.is_controller() && config.delete_topic_enable && !ambiguous;
-    let is_allowed = !is_open || may_delete(call, &mut topic);
-    let Asked { name, id, .. } = topic;
+    let is_controller = call.broker.is_controller();
+    let is_open = is_controller && config.delete_topic_enable && !ambiguous;
+    let is_allowed = is_open && resolve_and_authorize(call, &mut topic);
+    let Asked { name, id } = topic;
     let image = call.broker.metadata.load_full();
     let known = name
         .as_ref()
         .is_some_and(|name| image.topic(name).is_some());
     let (error_code, why) = match &name {
-        _ if !call.broker.is_controller() => (ErrorCode::NOT_CONTROLLER, None),
+        _ if !is_controller => (ErrorCode::NOT_CONTROLLER, None),
         _ if !config.delete_topic_enable => {
             let old = call.api_version < 3;
             let code = if old {

@@ -22,9 +22,10 @@ use nix::sys::signal::Signal;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use proto::kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
-use proto::kafka::{ApiKey, ErrorCode};
+use proto::kafka::{ApiKey, ErrorCode, Str, Uuid};
 use proto::records::{BatchBuilder, BatchOptions};
 
 use requests::{CLIENT, GROUP, Side, TOPIC, TRANSACTION, ask_all};
@@ -551,4 +552,53 @@ fn brokers_of_both_kinds_replicate_and_follow_each_others_acls() {
     wait_until("Apache's broker to know our ACL", || all_refuse(false));
     grant(&mut admin(1), &[]);
     wait_until("our brokers to forget it", || all_refuse(true));
+}
+
+#[test]
+fn refused_topic_deletion_repeats_only_what_the_client_has_sent() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    allow_this_machine(&connect);
+    let [controller, other] = [0, 1].map(|id| {
+        BrokerConfig::new(
+            &dir.path().join(format!("b{id}")),
+            id,
+            &connect,
+            &[WITH_ACLS],
+        )
+    });
+    let _brokers = [controller.start(), other.start()];
+    let mut admin = RawKafka::connect(other.addr()).unwrap();
+    admin.await_leaders(TOPIC);
+    let id = admin.call(12, &metadata(TOPIC, false)).unwrap().topics[0].topic_id;
+    assert!(!id.is_zero());
+    let state = |name: Option<&str>, topic_id| DeleteTopicState {
+        name: name.map(Str::from),
+        topic_id,
+        ..Default::default()
+    };
+    let plain = vec![state(Some(TOPIC), Uuid::ZERO), state(None, id)];
+    let ambiguous = [plain.clone(), vec![state(Some("x"), id)]].concat();
+    for (broker, topics, code) in [
+        (&other, &plain, ErrorCode::NOT_CONTROLLER),
+        (&controller, &plain, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+        (&controller, &ambiguous, ErrorCode::INVALID_REQUEST),
+    ] {
+        let request = DeleteTopicsRequest {
+            topics: topics.clone(),
+            ..Default::default()
+        };
+        let mut client = RawKafka::connect_from(CLIENT, broker.addr()).unwrap();
+        let answers = client.call(6, &request).unwrap().responses;
+        let got: Vec<_> = answers
+            .iter()
+            .map(|one| (&one.name, one.topic_id, one.error_code))
+            .collect();
+        let sent: Vec<_> = topics
+            .iter()
+            .map(|one| (&one.name, one.topic_id, code))
+            .collect();
+        assert_eq!(got, sent);
+    }
 }

@@ -1,6 +1,6 @@
 //! DescribeConfigs of topics and brokers. Mirrors kafka.server.ConfigHelper.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -24,21 +24,27 @@ pub(super) const BROKER_LOGGER: i8 = 8;
 pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
     let elsewhere = topics_hosted_elsewhere(&call, &request);
     if elsewhere.is_empty() {
-        return call.answer_now(&respond(&call, &request));
+        return call.answer_now(&respond(&call, &request, &Unread::new()));
     }
     Handled::pending(async move {
         let mut time_left = TimeLeft::new(TimeLeft::DEFAULT_MS);
+        let mut unread = Unread::new();
         for topic in elsewhere {
             let read = async {
-                call.broker.read_topic_overrides(&topic).await;
-                Ok(())
+                let read = call.broker.try_read_topic_overrides(&topic).await;
+                read.map_err(|e| topics::zk_refusal(&e))
             };
-            // without ZooKeeper what is known has to do
-            let _ = time_left.run_within(read).await;
+            let read = time_left.run_within(read).await;
+            if let Err(refused) = read {
+                unread.insert(topic, refused);
+            }
         }
-        call.answer(&respond(&call, &request))
+        call.answer(&respond(&call, &request, &unread))
     })
 }
+
+/// Topics whose configuration ZooKeeper has not returned. Defaults in its place would look like the topic's settings.
+type Unread = BTreeMap<Str, Refused>;
 
 /// Topics that only other brokers have: this broker was never sent their configuration.
 fn topics_hosted_elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTreeSet<Str> {
@@ -54,12 +60,18 @@ fn topics_hosted_elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTr
         })
     };
     let names = topics.map(|resource| resource.resource_name.clone());
-    names.filter(is_elsewhere).collect()
+    // the time of a read would tell a client without the permission that the topic exists
+    let is_seen = |name: &Str| call.may_list(Operation::DescribeConfigs, ResourceType::Topic, name);
+    names.filter(is_elsewhere).filter(is_seen).collect()
 }
 
-fn respond(call: &Call, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+fn respond(
+    call: &Call,
+    request: &DescribeConfigsRequest,
+    unread: &Unread,
+) -> DescribeConfigsResponse {
     let resources = unique_by(&request.resources, |r| (r.resource_type, &r.resource_name));
-    let results = resources.map(|resource| describe(call, request, resource));
+    let results = resources.map(|resource| describe(call, request, resource, unread));
     DescribeConfigsResponse {
         results: results.collect(),
         ..DescribeConfigsResponse::default()
@@ -70,13 +82,18 @@ fn describe(
     call: &Call,
     request: &DescribeConfigsRequest,
     resource: &DescribeConfigsResource,
+    unread: &Unread,
 ) -> DescribeConfigsResult {
     let mut result = DescribeConfigsResult {
         resource_type: resource.resource_type,
         resource_name: resource.resource_name.clone(),
         ..DescribeConfigsResult::default()
     };
-    match config_entries(call, resource) {
+    let entries = match unread.get(&resource.resource_name) {
+        Some(refused) if resource.resource_type == TOPIC => Err(refused.clone()),
+        _ => config_entries(call, resource),
+    };
+    match entries {
         Ok(entries) => {
             result.error_message = Some(Str::EMPTY);
             let wanted = |entry: &DescribedKey| match &resource.configuration_keys {

@@ -36,7 +36,7 @@ use crate::replication::replica_manager::ReplicaManager;
 use crate::security::ScramUsers;
 use crate::shard::{CleanerSettings, LogManager, Shards};
 use crate::txn::{ProducerIds, Transactions};
-use crate::zk::ZkAccess;
+use crate::zk::{ZkAccess, ZkError};
 
 pub struct Broker {
     pub id: i32,
@@ -348,13 +348,19 @@ impl Broker {
 
     /// Reads a topic's configuration from ZooKeeper; without ZooKeeper the known one stays in force.
     pub(crate) async fn read_topic_overrides(&self, topic: &str) {
-        let before = self.topic_overrides(topic);
-        match self.zk.read_config(&format!("topics/{topic}")).await {
-            // another task may have set newer overrides meanwhile
-            Ok(_) if self.topic_overrides(topic) != before => {}
-            Ok(overrides) => self.set_topic_overrides(topic, overrides),
-            Err(e) => warn!("configuration of topic {topic}: {e}"),
+        if let Err(e) = self.try_read_topic_overrides(topic).await {
+            warn!("configuration of topic {topic}: {e}");
         }
+    }
+
+    pub(crate) async fn try_read_topic_overrides(&self, topic: &str) -> Result<(), ZkError> {
+        let before = self.topic_overrides(topic);
+        let overrides = self.zk.read_config(&format!("topics/{topic}")).await?;
+        // another task may have set newer overrides meanwhile
+        if self.topic_overrides(topic) == before {
+            self.set_topic_overrides(topic, overrides);
+        }
+        Ok(())
     }
 
     pub(crate) fn update_metadata(

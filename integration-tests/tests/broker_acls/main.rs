@@ -23,6 +23,7 @@ use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use proto::kafka::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
 use proto::kafka::{ApiKey, ErrorCode, Str, Uuid};
@@ -601,4 +602,40 @@ fn refused_topic_deletion_repeats_only_what_the_client_has_sent() {
             .collect();
         assert_eq!(got, sent);
     }
+}
+
+#[test]
+fn configuration_that_zookeeper_does_not_return_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    allow_this_machine(&connect);
+    let [host, other] = [0, 1].map(|id| {
+        BrokerConfig::new(
+            &dir.path().join(format!("b{id}")),
+            id,
+            &connect,
+            &[WITH_ACLS],
+        )
+    });
+    let _brokers = [host.start(), other.start()];
+    let mut admin = RawKafka::connect(host.addr()).unwrap();
+    let made = admin.call(5, &create_on(TOPIC, [vec![0]])).unwrap();
+    assert_eq!(made.topics[0].error_code, ErrorCode::NONE);
+    let mut admin = RawKafka::connect(other.addr()).unwrap();
+    admin.await_leaders(TOPIC);
+    let request = DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: TOPICS,
+            resource_name: TOPIC.into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let code = |client: &mut RawKafka| client.call(4, &request).unwrap().results[0].error_code;
+    assert_eq!(code(&mut admin), ErrorCode::NONE);
+    zookeeper.process.signal(Signal::SIGSTOP);
+    let mut stranger = RawKafka::connect_from(CLIENT, other.addr()).unwrap();
+    assert_eq!(code(&mut stranger), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(code(&mut admin), ErrorCode::REQUEST_TIMED_OUT);
 }

@@ -412,3 +412,33 @@ fn brokers_of_both_kinds_log_in_at_each_other() {
     let read = with_file("kafka-console-consumer", &ports[2], &arguments, "");
     assert_eq!(read.stdout, "before\nafter\n");
 }
+
+#[test]
+fn mistakes_in_a_scram_credential_are_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &[]);
+    let _broker = config.start();
+    let brokers = format!("--bootstrap-server {}", config.bootstrap());
+    let znodes = format!("--zookeeper {}", zookeeper.connect_string());
+    for (server, user) in [(&brokers, "alice"), (&znodes, "bob")] {
+        let configs = |action: &str| {
+            let arguments = format!("{server} --entity-type users --entity-name {user} {action}");
+            tool("kafka-configs", &arguments, "")
+        };
+        let empty = configs("--alter --add-config SCRAM-SHA-512=[password=]");
+        assert_eq!(empty.status.code(), Some(1));
+        assert!(
+            empty.stderr.contains("Password must not be empty"),
+            "{}",
+            empty.stderr
+        );
+        let swapped = configs("--alter --add-config SCRAM-SHA-512=[password=hush,iterations=8192]");
+        let warning = &swapped.stderr;
+        assert!(
+            warning.contains("to set the iterations") && !warning.contains("hush"),
+            "{warning}"
+        );
+        swapped.success();
+    }
+}

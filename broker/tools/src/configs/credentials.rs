@@ -35,6 +35,16 @@ impl NewCredential {
                 "Invalid credential property {key}: write {key}=[iterations=8192,password=PASSWORD]"
             )));
         };
+        if password.is_empty() {
+            return Err(refused("Password must not be empty".to_owned()));
+        }
+        // Java takes all that follows as the password, and clients may log in with it
+        if password.contains(",iterations=") {
+            eprintln!(
+                "Warning: all that follows \"password=\" is the password for {key}, \",iterations=\" included: to set the \
+                 iterations, write {key}=[iterations=8192,password=PASSWORD]"
+            );
+        }
         let iterations = match iterations {
             None | Some("-1") => DEFAULT_ITERATIONS,
             Some(text) => text.parse().map_err(|_| {
@@ -98,8 +108,12 @@ mod tests {
             Err(End::Failed(failure)) => Err(failure.0),
         };
         assert_eq!(read("password=a,b=c"), Ok((4096, "a,b=c".to_owned())));
-        assert_eq!(read("iterations=8192,password="), Ok((8192, String::new())));
+        assert_eq!(
+            read("iterations=8192,password=a"),
+            Ok((8192, "a".to_owned()))
+        );
         for wrong in [
+            "password=",
             "hush",
             "iterations=1,password=hush",
             "iterations=x,password=hush",

@@ -433,6 +433,8 @@ fn mistakes_in_a_scram_credential_are_reported() {
             "{}",
             empty.stderr
         );
+        let described = configs("--describe").success();
+        assert!(!described.contains("SCRAM"), "{described}");
         let swapped = configs("--alter --add-config SCRAM-SHA-512=[password=hush,iterations=8192]");
         let warning = &swapped.stderr;
         assert!(

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use broker_common::quota::text::format_double;
-use proto::kafka::Str;
 use proto::kafka::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
@@ -16,6 +15,7 @@ use proto::kafka::messages::describe_client_quotas::{
 use proto::kafka::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, UserName,
 };
+use proto::kafka::{ErrorCode, Str};
 use proto::sasl::scram::Mechanism;
 use service_common::kafka_client::Cluster;
 
@@ -119,6 +119,10 @@ async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<()
     }
     for result in response.results {
         let user = &result.user;
+        // scripts search the output for "SCRAM" to learn whether a user has a password
+        if result.error_code == ErrorCode::RESOURCE_NOT_FOUND {
+            continue;
+        }
         if result.error_code.is_some() {
             let why = errors::message(result.error_code, result.error_message.as_ref());
             println!(

@@ -2,6 +2,7 @@
 //! dry run whose log lines grant what clients need.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod cost;
 mod deletion;
 mod requests;
 

@@ -2,102 +2,165 @@
 //!
 //! One pass over the ACLs of a name gives all operations at once, which [`PeerAccess`](super::PeerAccess) keeps.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+
+use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
 
 use super::{
     AclEntry, AclFilter, Operation, Operations, PatternType, Permission, Principal, Resource,
     ResourceType,
 };
 
-/// The ACLs of all resources. A clone shares them.
+/// The ACLs of all resources. A clone shares them, and a change copies only the path to what it changes.
 #[derive(Debug, Clone, Default)]
 pub struct Acls {
     by_type: HashMap<ResourceType, Named>,
 }
 
-type Entries = HashMap<Arc<str>, Arc<[AclEntry]>>;
+type Entries = HashTrieMapSync<Arc<str>, Arc<[AclEntry]>>;
+
+/// A pattern with its entries.
+type Pattern<'a> = (PatternType, &'a Arc<str>, &'a [AclEntry]);
 
 /// The ACLs of one resource type.
 #[derive(Debug, Clone, Default)]
 struct Named {
     literal: Entries,
     prefixed: Entries,
-    /// which lengths prefixes have, in bytes
-    prefix_lengths: BTreeSet<usize>,
+    /// how many prefixes there are of each length in bytes
+    prefix_lengths: BTreeMap<usize, usize>,
+    /// each entry that allows, with its pattern, for the search by principal
+    allowing: RedBlackTreeSetSync<(AclEntry, PatternType, Arc<str>)>,
 }
 
 impl Named {
-    /// All that are about a name.
-    fn matching_acls<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a AclEntry> {
-        let lengths = self.prefix_lengths.range(..=name.len());
-        let prefixes = lengths.filter_map(|length| self.prefixed.get(name.get(..*length)?));
-        let literal = [Resource::WILDCARD, name].into_iter();
-        let literal = literal.filter_map(|name| self.literal.get(name));
-        prefixes.chain(literal).flat_map(|entries| entries.iter())
+    fn entries(&self, pattern_type: PatternType) -> &Entries {
+        match pattern_type {
+            PatternType::Prefixed => &self.prefixed,
+            _ => &self.literal,
+        }
     }
+
+    fn pattern(&self, pattern_type: PatternType, name: &str) -> Option<Pattern<'_>> {
+        let (name, entries) = self.entries(pattern_type).get_key_value(name)?;
+        Some((pattern_type, name, &**entries))
+    }
+
+    fn patterns(&self) -> impl Iterator<Item = Pattern<'_>> {
+        let pattern_types = [PatternType::Literal, PatternType::Prefixed].into_iter();
+        pattern_types.flat_map(move |pattern_type| {
+            let all = self.entries(pattern_type).iter();
+            all.map(move |(name, entries)| (pattern_type, name, &**entries))
+        })
+    }
+
+    /// The patterns that are about a name.
+    fn matching_patterns<'a>(&'a self, name: &'a str) -> impl Iterator<Item = Pattern<'a>> {
+        let lengths = self.prefix_lengths.range(..=name.len());
+        let prefixes = lengths.filter_map(move |(length, _)| {
+            self.pattern(PatternType::Prefixed, name.get(..*length)?)
+        });
+        let wildcard = (name != Resource::WILDCARD).then_some(Resource::WILDCARD);
+        let literal = wildcard.into_iter().chain([name]);
+        prefixes.chain(literal.filter_map(move |name| self.pattern(PatternType::Literal, name)))
+    }
+
+    /// The entries that are about a name.
+    fn matching_acls<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a AclEntry> {
+        self.matching_patterns(name)
+            .flat_map(|(_, _, entries)| entries)
+    }
+
+    fn set(&mut self, pattern_type: PatternType, name: &Arc<str>, entries: Vec<AclEntry>) {
+        let former = self.entries(pattern_type).get(name).cloned();
+        let former: &[AclEntry] = former.as_deref().unwrap_or_default();
+        if *former == *entries {
+            return;
+        }
+        let (before, after) = (allowing_entries(former), allowing_entries(&entries));
+        let key = |entry: &AclEntry| (entry.clone(), pattern_type, name.clone());
+        for &entry in before.difference(&after) {
+            self.allowing.remove_mut(&key(entry));
+        }
+        for &entry in after.difference(&before) {
+            self.allowing.insert_mut(key(entry));
+        }
+        let all = if pattern_type == PatternType::Prefixed {
+            let count = self.prefix_lengths.entry(name.len()).or_default();
+            *count = *count + usize::from(former.is_empty()) - usize::from(entries.is_empty());
+            if *count == 0 {
+                self.prefix_lengths.remove(&name.len());
+            }
+            &mut self.prefixed
+        } else {
+            &mut self.literal
+        };
+        if entries.is_empty() {
+            all.remove_mut(name);
+        } else {
+            all.insert_mut(name.clone(), entries.into());
+        }
+    }
+
+    /// True when `is_wanted` holds for a pattern that has this allowing entry.
+    fn any_pattern_with(
+        &self,
+        entry: &AclEntry,
+        is_wanted: impl Fn(PatternType, &str) -> bool,
+    ) -> bool {
+        let first = (entry.clone(), PatternType::Unknown, Arc::<str>::from(""));
+        let following = self.allowing.range(first..);
+        let mut with_entry = following.take_while(|(other, ..)| other == entry);
+        with_entry.any(|(_, pattern_type, name)| is_wanted(*pattern_type, name))
+    }
+}
+
+fn allowing_entries(entries: &[AclEntry]) -> HashSet<&AclEntry> {
+    let allowing = entries.iter();
+    allowing
+        .filter(|entry| entry.permission == Permission::Allow)
+        .collect()
 }
 
 impl Acls {
     /// Replaces the ACLs of a resource. No entries remove it.
     pub fn set(&mut self, resource: &Resource, entries: Vec<AclEntry>) {
         let named = self.by_type.entry(resource.resource_type).or_default();
-        let is_prefix = resource.pattern_type == PatternType::Prefixed;
-        let all = if is_prefix {
-            &mut named.prefixed
-        } else {
-            &mut named.literal
-        };
-        if entries.is_empty() {
-            all.remove(&resource.name);
-        } else {
-            all.insert(resource.name.clone(), entries.into());
-        }
-        if is_prefix {
-            named.prefix_lengths = named.prefixed.keys().map(|name| name.len()).collect();
-        }
+        named.set(resource.pattern_type, &resource.name, entries);
     }
 
     pub fn get(&self, resource: &Resource) -> &[AclEntry] {
-        let entries = self.by_type.get(&resource.resource_type).and_then(|named| {
-            match resource.pattern_type {
-                PatternType::Prefixed => named.prefixed.get(&resource.name),
-                _ => named.literal.get(&resource.name),
-            }
-        });
-        entries.map_or(&[], |entries| entries)
+        let named = self.by_type.get(&resource.resource_type);
+        let pattern = named.and_then(|named| named.pattern(resource.pattern_type, &resource.name));
+        pattern.map_or(&[], |(_, _, entries)| entries)
     }
 
-    /// Every resource with its entries, in no order.
-    pub fn iter(&self) -> impl Iterator<Item = (Resource, &[AclEntry])> {
-        self.by_type.iter().flat_map(|(resource_type, named)| {
-            let kinds = [
-                (PatternType::Literal, &named.literal),
-                (PatternType::Prefixed, &named.prefixed),
-            ];
-            kinds.into_iter().flat_map(move |(pattern_type, all)| {
-                all.iter().map(move |(name, entries)| {
-                    let resource = Resource {
-                        resource_type: *resource_type,
-                        pattern_type,
-                        name: name.clone(),
-                    };
-                    (resource, &**entries)
-                })
-            })
-        })
-    }
-
-    /// ACLs for the answer to DescribeAcls, in no order.
+    /// The ACLs that a filter matches, in no order. Only a filter without a name reads all of its resource type.
     pub fn find(&self, filter: &AclFilter) -> Vec<(Resource, Vec<AclEntry>)> {
-        self.iter()
-            .filter(|(resource, _)| filter.matches_resource(resource))
-            .filter_map(|(resource, entries)| {
-                let found = entries.iter().filter(|entry| filter.matches_entry(entry));
-                let found: Vec<AclEntry> = found.cloned().collect();
-                (!found.is_empty()).then_some((resource, found))
-            })
-            .collect()
+        let mut found = Vec::new();
+        for (&resource_type, named) in &self.by_type {
+            if ![ResourceType::Any, resource_type].contains(&filter.resource_type) {
+                continue;
+            }
+            let patterns: Vec<Pattern<'_>> = match &filter.name {
+                Some(name) => named.matching_patterns(name).collect(),
+                None => named.patterns().collect(),
+            };
+            for (pattern_type, name, entries) in patterns {
+                let resource = Resource {
+                    resource_type,
+                    pattern_type,
+                    name: name.clone(),
+                };
+                let entries = entries.iter().filter(|one| filter.matches(&resource, one));
+                let entries: Vec<AclEntry> = entries.cloned().collect();
+                if !entries.is_empty() {
+                    found.push((resource, entries));
+                }
+            }
+        }
+        found
     }
 }
 
@@ -197,37 +260,47 @@ impl Authorizer {
         if self.super_users.contains(principal) {
             return true;
         }
-        let matching = |all: Option<&'_ Entries>, permission| -> HashSet<Arc<str>> {
-            let names = all.into_iter().flatten().filter(|(_, entries)| {
-                entries.iter().any(|entry| {
-                    entry.permission == permission
-                        && entry.operations().contains(operation)
-                        && entry.applies_to(principal, host)
-                })
-            });
-            names.map(|(name, _)| name.clone()).collect()
+        let Some(named) = self.by_type(resource_type) else {
+            return self.allows_without_acl;
         };
-        let named = self.by_type(resource_type);
-        let literal = named.map(|named| &named.literal);
-        let prefixed = named.map(|named| &named.prefixed);
-        let denied = matching(literal, Permission::Deny);
-        if denied.contains(Resource::WILDCARD) {
+        let denies = |(_, _, entries): Pattern<'_>| {
+            entries.iter().any(|entry| {
+                entry.permission == Permission::Deny
+                    && entry.operations().contains(operation)
+                    && entry.applies_to(principal, host)
+            })
+        };
+        let wildcard = named.pattern(PatternType::Literal, Resource::WILDCARD);
+        if wildcard.is_some_and(denies) {
             return false;
         }
         if self.allows_without_acl {
             return true;
         }
-        let denied_prefixes = matching(prefixed, Permission::Deny);
-        let is_denied = |name: &str| {
-            let mut ends = name.char_indices().map(|(at, c)| at + c.len_utf8());
-            ends.any(|end| denied_prefixes.contains(&name[..end]))
+        let is_free = |pattern_type: PatternType, name: &str| {
+            let mut patterns = named.matching_patterns(name);
+            match pattern_type {
+                // the denial of one name leaves the others that have the prefix
+                PatternType::Prefixed => !patterns.any(|one| one.0 == pattern_type && denies(one)),
+                _ => name == Resource::WILDCARD || !patterns.any(denies),
+            }
         };
-        let is_free = |name: &Arc<str>| {
-            **name == *Resource::WILDCARD || !denied.contains(name) && !is_denied(name)
-        };
-        let mut prefixes = matching(prefixed, Permission::Allow).into_iter();
-        prefixes.any(|prefix| !is_denied(&prefix))
-            || matching(literal, Permission::Allow).iter().any(is_free)
+        for principal in [principal.clone(), Principal::user("*")] {
+            for host in [host, AclEntry::WILDCARD_HOST] {
+                for operation in [operation, Operation::All] {
+                    let entry = AclEntry {
+                        principal: principal.clone(),
+                        host: host.into(),
+                        operation,
+                        permission: Permission::Allow,
+                    };
+                    if named.any_pattern_with(&entry, is_free) {
+                        return true;
+                    }
+                }
+            }
+        }
+        false
     }
 
     fn by_type(&self, resource_type: ResourceType) -> Option<&Named> {

@@ -4,8 +4,8 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use broker::security::{
-    AclEntry, Authorizer, Operation, PatternType, Permission, Principal, Resource, ResourceType,
-    grant_advice,
+    AclEntry, Authorizer, Operation, PatternType, Permission, Principal, RefusalLog, Resource,
+    ResourceType, grant_advice,
 };
 use nix::time::{ClockId, clock_gettime};
 
@@ -89,4 +89,13 @@ fn removed_acl_leaves_the_indexes_but_not_an_older_snapshot() {
             expected
         );
     }
+}
+
+#[test]
+fn cost_of_a_refusal_is_independent_of_earlier_refusals() {
+    let mut log = RefusalLog::default();
+    let first = cost(10_000, |n| assert!(log.is_due(n, 0)));
+    let when_full = cost(10_000, |n| assert!(!log.is_due(10_000 + n, 0)));
+    assert!(when_full < first * MAX_RATIO, "{first:?}, {when_full:?}");
+    assert!(log.is_due("later", 60_000));
 }

@@ -9,12 +9,15 @@ use super::{AclEntry, Authorizer, Operation, PatternType, Principal, Resource, R
 const REPEAT_AFTER_MS: u64 = 60_000;
 /// Causes that are remembered. Further ones are logged when older ones are forgotten.
 const MAX_CAUSES: usize = 10_000;
+/// Time between two searches for causes to forget: each reads all of them.
+const SWEEP_INTERVAL_MS: u64 = 1000;
 
 /// Times at which causes were logged.
 #[derive(Debug, Default)]
 pub struct RefusalLog {
     hasher: RandomState,
     logged_at: HashMap<u64, u64>,
+    next_sweep_ms: u64,
 }
 
 impl RefusalLog {
@@ -25,7 +28,8 @@ impl RefusalLog {
         if self.logged_at.get(&cause).is_some_and(is_recent) {
             return false;
         }
-        if self.logged_at.len() >= MAX_CAUSES {
+        if self.logged_at.len() >= MAX_CAUSES && now_ms >= self.next_sweep_ms {
+            self.next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
             self.logged_at.retain(|_, at| is_recent(at));
         }
         let has_room = self.logged_at.len() < MAX_CAUSES;

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, Guard};
 use service_common::zk_client::{Error, ZkClient};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::config::AccessRules;
 use crate::security::{
-    AclEntry, Acls, Authorizer, CHANGE_FOLDERS, RefusalLog, Resource, acls_path,
+    AclEntry, Acls, Authorizer, CHANGE_FOLDERS, RefusalLog, Resource, acl_warning, acls_path,
 };
 use crate::zk::access;
 use crate::zk::acls::{self, AclError, Found};
@@ -123,6 +123,8 @@ impl AccessControl {
     }
 
     fn store_acls(&self, mut acls: Acls, found: Vec<Found>) -> Vec<String> {
+        let former = self.authorizer.load();
+        warn_of_unmatched(&former.acls, &found);
         let mut unreadable = Vec::new();
         for (resource, entries) in found {
             match entries {
@@ -130,7 +132,6 @@ impl AccessControl {
                 None => unreadable.push(acls_path(&resource)),
             }
         }
-        let former = self.authorizer.load();
         let generation = former.generation + 1;
         self.authorizer.store(Arc::new(Authorizer {
             acls,
@@ -139,4 +140,24 @@ impl AccessControl {
         }));
         unreadable
     }
+}
+
+/// Logs one line for all new entries that apply to no client.
+fn warn_of_unmatched(former: &Acls, found: &[Found]) {
+    let mut warnings = found.iter().flat_map(|(resource, entries)| {
+        entries.iter().flatten().filter_map(move |entry| {
+            let warning = acl_warning(entry)?;
+            // entries from ZooKeeper are sorted
+            let is_new = former.get(resource).binary_search(entry).is_err();
+            is_new.then_some((resource, warning))
+        })
+    });
+    let Some((resource, warning)) = warnings.next() else {
+        return;
+    };
+    let others = match warnings.count() {
+        0 => String::new(),
+        count => format!(" (and {count} more ACLs with such mistakes)"),
+    };
+    warn!("An ACL of {:?}: {warning}{others}", acls_path(resource));
 }

@@ -4,6 +4,7 @@
 
 mod cost;
 mod deletion;
+mod mistakes;
 mod requests;
 
 use std::collections::BTreeSet;

@@ -10,7 +10,7 @@ use service_common::tls::ClientAuth;
 use super::broker::KafkaConfig;
 use super::listeners::SecurityProtocol;
 use super::settings::{ConfigError, Settings, Source};
-use crate::security::{Principal, super_users};
+use crate::security::{Principal, super_user_warning, super_users};
 
 /// Both read the same znodes. The second one is the name until Kafka 2.4.
 const CLASSES: [&str; 2] = [
@@ -77,6 +77,17 @@ impl AccessRules {
             is_dry_run: is_on(DRY_RUN)?,
         }))
     }
+}
+
+/// Warnings about the value of one of [`KEYS`].
+pub(super) fn value_warnings(settings: &Settings, key: &str) -> Vec<String> {
+    let value = settings
+        .text_in(Source::Static, key)
+        .filter(|_| key == SUPER_USERS);
+    let users = super_users(value.map_or("", trim)).unwrap_or_default();
+    let mut warnings: Vec<String> = users.iter().filter_map(super_user_warning).collect();
+    warnings.sort();
+    warnings
 }
 
 impl KafkaConfig {

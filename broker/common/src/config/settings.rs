@@ -296,7 +296,10 @@ impl Settings {
             let place = self.location_of(name);
             let found = match keys::broker_key(strip_listener_prefix(name).unwrap_or(name)) {
                 _ if authorizer::KEYS.contains(&name) => {
-                    Vec::from_iter(self.warning_without_authorizer(name))
+                    match self.warning_without_authorizer(name) {
+                        Some(warning) => vec![warning],
+                        None => authorizer::value_warnings(self, name),
+                    }
                 }
                 Some(key) => self.warnings_of(name, key),
                 None => Vec::from_iter(self.warning_of_unknown(name)),

@@ -5,6 +5,7 @@ mod acl;
 mod acl_znodes;
 mod authorizer;
 mod delegation_token;
+mod mistakes;
 mod peer_access;
 mod principal;
 mod refusals;
@@ -20,6 +21,7 @@ pub use acl_znodes::{
 };
 pub use authorizer::{Acls, Authorizer};
 pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};
+pub use mistakes::{acl_warning, super_user_warning};
 pub use peer_access::PeerAccess;
 pub use principal::{Principal, super_users};
 pub use refusals::{RefusalLog, grant_advice};

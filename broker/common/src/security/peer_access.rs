@@ -87,7 +87,7 @@ impl PeerAccess {
 }
 
 /// `InetAddress.getHostAddress`: ACLs compare it as text.
-fn format_java_address(address: std::net::IpAddr) -> String {
+pub(super) fn format_java_address(address: std::net::IpAddr) -> String {
     match address.to_canonical() {
         std::net::IpAddr::V4(v4) => v4.to_string(),
         std::net::IpAddr::V6(v6) => v6.segments().map(|part| format!("{part:x}")).join(":"),

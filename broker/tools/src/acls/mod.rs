@@ -3,11 +3,12 @@
 pub(super) mod options;
 mod zookeeper;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use broker_common::security::{
     AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
+    acl_warning,
 };
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
@@ -106,7 +107,12 @@ type Found = BTreeMap<Resource, Vec<AclEntry>>;
 impl Store {
     async fn execute(&mut self, options: &Options) -> Result<(), Failure> {
         if options.add {
-            for (resource, entries) in options.acls_to_add().map_err(Failure)? {
+            let wanted = options.acls_to_add().map_err(Failure)?;
+            let warnings = wanted.values().flatten().filter_map(acl_warning);
+            for warning in warnings.collect::<BTreeSet<_>>() {
+                eprintln!("Warning: {warning}");
+            }
+            for (resource, entries) in wanted {
                 println!(
                     "Adding ACLs for resource `{}`: {}",
                     format_resource(&resource),

@@ -61,6 +61,14 @@ impl Kind {
         }
     }
 
+    /// Java's text for [`Self::authorization_error`].
+    fn authorization_message(self) -> &'static str {
+        match self {
+            Self::Group => "Group authorization failed.",
+            Self::Transaction => "Transactional Id authorization failed.",
+        }
+    }
+
     /// One of those that wait where there is no coordinator.
     fn noun(self) -> &'static str {
         match self {
@@ -186,7 +194,9 @@ fn find(
         return no_coordinator(ErrorCode::INVALID_REQUEST, Some(why));
     };
     if denied.contains(key) {
-        return no_coordinator(kind.authorization_error(), None);
+        // Java has no text in the versions with several keys
+        let why = (call.api_version < 4).then(|| kind.authorization_message());
+        return no_coordinator(kind.authorization_error(), why);
     }
     let image = call.broker.metadata.load();
     let count = image

@@ -298,11 +298,7 @@ fn authorize_and_handle<R: Refusable>(
         return handler(call, request);
     }
     call.is_refused = true;
-    let why = format!(
-        "{} has no permission for {} on the cluster",
-        call.peer.principal,
-        operations.last().map_or("", |operation| operation.name())
-    );
+    let why = refusals::message(&call, operations);
     let refusal = request.refused(call.api_version, &why.into());
     call.answer_now(&refusal)
 }

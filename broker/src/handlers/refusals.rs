@@ -33,11 +33,31 @@ use proto::kafka::messages::stop_replica::{StopReplicaRequest, StopReplicaRespon
 use proto::kafka::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
 use proto::kafka::messages::write_txn_markers as markers;
-use proto::kafka::{ErrorCode, Request, Str};
+use proto::kafka::{ApiKey, ErrorCode, Request, Str};
 
-use super::unique_by;
+use super::{Call, unique_by};
+use crate::security::Operation;
 
 const CODE: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+
+/// The text of a refusal. It begins with Apache's words for the API, which scripts match.
+pub(super) fn message(call: &Call, operations: &[Operation]) -> String {
+    let why = format!(
+        "Cluster authorization failed. {} has no permission for {} on the cluster.",
+        call.peer.principal,
+        operations.last().map_or("", |operation| operation.name())
+    );
+    match call.api_key {
+        ApiKey::DescribeAcls
+        | ApiKey::CreateAcls
+        | ApiKey::DeleteAcls
+        | ApiKey::AlterPartitionReassignments
+        | ApiKey::ListPartitionReassignments => {
+            format!("Request {} is not authorized. {why}", call.api_key.name())
+        }
+        _ => why,
+    }
+}
 
 /// A request that may be refused as a whole.
 pub(super) trait Refusable: Request {

@@ -6,6 +6,7 @@ mod cost;
 mod deletion;
 mod mistakes;
 mod requests;
+mod texts;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

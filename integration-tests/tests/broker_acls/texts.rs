@@ -28,7 +28,7 @@ fn refusals_begin_with_apaches_text() {
     );
     let answer = client.call(3, &DescribeAclsRequest::default()).unwrap();
     let text = answer.error_message.unwrap();
-    let expected = "Request DESCRIBE_ACLS is not authorized. Cluster authorization failed. User:";
+    let expected = "Request DescribeAcls is not authorized. Cluster authorization failed. User:";
     assert!(text.starts_with(expected), "{text}");
     for (key_type, expected) in [
         (0, "Group authorization failed."),

@@ -573,7 +573,10 @@ fn refused_topic_deletion_repeats_only_what_the_client_has_sent() {
         )
     });
     let _brokers = [controller.start(), other.start()];
-    let mut admin = RawKafka::connect(other.addr()).unwrap();
+    RawKafka::connect(other.addr())
+        .unwrap()
+        .await_leaders(TOPIC);
+    let mut admin = RawKafka::connect(controller.addr()).unwrap();
     admin.await_leaders(TOPIC);
     let id = admin.call(12, &metadata(TOPIC, false)).unwrap().topics[0].topic_id;
     assert!(!id.is_zero());

@@ -5,6 +5,7 @@ mod acl;
 mod acl_znodes;
 mod authorizer;
 mod delegation_token;
+mod mistakes;
 mod peer_access;
 mod principal;
 mod refusals;
@@ -15,11 +16,12 @@ pub use acl::{
     AclEntry, AclFilter, Operation, Operations, PatternType, Permission, Resource, ResourceType,
 };
 pub use acl_znodes::{
-    EXTENDED_CHANGES, LITERAL_CHANGES, acls_path, change_path, decode_acls, decode_change,
-    encode_acls, encode_change, resource_of, roots,
+    CHANGE_FOLDERS, EXTENDED_CHANGES, LITERAL_CHANGES, acls_path, change_path, decode_acls,
+    decode_change, encode_acls, encode_change, resource_of, roots,
 };
 pub use authorizer::{Acls, Authorizer};
 pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};
+pub use mistakes::{acl_warning, super_user_warning};
 pub use peer_access::PeerAccess;
 pub use principal::{Principal, super_users};
 pub use refusals::{RefusalLog, grant_advice};

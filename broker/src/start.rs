@@ -6,6 +6,8 @@
     reason = "starts the broker's tasks and reads its files"
 )]
 
+mod stored;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -58,7 +60,8 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
 /// writes nothing.
 pub fn check(file: &Path, overrides: &[String]) -> Result<Vec<String>, StartError> {
     let config = read_config(file, overrides)?;
-    let protection = check_protection(&config).map_err(StartError)?;
+    let protection =
+        check_protection(&config).map_err(|why| stored::explain_check(&config, why))?;
     client_config(&config).map_err(StartError)?;
     let [others, of_folders] = warnings(&config);
     let all = others
@@ -322,16 +325,12 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     }
 }
 
-async fn prepare(mut config: KafkaConfig) -> Result<PreparedBroker, StartError> {
-    config.peer_security = config.read_peer_security().map_err(StartError)?;
-    if let Some(tls) = &config.peer_security.tls {
-        tls.live().spawn_reloader();
-    }
+async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     warn_of(&config);
     info!("starting");
     let mut log_dirs = open_dirs(&config).await?;
-    let net = Net::bind(&config).map_err(to_start_error)?;
-    let doubtful = check_advertised(&config, &net).await?;
+    let mut net = Net::bind_ports(&config).map_err(to_start_error)?;
+    let mut doubtful = check_advertised(&config, &net).await?;
     let first_dir = log_dirs
         .paths()
         .next()
@@ -344,19 +343,27 @@ async fn prepare(mut config: KafkaConfig) -> Result<PreparedBroker, StartError> 
     let (client, events) = tokio::select! {
         joined = join_cluster(&config, &client_config, &first_dir) => joined?,
         why = is_no_zookeeper(&config, &net) => return Err(why),
+        why = stored::mistake_in_file(&config) => return Err(why),
     };
-    let info = broker_info(&config, &net)?;
+    let mut info = broker_info(&config, &net)?;
     let Identity {
         cluster_id,
         id,
         ids,
         was_other,
     } = resolve_identity(&config, &client, &mut log_dirs, &info).await?;
+    let of_file = config;
+    let config = stored::load(&of_file, &client, id).await?;
+    if config.listeners != of_file.listeners
+        || config.advertised_listeners != of_file.advertised_listeners
+    {
+        drop(net);
+        net = Net::bind_ports(&config).map_err(to_start_error)?;
+        doubtful = check_advertised(&config, &net).await?;
+        info = broker_info(&config, &net)?;
+    }
+    let net = net.protect(&config).map_err(to_start_error)?;
     check_end_points(&config, &client, (id, &info)).await?;
-    let dynamic = configs::load_broker(&client, id)
-        .await
-        .map_err(to_start_error)?;
-    let config = configs::with_dynamic(&config, dynamic);
     info!("{}", power_cut_line(&config));
     let overrides = configs::load_topics(&client)
         .await

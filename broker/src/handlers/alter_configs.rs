@@ -13,7 +13,7 @@ use super::topics::{self, Refused};
 use super::{Call, Handled};
 use crate::config::def::{Key, Kind, Status, Update, Value};
 use crate::config::{
-    KafkaConfig, Settings, Source, TopicConfig, TopicRefusal, keys, strip_listener_prefix,
+    KafkaConfig, Settings, TopicConfig, TopicRefusal, keys, stored, strip_listener_prefix,
 };
 use crate::loggers;
 use crate::security;
@@ -245,9 +245,17 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, 
     let mut configs = Configs::new();
     if !change.replaces {
         configs = read_stored_config(call, &entity).await?;
+        configs.retain(|name, _| !stored::is_ignored(name));
     }
     apply(&change.steps, &mut configs, keys::broker_key)?;
     check_dynamic(call, change.name.is_empty(), &configs)?;
+    let config = call.broker.config();
+    for step in change.steps.iter().filter(|s| stored::is_password(s.name)) {
+        if let Some(text) = configs.get_mut(step.name) {
+            let encrypted = config.settings.encrypt(step.name, text);
+            *text = encrypted.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        }
+    }
     Ok((entity, configs))
 }
 
@@ -395,7 +403,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         "Cannot update these configs dynamically",
         set(names(&fixed)),
     )?;
-    let of_listeners = |key: &Key| key.update == Update::PerBroker && key.name.starts_with("ssl.");
+    let of_listeners = |key: &Key| stored::needs_listener(key.name);
     refuse(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
         set(names(&of_listeners)).replace("Set(", "HashSet("),
@@ -438,8 +446,17 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         settings.with_dynamic(settings.dynamic_default().clone(), configs.clone())
     };
     check_pools(settings, &next)?;
-    let next = KafkaConfig::new(next);
-    next.map(drop).map_err(|e| invalid_request(e.to_string()))
+    let next = KafkaConfig::new(next).map_err(|e| invalid_request(e.to_string()))?;
+    for point in &config.listeners {
+        let mut same = next.listeners.iter().filter(|new| new.name == point.name);
+        if same.any(|new| new.protocol != point.protocol) {
+            return Err(invalid_request(format!(
+                "Security protocol cannot be updated for existing listener {}",
+                point.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Keys that `listener.name.NAME.` may precede at the level of all brokers.
@@ -456,18 +473,33 @@ fn base_key(name: &str) -> &str {
 
 /// Refuses values that ask for a protection which this broker does not have.
 fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result<(), Refused> {
-    let stored = match default {
+    let before = match default {
         true => settings.dynamic_default(),
         false => settings.dynamic_broker(),
     };
+    let in_force = settings.stored_names().into_iter();
+    for name in in_force.filter(|name| !default && before.contains_key(*name)) {
+        if !configs.contains_key(name) {
+            let deleted = settings.check_protection_change(name, None);
+            deleted.map_err(invalid_request)?;
+        }
+    }
     for (name, value) in configs {
-        let Some(key) = keys::broker_key(base_key(name)) else {
+        // what a Java broker has left there may stay
+        if before.get(name) == Some(value) {
+            continue;
+        }
+        let key = keys::broker_key(base_key(name));
+        if stored::is_password(name)
+            || key.is_some_and(|key| key.status == Status::Protection && !is_numeric(key))
+        {
+            // Java reads changed files when it gets the values that it has
+            let changed = settings.check_protection_change(name, Some(value));
+            changed.map_err(invalid_request)?;
+        }
+        let Some(key) = key else {
             continue;
         };
-        if key.kind == Kind::Password {
-            let why = "Passwords cannot be kept in ZooKeeper by this version";
-            return Err(invalid_request(format!("{why}: {name}")));
-        }
         if LISTENERS.contains(&key.name)
             && listener_names(value) != listener_names(&text_of(settings, key))
         {
@@ -476,28 +508,10 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
                  start the broker again"
             )));
         }
-        // what a Java broker has left there may stay, and what is so already
-        let is_so = stored.get(name) == Some(value) || key.default == Some(value.as_str());
-        if is_so || value.is_empty() || is_numeric(key) {
+        if key.default == Some(value.as_str()) || value.is_empty() || is_numeric(key) {
             continue;
         }
-        if key.status == Status::Protection {
-            // Java reads changed files when it gets the values that it has
-            if settings.text_in(Source::Static, name) == Some(value.as_str()) {
-                continue;
-            }
-            let stores = match key.name.starts_with("ssl.") {
-                true => ". Changed key stores are read without that",
-                false => "",
-            };
-            return Err(invalid_request(format!(
-                "{name} cannot be set while this broker runs: write it to server.properties and start the broker \
-                 again{stores}"
-            )));
-        }
-        if let (Status::Security | Status::JavaClass, Some(note)) =
-            (key.status, key.status.no_effect_reason())
-        {
+        if let (Status::JavaClass, Some(note)) = (key.status, key.status.no_effect_reason()) {
             return Err(invalid_request(format!("{name} cannot be set: it {note}")));
         }
     }
@@ -512,7 +526,7 @@ fn is_numeric(key: &Key) -> bool {
     )
 }
 
-/// Where listeners are listed by name. Another address for a name changes nothing, as in Java.
+/// Where listeners are listed by name. Another address for a name counts from the next start on.
 const LISTENERS: [&str; 2] = ["listeners", "advertised.listeners"];
 
 fn text_of(settings: &Settings, key: &Key) -> String {

@@ -40,6 +40,9 @@ pub(super) struct AdmittedClient {
 
 /// Reads key stores and users. The error is a sentence that names the file.
 pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, String> {
+    config
+        .check_listeners()
+        .map_err(|error| error.to_string())?;
     let points = config.listeners.iter();
     let guarded = points.filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
     let entrance = |point: &EndPoint| {

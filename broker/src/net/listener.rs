@@ -144,12 +144,22 @@ fn descriptor_limits() -> Descriptors {
 }
 
 impl Net {
-    /// Binds every listener of the configuration.
+    /// Binds every listener of the configuration, and reads its key stores and users.
     pub fn bind(config: &KafkaConfig) -> Result<Self, BindError> {
-        let entrances = load_entrances(config).map_err(BindError::Entrance)?;
-        for line in entrances.values().flat_map(|one| one.warnings(config)) {
+        Self::bind_ports(config)?.protect(config)
+    }
+
+    /// Reads the key stores and users of the listeners.
+    pub(crate) fn protect(mut self, config: &KafkaConfig) -> Result<Self, BindError> {
+        self.entrances = load_entrances(config).map_err(BindError::Entrance)?;
+        for line in self.entrances.values().flat_map(|one| one.warnings(config)) {
             warn!(target: service_common::logging::STARTUP, "{line}");
         }
+        Ok(self)
+    }
+
+    /// Binds every listener. Those with TLS or SASL serve no client without [`Self::protect`].
+    pub(crate) fn bind_ports(config: &KafkaConfig) -> Result<Self, BindError> {
         let settings = NetSettings::new(config);
         let mut bound = Vec::new();
         for point in &config.listeners {
@@ -182,7 +192,7 @@ impl Net {
             Threads::start(THREADS, network_thread_count(config)).map_err(BindError::Threads)?;
         Ok(Self {
             bound,
-            entrances,
+            entrances: Entrances::new(),
             settings,
             threads: Arc::new(threads),
         })
@@ -240,6 +250,11 @@ impl Net {
             readers: Readers::default(),
         });
         for (point, listener) in self.bound {
+            let entrance = self.entrances.get(&point.name).cloned();
+            if entrance.is_none() && (point.protocol.has_tls() || point.protocol.has_sasl()) {
+                error!("listener {point} stays closed: its key stores and users were not read");
+                continue;
+            }
             let host = match point.host.as_str() {
                 "" => "0.0.0.0",
                 host => host,
@@ -249,7 +264,6 @@ impl Net {
                 port_of(&listener)
             );
             let name: Arc<str> = point.name.as_str().into();
-            let entrance = self.entrances.get(&point.name).cloned();
             let meters = broker.metrics.listeners.register(&name);
             if let Some(entrance) = &entrance {
                 entrance.watch_certificates(&meters);

@@ -11,6 +11,7 @@ mod brokers;
 mod check;
 mod ensemble;
 mod shipped;
+mod stored;
 mod tunnel;
 
 use std::path::Path;

@@ -18,6 +18,7 @@ pub mod metrics;
 pub mod names;
 pub mod oauth;
 pub mod page;
+pub mod password_encoder;
 pub mod pause;
 pub mod port_holder;
 pub mod process;

@@ -12,6 +12,7 @@ use super::keys;
 use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
 use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
+use super::stored::LISTENER_KEYS;
 use super::topic::{TopicConfig, TopicOverrides, safe_retention_value};
 
 /// Replication quotas of leaders, of followers and of moves between log directories, in bytes a second: set while a
@@ -303,7 +304,8 @@ impl KafkaConfig {
     /// Returns this configuration with other dynamic layers (all brokers, this broker), and a line
     /// for each invalid value there. An invalid value is ignored alone
     /// (DynamicBrokerConfig.removeInvalidConfigs).
-    pub fn with_dynamic(&self, [default, broker]: [TopicOverrides; 2]) -> (Self, Vec<String>) {
+    pub fn with_dynamic(&self, [mut default, broker]: [TopicOverrides; 2]) -> (Self, Vec<String>) {
+        default.retain(|name, _| !LISTENER_KEYS.contains(&name.as_str()));
         if let Ok(config) = Self::new(self.settings.with_dynamic(default.clone(), broker.clone())) {
             return (config, Vec::new());
         }

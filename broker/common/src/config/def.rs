@@ -76,7 +76,6 @@ pub enum Status {
     JavaClass,
     KRaft,
     TieredStorage,
-    Security,
     TicketRenewal,
     FileWatch,
     Replication,
@@ -96,7 +95,6 @@ impl Status {
             Self::JavaClass => "names or tunes Java classes, which this broker cannot load",
             Self::KRaft => "belongs to KRaft mode; this broker keeps its metadata in ZooKeeper",
             Self::TieredStorage => "belongs to tiered storage, which this broker does not have",
-            Self::Security => "belongs to encrypted passwords, which this version does not serve",
             Self::TicketRenewal => {
                 "is not needed: a login gets a new ticket from the keytab when it needs one"
             }

@@ -4,7 +4,7 @@
 use super::broker::REPLICATION_RATES;
 use super::def::{Key, Kind, Update};
 use super::keys::{self, TopicKey};
-use super::settings::{Settings, Source};
+use super::settings::{Settings, Source, strip_listener_prefix};
 use super::topic::{TopicOverrides, broker_default};
 
 /// Numbers of DescribeConfigsResponse.ConfigSource.
@@ -141,10 +141,15 @@ fn describe_key(settings: &Settings, key: &Key) -> DescribedKey {
 }
 
 /// A key that is in no file, or that no version knows: of that one Java does not know whether it is secret, so it hides the
-/// value.
+/// value. A key with a listener in front is as secret as the key itself.
 fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
     let is_rate = REPLICATION_RATES.contains(&name);
-    let text = |source| settings.text_in(source, name).filter(|_| is_rate);
+    let of_listener = strip_listener_prefix(name).and_then(keys::broker_key);
+    let kind = of_listener
+        .map(|key| key.kind)
+        .or(is_rate.then_some(Kind::Long));
+    let is_sensitive = kind.is_none_or(|kind| kind == Kind::Password);
+    let text = |source| settings.text_in(source, name).filter(|_| !is_sensitive);
     let layers = [
         Source::DynamicBroker,
         Source::DynamicDefault,
@@ -166,9 +171,9 @@ fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
             .first()
             .and_then(|strongest| strongest.value.clone()),
         source: source_of(&synonyms),
-        is_sensitive: !is_rate,
+        is_sensitive,
         read_only: true,
-        kind: if is_rate { Kind::Long.wire_code() } else { 0 },
+        kind: kind.map_or(0, Kind::wire_code),
         documentation: "",
         synonyms,
     }

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use proto::text::trim;
 
+use super::broker::KafkaConfig;
 use super::settings::{ConfigError, Settings};
 use super::{sasl, tls};
 
@@ -207,6 +208,22 @@ fn listeners_or_legacy_keys<'a>(
     (list, format!("PLAINTEXT://{host}:{port}"))
 }
 
+fn check(settings: &Settings, point: &EndPoint, is_for_brokers: bool) -> Result<(), ConfigError> {
+    tls::check(settings, point, is_for_brokers)?;
+    sasl::check(settings, point, is_for_brokers)
+}
+
+impl KafkaConfig {
+    /// Refuses listeners whose TLS or SASL cannot be served. A start calls this after it has read the stored settings.
+    pub fn check_listeners(&self) -> Result<(), ConfigError> {
+        for point in &self.listeners {
+            let is_for_brokers = point.name == self.inter_broker_listener;
+            check(&self.settings, point, is_for_brokers)?;
+        }
+        Ok(())
+    }
+}
+
 impl Listeners {
     pub(crate) fn read(settings: &Settings) -> Result<Self, ConfigError> {
         let map = protocol_map(settings)?;
@@ -222,10 +239,6 @@ impl Listeners {
         }
         let advertised = Self::read_advertised(settings, &map, &bound)?;
         let inter_broker = Self::read_inter_broker_name(settings, &advertised)?;
-        for point in &bound {
-            tls::check(settings, point, point.name == inter_broker)?;
-            sasl::check(settings, point, point.name == inter_broker)?;
-        }
         Ok(Self {
             bound,
             advertised,
@@ -336,7 +349,12 @@ mod tests {
 
     fn read(text: &str) -> Result<Listeners, String> {
         let file = Properties::parse("f", text.as_bytes()).unwrap();
-        Listeners::read(&Settings::new(file, &[]).unwrap()).map_err(|e| e.to_string())
+        let settings = Settings::new(file, &[]).unwrap();
+        let read = Listeners::read(&settings).map_err(|e| e.to_string())?;
+        for point in &read.bound {
+            check(&settings, point, point.name == read.inter_broker).map_err(|e| e.to_string())?;
+        }
+        Ok(read)
     }
 
     fn shown(points: &[EndPoint]) -> String {

@@ -3,7 +3,8 @@
 //! `def` defines what a key is, `keys` lists them, `settings` holds texts with the place they came from, `broker` the values
 //! in use, `listeners` addresses, `tls` their key stores, `sasl` their users, `authorizer` the super users, `locations`
 //! folders and ZooKeeper, `topic` what topics set themselves, `describe` what DescribeConfigs answers about all that, `jvm`
-//! notes for operators who set Java's options, `providers` values from other files or from the environment.
+//! notes for operators who set Java's options, `providers` values from other files or from the environment, `stored`
+//! the keys of TLS and SASL in ZooKeeper.
 
 mod authorizer;
 mod broker;
@@ -16,6 +17,7 @@ mod locations;
 pub mod providers;
 mod sasl;
 mod settings;
+pub mod stored;
 mod tls;
 mod topic;
 

@@ -1,5 +1,5 @@
 //! SASL of a listener, the user of this broker at others, and the rules of delegation tokens. The keys count as
-//! `server.properties` has them at the start: `listener.name.NAME.MECHANISM.KEY`, else `listener.name.NAME.KEY`, else `KEY`.
+//! they are at the start, stored ones first: `listener.name.NAME.MECHANISM.KEY`, else `listener.name.NAME.KEY`, else `KEY`.
 //! `sasl.jaas.config` has only the first form. Mirrors SaslChannelBuilder and JaasContext.loadServerContext.
 
 use std::collections::BTreeMap;
@@ -90,7 +90,7 @@ fn lookup<'a>(
         key.to_owned(),
     ];
     forms.into_iter().find_map(|name| {
-        let text = settings.text_in(Source::Static, &name)?;
+        let text = settings.protection_text(&name)?;
         Some((name, trim(text)))
     })
 }
@@ -116,9 +116,9 @@ fn join_names(mechanisms: &[Mechanism]) -> String {
 
 fn mechanisms(settings: &Settings, listener: &str) -> Result<Vec<Mechanism>, ConfigError> {
     let own = key_of_listener(listener, MECHANISMS);
-    let set = |name: &str| settings.text_in(Source::Static, name).is_some();
+    let set = |name: &str| settings.protection_text(name).is_some();
     let name = if set(&own) { &*own } else { MECHANISMS };
-    let text = settings.text_in(Source::Static, name);
+    let text = settings.protection_text(name);
     let text = text.or_else(|| settings.text_in(Source::Default, name));
     let words = text.unwrap_or_default().split(',').map(trim);
     let read = |word: &str| {
@@ -176,10 +176,8 @@ pub(super) fn check(
 }
 
 fn inter_broker_mechanism(settings: &Settings) -> Option<Mechanism> {
-    let text = |source| settings.text_in(source, BETWEEN_BROKERS);
-    Mechanism::by_name(trim(
-        text(Source::Static).or_else(|| text(Source::Default))?,
-    ))
+    let default = settings.text_in(Source::Default, BETWEEN_BROKERS);
+    Mechanism::by_name(trim(settings.protection_text(BETWEEN_BROKERS).or(default)?))
 }
 
 /// A line if clients can choose their user.
@@ -207,7 +205,7 @@ impl KafkaConfig {
         mechanism: Mechanism,
     ) -> Result<Vec<LoginModule>, String> {
         let key = key_of_mechanism(listener, mechanism, JAAS);
-        if let Some(text) = self.settings.text_in(Source::Static, &key) {
+        if let Some(text) = self.settings.protection_text(&key) {
             let module = parse_value(&key, text).map_err(|error| {
                 let invalid = self
                     .settings
@@ -394,7 +392,9 @@ mod tests {
             "zookeeper.connect=a:1\nlisteners=SASL_PLAINTEXT://h:1\nsecurity.inter.broker.protocol=SASL_PLAINTEXT\n{lines}"
         );
         let file = Properties::parse("f", text.as_bytes()).unwrap();
-        KafkaConfig::new(Settings::new(file, &[]).unwrap()).map_err(|error| error.to_string())
+        let config = KafkaConfig::new(Settings::new(file, &[]).unwrap());
+        let checked = config.and_then(|config| config.check_listeners().map(|()| config));
+        checked.map_err(|error| error.to_string())
     }
 
     #[test]

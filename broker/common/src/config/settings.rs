@@ -12,6 +12,7 @@ use super::authorizer;
 use super::def::{Key, Kind, Status, Value};
 use super::keys;
 use super::providers::{self, Providers};
+use super::stored::LISTENER_KEYS;
 
 /// A configuration that cannot be used: its place in the file, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +30,10 @@ pub enum ConfigError {
         key: String,
         problem: String,
     },
+    #[error(
+        "{key} is stored in ZooKeeper and cannot be used: {problem}. kafka-configs.sh --zookeeper changes or deletes it"
+    )]
+    Stored { key: String, problem: String },
     #[error("--override {0}: write it as key=value")]
     Override(String),
 }
@@ -49,6 +54,8 @@ pub struct Settings {
     overrides: Properties,
     dynamic_default: BTreeMap<String, String>,
     dynamic_broker: BTreeMap<String, String>,
+    /// keys of TLS and SASL that this broker's znode had at the start, decrypted
+    pub(super) stored: BTreeMap<String, String>,
 }
 
 impl Settings {
@@ -139,7 +146,8 @@ impl Settings {
 
     /// Where to change a key: file and line.
     pub fn location_of(&self, name: &str) -> String {
-        if self.dynamic_broker.contains_key(name) || self.dynamic_default.contains_key(name) {
+        let layers = [&self.stored, &self.dynamic_broker, &self.dynamic_default];
+        if layers.iter().any(|layer| layer.contains_key(name)) {
             return "dynamic broker configuration (kafka-configs)".into();
         }
         let place = |name| {
@@ -174,8 +182,9 @@ impl Settings {
     }
 
     pub fn invalid_value_error(&self, name: &str, problem: impl Into<String>) -> ConfigError {
-        let value = match self.text(name) {
-            Some((text, _)) => text,
+        let stored = self.stored.get(name).map(String::as_str);
+        let value = match stored.or_else(|| Some(self.text(name)?.0)) {
+            Some(text) => text,
             None => keys::broker_key(name)
                 .and_then(|key| key.default)
                 .unwrap_or(""),
@@ -269,10 +278,10 @@ impl Settings {
                 continue;
             }
             let now = now.as_deref().or(key.default).unwrap_or_default();
-            if AT_START.contains(&key.name) {
+            if AT_START.contains(&key.name) || LISTENER_KEYS.contains(&key.name) {
                 lines.push(format!("{name}={now} counts from the next start on"));
-            } else if IN_FILE.contains(&key.name) || key.status == Status::Protection {
-                lines.push(format!("{name} counts only in server.properties, at start"));
+            } else if key.status == Status::Protection {
+                lines.push(format!("{name} is read only at a start"));
             } else if let Some(note) = key.status.no_effect_reason() {
                 lines.push(format!("{name} has no effect: it {note}"));
             }
@@ -434,13 +443,6 @@ const LISTS: &[&str] = &[
 
 /// Keys that may change while a broker runs, and are read when it starts.
 const AT_START: &[&str] = &["background.threads", "num.recovery.threads.per.data.dir"];
-
-/// Keys that may be changed by Java's rules, and are read before ZooKeeper is asked for anything.
-const IN_FILE: &[&str] = &[
-    "listeners",
-    "advertised.listeners",
-    "listener.security.protocol.map",
-];
 
 /// Either gives the other's value where only one is written (KafkaConfig.populateSynonyms).
 fn synonym_of(name: &str) -> Option<&'static str> {

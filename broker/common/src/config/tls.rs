@@ -1,5 +1,5 @@
 //! TLS of a listener, and of connections to other brokers: `ssl.KEY`, or `listener.name.NAME.ssl.KEY` for one listener.
-//! Values count as `server.properties` has them at the start. Mirrors ChannelBuilders.channelBuilderConfigs.
+//! Values count as they are at the start, stored ones first. Mirrors ChannelBuilders.channelBuilderConfigs.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use service_common::tls::{ClientAuth, Connector, Settings as TlsSettings};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
-use super::settings::{ConfigError, Settings, Source};
+use super::settings::{ConfigError, Settings};
 use crate::security::PrincipalRules;
 
 const RULES: &str = "ssl.principal.mapping.rules";
@@ -17,7 +17,7 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 /// The key that is set for this listener, or else the one for all.
 fn effective_key_name(settings: &Settings, listener: &str, key: &str) -> String {
     let own = format!("listener.name.{}.{key}", listener.to_lowercase());
-    match settings.text_in(Source::Static, &own) {
+    match settings.protection_text(&own) {
         Some(_) => own,
         None => key.to_owned(),
     }
@@ -31,7 +31,7 @@ fn read(
         let name = effective_key_name(settings, &listener.name, key);
         // clients with a login need no certificate, unless the listener itself asks for one
         let is_for_others = listener.protocol.has_sasl() && key == CLIENT_AUTH && name == key;
-        let text = settings.text_in(Source::Static, &name).map(str::to_owned);
+        let text = settings.protection_text(&name).map(str::to_owned);
         text.filter(|_| !is_for_others)
     };
     let invalid = |key: &str, why: String| {

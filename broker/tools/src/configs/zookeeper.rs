@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use broker_common::config::{REPLICATION_RATES, TopicConfig, keys};
+use broker_common::config::{REPLICATION_RATES, TopicConfig, keys, stored};
 use broker_common::zk::{ZkAccess, ZkError, paths};
 use service_common::zk_client::ZkClient;
 
@@ -75,8 +75,10 @@ async fn describe_or_alter(
         check_deleted(&configs, &changes)?;
         if kind == Kind::Broker {
             check_broker(client, &name, &changes).await?;
+            configs.extend(to_stored(&name, added.clone()).map_err(End::Refused)?);
+        } else {
+            configs.extend(added.clone());
         }
-        configs.extend(added.clone());
         configs.retain(|key, _| !deleted.contains(key));
         if kind == Kind::Topic {
             TopicConfig::validate(&configs).map_err(|why| End::Refused(why.to_string()))?;
@@ -88,6 +90,35 @@ async fn describe_or_alter(
         println!("Completed updating config for entity: {whose}.");
     }
     Ok(())
+}
+
+/// Returns the values of a broker as ZooKeeper keeps them: passwords encrypted, and without the keys `password.encoder.*`.
+fn to_stored(
+    broker: &str,
+    added: BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, String> {
+    let (encoder, mut configs): (BTreeMap<_, _>, BTreeMap<_, _>) = added
+        .into_iter()
+        .partition(|(key, _)| key.starts_with("password.encoder."));
+    for (key, value) in &mut configs {
+        if stored::needs_listener(key) {
+            return Err(format!(
+                "These security configs can be dynamically updated only per-listener using the listener prefix: {key}"
+            ));
+        }
+        if stored::is_ignored(key) {
+            return Err(format!("Cannot update these configs dynamically: {key}"));
+        }
+        if broker == paths::DEFAULT_ENTITY && stored::is_protection(key) {
+            return Err(format!(
+                "Cannot update these configs at default cluster level, broker id must be specified: {key}"
+            ));
+        }
+        if stored::is_password(key) {
+            *value = stored::encrypt(key, value, |name| encoder.get(name).map(String::as_str))?;
+        }
+    }
+    Ok(configs)
 }
 
 /// Refuses to delete a key that is not set.

@@ -1,0 +1,202 @@
+//! Settings of TLS and SASL that `kafka-configs` has stored in `/config/brokers/ID`. They are read once, at the start, and
+//! outrank `server.properties`. Mirrors DynamicBrokerConfig.initialize and fromPersistentProps.
+
+use std::collections::BTreeMap;
+
+use proto::text::trim;
+use service_common::password_encoder::{self, Parameters};
+
+use super::broker::KafkaConfig;
+use super::def::{Key, Kind, Status, Update};
+use super::keys;
+use super::providers::Providers;
+use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
+
+type Configs = BTreeMap<String, String>;
+
+pub const SECRET: &str = "password.encoder.secret";
+const OLD_SECRET: &str = "password.encoder.old.secret";
+
+/// Keys that say which listeners a broker has. They count only in the znode of one broker.
+pub(super) const LISTENER_KEYS: [&str; 3] = [
+    "listeners",
+    "advertised.listeners",
+    "listener.security.protocol.map",
+];
+
+/// Whether a stored key counts only with a listener in front (SslConfigs.RECONFIGURABLE_CONFIGS).
+pub fn needs_listener(name: &str) -> bool {
+    let of_stores = ["ssl.keystore.", "ssl.truststore.", "ssl.key.password"];
+    of_stores.iter().any(|begin| name.starts_with(begin)) && keys::broker_key(name).is_some()
+}
+
+/// Whether the value of a key is stored encrypted.
+pub fn is_password(name: &str) -> bool {
+    keys::broker_keys().any(|key| key.kind == Kind::Password && name.ends_with(key.name))
+}
+
+/// Whether a stored key is about TLS or SASL and has no effect on Apache's broker either.
+pub fn is_ignored(name: &str) -> bool {
+    let is_fixed = |key: &Key| key.status == Status::Protection && key.update == Update::ReadOnly;
+    needs_listener(name) || keys::broker_key(name).is_some_and(is_fixed)
+}
+
+/// Whether a stored key can change which clients a listener admits.
+pub fn is_protection(name: &str) -> bool {
+    let protects = |key: &Key| match key.status {
+        Status::Protection => true,
+        Status::JavaClass => key.update == Update::PerBroker,
+        _ => false,
+    };
+    let key = keys::broker_key(strip_listener_prefix(name).unwrap_or(name));
+    key.is_some_and(protects) && !is_ignored(name)
+}
+
+/// Encrypts a password. `get` gives the keys `password.encoder.*`. The error is a sentence about the key `name`.
+pub fn encrypt<'a>(
+    name: &str,
+    password: &str,
+    get: impl Fn(&str) -> Option<&'a str>,
+) -> Result<String, String> {
+    let text = |key: &str| get(key).map(trim).filter(|text| !text.is_empty());
+    let secret =
+        text(SECRET).ok_or_else(|| format!("{SECRET} must be specified to update {name}"))?;
+    let number = |key: &str, default: u32| match text(key) {
+        Some(text) => text.parse().map_err(|_| format!("{key} is not a number")),
+        None => Ok(default),
+    };
+    let default = Parameters::default();
+    let parameters = Parameters {
+        cipher: text("password.encoder.cipher.algorithm").unwrap_or(default.cipher),
+        key_factory: text("password.encoder.keyfactory.algorithm").unwrap_or(default.key_factory),
+        key_bits: number("password.encoder.key.length", default.key_bits)?,
+        iterations: number("password.encoder.iterations", default.iterations)?,
+    };
+    password_encoder::encode(password, secret, &parameters)
+        .map_err(|why| format!("{name} cannot be encrypted: {why}"))
+}
+
+/// The name of a key, then its less specific forms: without the mechanism, and without the listener.
+fn forms_of(name: &str) -> Vec<String> {
+    let mut forms = vec![name.to_owned()];
+    if let (Some(listener), Some(key)) = (listener_of(name), strip_listener_prefix(name)) {
+        forms.extend([format!("listener.name.{listener}.{key}"), key.to_owned()]);
+    }
+    forms.dedup();
+    forms
+}
+
+fn listener_of(name: &str) -> Option<&str> {
+    Some(name.strip_prefix("listener.name.")?.split_once('.')?.0)
+}
+
+impl Settings {
+    /// The text of a key of TLS or SASL that is in force: the one that was stored at the start, or else the file's.
+    pub(super) fn protection_text(&self, name: &str) -> Option<&str> {
+        let stored = self.stored.get(name).map(String::as_str);
+        stored.or_else(|| self.text_in(Source::Static, name))
+    }
+
+    /// Names of the stored keys of TLS and SASL that are in force.
+    pub fn stored_names(&self) -> Vec<&str> {
+        self.stored.keys().map(String::as_str).collect()
+    }
+
+    /// Encrypts a password with the secret of this broker.
+    pub fn encrypt(&self, name: &str, password: &str) -> Result<String, String> {
+        encrypt(name, password, |key| self.text_in(Source::Static, key))
+    }
+
+    fn decrypt(&self, encoded: &str, secret: &str) -> Result<String, String> {
+        let text = self.text_in(Source::Static, secret);
+        let text = text.ok_or_else(|| format!("it is encrypted, and {secret} is not set"))?;
+        password_encoder::decode(encoded, trim(text)).map_err(|why| why.to_string())
+    }
+
+    /// Encrypts those passwords with the current secret that have the old one. Returns whether there were any.
+    pub fn replace_old_secret(&self, configs: &mut Configs) -> Result<bool, String> {
+        let mut is_changed = false;
+        for (name, text) in configs.iter_mut().filter(|(name, _)| is_password(name)) {
+            if let Ok(password) = self.decrypt(text, OLD_SECRET) {
+                *text = self.encrypt(name, &password)?;
+                is_changed = true;
+            }
+        }
+        Ok(is_changed)
+    }
+
+    /// Refuses to store (`Some`) or to delete (`None`) a key of TLS or SASL if the listeners would have to change. The
+    /// request would report a protection that is not in force.
+    pub fn check_protection_change(&self, name: &str, value: Option<&str>) -> Result<(), String> {
+        let forms = forms_of(name);
+        let general = forms[1..]
+            .iter()
+            .find_map(|form| self.protection_text(form));
+        let default = self.text_in(Source::Default, strip_listener_prefix(name).unwrap_or(name));
+        let inherited = general.or(default);
+        let now = self.protection_text(name).or(inherited);
+        let next = value.or(self.text_in(Source::Static, name)).or(inherited);
+        if now.map_or("", trim) == next.map_or("", trim) {
+            return Ok(());
+        }
+        let remedy = match self.stored.contains_key(name) {
+            true => "stop the broker, and change it with kafka-configs.sh --zookeeper",
+            false => "write it to server.properties and start the broker again",
+        };
+        let stores = match name.contains("ssl.") {
+            true => ". Changed key stores are read without that",
+            false => "",
+        };
+        Err(format!(
+            "{name} cannot be changed while this broker runs: {remedy}{stores}"
+        ))
+    }
+}
+
+impl KafkaConfig {
+    /// Puts the keys of TLS and SASL of this broker's znode in force, after [`Self::with_dynamic`] has added the others.
+    /// Returns a warning for each one that Apache's broker ignores too.
+    pub fn adopt_stored(&mut self, configs: &Configs) -> Result<Vec<String>, ConfigError> {
+        let settings = &self.settings;
+        let refuse = |name: &str, why: &str| ConfigError::Stored {
+            key: name.to_owned(),
+            problem: why.to_owned(),
+        };
+        // `with_dynamic` leaves out what is invalid, and the file's listeners may admit more clients
+        for name in LISTENER_KEYS {
+            if configs.get(name) != settings.dynamic_broker().get(name) {
+                return Err(refuse(name, "this broker cannot serve these listeners"));
+            }
+        }
+        let providers = Providers::new(|key| settings.text_in(Source::Static, key));
+        let providers = providers.map_err(|(key, why)| settings.invalid_value_error(&key, why))?;
+        let (mut stored, mut warnings) = (Configs::new(), Vec::new());
+        for (name, text) in configs {
+            let is_in_clear = is_password(name) && !password_encoder::is_encoded(text);
+            if is_in_clear || is_ignored(name) {
+                let why = match is_in_clear {
+                    true => "it is not encrypted, so delete it and choose a new password",
+                    false if needs_listener(name) => "it needs listener.name.NAME. in front",
+                    false => "it counts only in server.properties",
+                };
+                warnings.push(format!("the stored {name} has no effect: {why}"));
+                continue;
+            }
+            let is_served = |listener: &str| {
+                let mut points = self.listeners.iter();
+                points.any(|point| point.name.to_lowercase() == listener)
+            };
+            if !is_protection(name) || !listener_of(name).is_none_or(is_served) {
+                continue;
+            }
+            let text = match is_password(name) {
+                true => settings.decrypt(text, SECRET),
+                false => Ok(text.clone()),
+            };
+            let text = text.and_then(|text| Ok(providers.expand(&text)?.unwrap_or(text)));
+            stored.insert(name.clone(), text.map_err(|why| refuse(name, &why))?);
+        }
+        self.settings.stored = stored;
+        Ok(warnings)
+    }
+}

@@ -56,8 +56,8 @@ if [ "$command" = restart ]; then
 fi
 
 program=$(zoo_binary zk-server) || exit 1
-# ZooKeeper gets it from Kafka's scripts alone.
-unset KAFKA_OPTS
+# ZooKeeper gets these from Kafka's scripts alone.
+unset KAFKA_OPTS KAFKA_HEAP_OPTS KAFKA_JVM_PERFORMANCE_OPTS KAFKA_GC_LOG_OPTS KAFKA_JMX_OPTS KAFKA_LOG4J_OPTS EXTRA_ARGS
 # The C library keeps the memory of large replies and snapshots, unless it has a limit.
 export MALLOC_TRIM_THRESHOLD_=${MALLOC_TRIM_THRESHOLD_:-1048576}
 if [ ! -r "$ZOOCFG" ]; then

@@ -60,6 +60,7 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
 /// writes nothing.
 pub fn check(file: &Path, overrides: &[String]) -> Result<Vec<String>, StartError> {
     let config = read_config(file, overrides)?;
+    jvm::refuse_revocation_check(&config).map_err(StartError)?;
     let protection =
         check_protection(&config).map_err(|why| stored::explain_check(&config, why))?;
     client_config(&config).map_err(StartError)?;
@@ -94,7 +95,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
     others.extend(config.selector_warning());
     others.extend(localhost_warning(config));
     others.extend(jvm::ignored_option_notes(
-        jvm::VARIABLES.into_iter().filter_map(variable),
+        jvm::variables().filter_map(variable),
     ));
     let dirs = config.log_dirs.iter();
     let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
@@ -326,6 +327,7 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
 }
 
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
+    jvm::refuse_revocation_check(&config).map_err(StartError)?;
     warn_of(&config);
     info!("starting");
     let mut log_dirs = open_dirs(&config).await?;

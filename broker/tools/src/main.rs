@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    service_common::kerberos::use_config_from_env(&["KAFKA_OPTS"]);
+    service_common::kerberos::use_config_from_env(&service_common::java_options::kafka_variables());
     service_common::console::exit_on_broken_pipe();
     let mut args = service_common::console::arguments().into_iter();
     let Some(tool) = args.next() else {

@@ -10,6 +10,7 @@ mod bad_input;
 mod brokers;
 mod check;
 mod ensemble;
+mod java_options;
 mod shipped;
 mod stored;
 mod tunnel;

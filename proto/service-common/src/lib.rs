@@ -6,6 +6,7 @@ pub mod disk_space;
 pub mod folders;
 pub mod history;
 pub mod http;
+pub mod java_options;
 pub mod java_regex;
 pub mod jps;
 pub mod kafka_client;

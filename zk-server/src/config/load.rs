@@ -146,7 +146,9 @@ fn read_jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, Con
     let bytes = match read(Path::new(path)) {
         Ok(bytes) => bytes,
         // Brokers get the same variable: the file may be theirs, on another machine.
-        Err(_) if source == "KAFKA_OPTS" => return Ok(None),
+        Err(_) if service_common::java_options::kafka_variables().contains(&source) => {
+            return Ok(None);
+        }
         Err(mut error) => {
             let named = format!(" {KEY} of {source} names it.");
             error.message.push_str(&named);

@@ -1,16 +1,37 @@
 //! Options meant for a Java machine, in the variables that Kafka's scripts read: nothing here runs on
-//! one, so each gets a note with what to do instead. Reads no variable itself.
+//! one, so each gets a note with what to do instead. An option that restricts access ends the start.
 
-/// The variables of kafka-run-class.sh that carry options.
-pub const VARIABLES: [&str; 7] = [
-    "KAFKA_HEAP_OPTS",
-    "KAFKA_OPTS",
-    "KAFKA_JVM_PERFORMANCE_OPTS",
-    "KAFKA_GC_LOG_OPTS",
-    "KAFKA_JMX_OPTS",
-    "KAFKA_LOG4J_OPTS",
-    "JMX_PORT",
-];
+use proto::text::is_word;
+use service_common::java_options::{self, CHECK_REVOCATION};
+
+use super::broker::KafkaConfig;
+
+/// The variables of Kafka's scripts that get a note.
+pub fn variables() -> impl Iterator<Item = &'static str> {
+    java_options::OF_KAFKA.into_iter().chain(["JMX_PORT"])
+}
+
+/// Refuses options that ask for a check of revoked certificates, if the broker has any TLS.
+pub fn refuse_revocation_check(config: &KafkaConfig) -> Result<(), String> {
+    let mut properties = Vec::new();
+    // OAuth reaches its provider with TLS
+    let has_oauth = |name: &&str| name.contains("sasl.oauthbearer.");
+    if config.listeners.iter().any(|one| one.protocol.has_tls())
+        || config.settings.names().iter().any(has_oauth)
+    {
+        properties = vec![CHECK_REVOCATION];
+    }
+    if config.zookeeper_ssl_client_enable {
+        properties = vec![CHECK_REVOCATION, "zookeeper.ssl.crl", "zookeeper.ssl.ocsp"];
+    }
+    for name in properties {
+        let found = java_options::kafka_property(name);
+        if let Some((_, variable)) = found.filter(|(value, _)| is_word(value, "true")) {
+            return Err(java_options::revocation_refusal(variable, name));
+        }
+    }
+    Ok(())
+}
 
 /// JVM options and variables, each with the setting that replaces it here.
 const INSTEAD: &[(&str, &str)] = &[

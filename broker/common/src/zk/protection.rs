@@ -61,9 +61,9 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
     Ok(client)
 }
 
-/// Gives a client the login that `KAFKA_OPTS` names.
+/// Gives a client the login that the Java options name.
 fn log_in(client: &mut ClientConfig) -> Result<(), String> {
-    let options = service_common::console::env_var("KAFKA_OPTS").unwrap_or_default();
+    let options = service_common::java_options::kafka_options();
     LoginProperties::from_options(&options).apply(client)
 }
 

@@ -15,7 +15,7 @@ use service_common::logging::{self, Console, LogConfig, Pattern};
 use service_common::thread_dump::ThreadDump;
 
 fn main() -> ExitCode {
-    service_common::kerberos::use_config_from_env(&["KAFKA_OPTS"]);
+    service_common::kerberos::use_config_from_env(&service_common::java_options::kafka_variables());
     let arguments = match parse(service_common::console::arguments()) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),

@@ -204,7 +204,8 @@ fn option_variables(pid: u32) -> Vec<(&'static str, String)> {
         let mut all = variables.split('\0').filter_map(|one| one.split_once('='));
         Some((name, all.find(|(key, _)| *key == name)?.1.to_owned()))
     };
-    let names = ["KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
+    let mut names = service_common::java_options::kafka_variables();
+    names.extend(["SERVER_JVMFLAGS", "JVMFLAGS"]);
     names.into_iter().filter_map(find).collect()
 }
 

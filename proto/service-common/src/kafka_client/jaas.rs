@@ -1,5 +1,5 @@
 //! The login modules that belong to a process: those of the file that `-Djava.security.auth.login.config` names in
-//! `KAFKA_OPTS` (Java: `JaasContext`).
+//! `KAFKA_OPTS` or another variable with Java options (Java: `JaasContext`).
 #![allow(
     clippy::disallowed_methods,
     reason = "reads the file that the operator names"
@@ -8,21 +8,21 @@
 use proto::jaas::{JaasFile, LoginModule};
 
 use crate::console::env_var;
+use crate::java_options::{kafka_options, property};
 
 const OPTION: &str = "java.security.auth.login.config";
-const QUOTES: [char; 2] = ['"', '\''];
 
 /// Login modules of the first of these sections that the file has. `None`: there is no file, or none of them is in it.
 /// The error names the file.
 pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>, String> {
-    let options = env_var("KAFKA_OPTS").unwrap_or_default();
+    let options = kafka_options();
     let Some(path) = jaas_path_in(&options) else {
         return Ok(None);
     };
     let text = std::fs::read_to_string(&path)
-        .map_err(|error| format!("{path} (-D{OPTION} in KAFKA_OPTS) cannot be read: {error}"))?;
+        .map_err(|error| format!("{path} (-D{OPTION}) cannot be read: {error}"))?;
     let home = |name: &str| env_var("HOME").filter(|_| name == "user.home");
-    let value = |name: &str| jvm_property(&options, name).or_else(|| home(name));
+    let value = |name: &str| property(&options, name).or_else(|| home(name));
     let file = JaasFile::parse(&path, &text, value).map_err(|error| error.to_string())?;
     let found = sections.iter().find_map(|name| file.section(name));
     Ok(found.map(<[LoginModule]>::to_vec))
@@ -30,22 +30,10 @@ pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>,
 
 /// The file that these options of a Java machine name. It may be a URL, and have a second `=` in front.
 pub fn jaas_path_in(options: &str) -> Option<String> {
-    let value = jvm_property(options, OPTION)?;
+    let value = property(options, OPTION)?;
     let value = value.trim_start_matches('=');
     let path = value.strip_prefix("file:").unwrap_or(value);
     (!path.is_empty()).then(|| path.to_owned())
-}
-
-/// The last definition of a property counts. `docker --env-file` leaves quotes around values.
-pub(crate) fn jvm_property(options: &str, name: &str) -> Option<String> {
-    let mut definitions = options.split_whitespace().filter_map(|option| {
-        let (key, value) = option
-            .trim_matches(QUOTES)
-            .strip_prefix("-D")?
-            .split_once('=')?;
-        (key == name).then(|| value.trim_matches(QUOTES).to_owned())
-    });
-    definitions.next_back()
 }
 
 #[cfg(test)]

@@ -15,9 +15,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::{JAAS, Keys};
-use crate::console::env_var;
+use crate::java_options;
+use crate::kafka_client::ssl;
 use crate::kafka_client::ssl::Invalid;
-use crate::kafka_client::{jaas, ssl};
 use crate::resolver;
 use crate::tls::{Connector, Password, StoreSettings, Stream};
 
@@ -198,9 +198,9 @@ fn connector(name: &str, module: Option<&LoginModule>) -> Result<Connector, Stri
     let settings = ssl::settings(|key| module?.option(key).map(str::to_owned));
     let mut settings = settings.map_err(|(option, why)| format!("option {option}: {why}"))?;
     let of_java = || {
-        let options = env_var("KAFKA_OPTS")?;
-        let path = jaas::jvm_property(&options, "javax.net.ssl.trustStore")?;
-        let password = jaas::jvm_property(&options, "javax.net.ssl.trustStorePassword");
+        let options = java_options::kafka_options();
+        let path = java_options::property(&options, "javax.net.ssl.trustStore")?;
+        let password = java_options::property(&options, "javax.net.ssl.trustStorePassword");
         Some(StoreSettings::file(
             path,
             password.map_or(Password::None, Password::Text),

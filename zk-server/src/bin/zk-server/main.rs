@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use service_common::java_options;
 use service_common::jps;
 use service_common::kerberos;
 use service_common::logging::{self, LogConfig, Pattern, STARTUP};
@@ -61,8 +62,17 @@ fn own_name() -> String {
     name.to_string_lossy().into_owned()
 }
 
+fn add_variables(flags: &mut JvmFlags, names: &[&str]) {
+    for name in names {
+        if let Some(options) = service_common::console::env_var(name) {
+            flags.add(name, &options);
+        }
+    }
+}
+
 fn server_main() -> ExitCode {
     let mut flags = JvmFlags::default();
+    add_variables(&mut flags, &java_options::BEFORE_COMMAND_LINE);
     let mut arguments = Vec::new();
     for argument in service_common::console::arguments() {
         if argument.starts_with("-D") || argument.starts_with("-X") {
@@ -72,11 +82,9 @@ fn server_main() -> ExitCode {
         }
     }
     // Apache's zkServer.sh puts them behind its own options, so that they count.
-    for name in ["SERVER_JVMFLAGS", "JVMFLAGS", "KAFKA_OPTS"] {
-        if let Some(options) = service_common::console::env_var(name) {
-            flags.add(name, &options);
-        }
-    }
+    add_variables(&mut flags, &["SERVER_JVMFLAGS", "JVMFLAGS"]);
+    add_variables(&mut flags, &java_options::OF_KAFKA);
+    add_variables(&mut flags, &[java_options::AFTER_COMMAND_LINE]);
     if let Some((path, _)) = flags.get(kerberos::CONFIG_PROPERTY) {
         kerberos::use_config(path);
     }

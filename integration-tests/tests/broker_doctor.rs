@@ -355,7 +355,7 @@ fn machines_are_compared_by_ssh_and_bundled_without_passwords() {
     let [port, zookeeper] = held.each_ref().map(Port::number);
     let config = format!(
         "broker.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\nzookeeper.connect=127.0.0.1:{zookeeper}\n\
-         ssl.key.password=geheim\n",
+         ssl.key.password=geheim\ndelegation.token.master.key=geheim\nuser_alice=\"geheim\";\n",
         dir.path().join("data").display()
     );
     std::fs::write(kafka.join("config/server.properties"), config).unwrap();

@@ -73,9 +73,7 @@ impl Settings {
             let read = Properties::parse(path, &text);
             for property in read.map_err(|e| Failure::new(e.to_string()))?.iter() {
                 let place = format!("{path}, line {}", property.line);
-                let is_secret = ["password", "secret", "jaas"]
-                    .iter()
-                    .any(|part| property.key.contains(part));
+                let is_secret = service_common::secrets::is_secret(&property.key);
                 let found = lint_value(property, Shape::One)
                     .into_iter()
                     .filter(|_| !is_secret);

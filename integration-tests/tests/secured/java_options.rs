@@ -82,3 +82,18 @@ fn jaas_file_in_any_variable_is_read() {
     let _process = config.start_with(&[("KAFKA_HEAP_OPTS", Path::new(&options))]);
     assert!(logs_in(sasl, "a"));
 }
+
+#[test]
+fn passwords_in_options_are_not_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = "-Djavax.net.ssl.trustStorePassword=geheim -Dpin=\"very geheim\" -javaagent:a.jar=key=geheim";
+    for (program, file) in files_with_tls(dir.path()) {
+        for variable in kafka_variables() {
+            let printed = check(program, &file, variable, options).success();
+            assert!(!printed.contains("geheim"), "{printed}");
+            if variable == "KAFKA_OPTS" {
+                assert!(printed.contains("-javaagent:a.jar"), "{printed}");
+            }
+        }
+    }
+}

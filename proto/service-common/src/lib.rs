@@ -25,6 +25,7 @@ pub mod port_holder;
 pub mod process;
 pub mod progress;
 pub mod resolver;
+pub mod secrets;
 pub mod signals;
 pub mod silence;
 pub mod thread_dump;

@@ -254,7 +254,7 @@ impl Settings {
         if !ignored.is_empty() {
             self.notes.push(format!(
                 "Options for a JVM have no meaning here and are ignored: {}",
-                ignored.join(" ")
+                java_options::without_values(ignored.iter().map(String::as_str))
             ));
         }
         let jmx = |(name, ..): (&str, &str, &str)| name.starts_with("com.sun.management.jmxremote");

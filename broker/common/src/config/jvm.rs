@@ -82,10 +82,12 @@ pub fn ignored_option_notes(
         if options.is_empty() {
             continue;
         }
-        let mut note = format!(
-            "{name}: options for a JVM have no meaning here and are ignored: {}",
-            options.join(" ")
-        );
+        let shown = match name {
+            "JMX_PORT" => options.join(" "),
+            _ => java_options::without_values(options.iter().copied()),
+        };
+        let mut note =
+            format!("{name}: options for a JVM have no meaning here and are ignored: {shown}");
         for (begin, instead) in INSTEAD {
             let mut names = options.iter().chain([&name]);
             if names.any(|name| name.starts_with(begin)) && !note.contains(instead) {

@@ -69,7 +69,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 /// The arguments for an error message. Those with new passwords are left out.
 fn without_passwords(args: &[String]) -> String {
-    let hidden = |arg: &String| match arg.contains("password") {
+    let hidden = |arg: &String| match service_common::secrets::is_secret(arg) {
         true => "[hidden]".to_owned(),
         false => arg.clone(),
     };

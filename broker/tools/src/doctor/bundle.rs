@@ -10,7 +10,10 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::facts::{Facts, is_secret};
+use broker_common::config::{keys, strip_listener_prefix};
+use service_common::secrets::is_secret;
+
+use super::facts::{Facts, Kind, Machine};
 use super::finding::Finding;
 use crate::Failure;
 
@@ -41,11 +44,38 @@ fn end_of(log: &Path) -> std::io::Result<String> {
 }
 
 fn without_secrets(text: &str) -> String {
-    let lines = text.lines().map(|line| match is_secret(line) {
+    // an unknown key may be a password that has slipped onto a line of its own
+    let may_be_secret = |line: &str| is_secret(line) || line.contains(" is not a key of ");
+    let lines = text.lines().map(|line| match may_be_secret(line) {
         true => "[a line that names a password is left out]",
         false => line,
     });
     lines.flat_map(|line| [line, "\n"]).collect()
+}
+
+/// Keys of Kafka's authorizer, which its table does not have.
+const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
+
+/// The machines with only those lines of their files that look like settings. Others may be parts of passwords.
+fn without_stray_lines(machines: &[Machine]) -> Vec<Machine> {
+    let mut machines = machines.to_vec();
+    for file in machines.iter_mut().flat_map(|machine| &mut machine.files) {
+        let kind = file.kind;
+        file.entries.retain(|(key, value, _)| {
+            let is_setting = match kind {
+                Kind::Broker => {
+                    keys::broker_key(strip_listener_prefix(key).unwrap_or(key)).is_some()
+                        || AUTHORIZER_KEYS.contains(&key.as_str())
+                }
+                Kind::ZooKeeper | Kind::MyId => {
+                    !key.starts_with("user_") && !value.trim_matches('=').is_empty()
+                }
+            };
+            // a backslash at the end of a line joins the next one to its value
+            is_setting && !is_secret(value)
+        });
+    }
+    machines
 }
 
 pub(super) fn write(archive: &str, facts: &Facts, findings: &[Finding]) -> Result<(), Failure> {
@@ -72,7 +102,9 @@ pub(super) fn write(archive: &str, facts: &Facts, findings: &[Finding]) -> Resul
 
 fn write_files(folder: &Path, facts: &Facts, findings: &[Finding]) -> Result<(), Failure> {
     let json = |value: Result<String, serde_json::Error>| value.map_err(|e| Failure(e.to_string()));
-    let machines = json(serde_json::to_string_pretty(&facts.machines))?;
+    let machines = json(serde_json::to_string_pretty(&without_stray_lines(
+        &facts.machines,
+    )))?;
     fs::write(folder.join("machines.json"), machines)?;
     let findings = json(serde_json::to_string_pretty(findings))?;
     fs::write(folder.join("findings.json"), findings)?;

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use proto::properties::Properties;
 use proto::quorum::{QuorumConfig, Role};
 use serde::{Deserialize, Serialize};
+use service_common::secrets::is_secret;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
 pub(super) const DAY_MS: i64 = 24 * HOUR_MS;
@@ -19,21 +20,6 @@ pub(super) const MAX_BUFFER_OPTION: &str = "-Djute.maxbuffer";
 /// Keys with the free bytes below which ZooKeeper and a broker refuse writes.
 pub(super) const ZOOKEEPER_MIN_FREE: &str = "diskMinFreeBytes";
 pub(super) const BROKER_MIN_FREE: &str = "log.dir.min.free.bytes";
-
-/// Keys whose values are never read into facts.
-const SECRETS: [&str; 6] = [
-    "password",
-    "secret",
-    "jaas",
-    "credential",
-    "keystore.key",
-    "superdigest",
-];
-
-pub(super) fn is_secret(key: &str) -> bool {
-    let key = key.to_lowercase();
-    SECRETS.iter().any(|part| key.contains(part))
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Kind {

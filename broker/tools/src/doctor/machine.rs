@@ -14,11 +14,11 @@ use broker_common::clock::now_ms;
 use proto::properties::Properties;
 use service_common::listen::is_every_interface;
 use service_common::port_holder;
+use service_common::secrets::is_secret;
 
 use super::checks::is_elsewhere;
 use super::facts::{
     ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
-    is_secret,
 };
 use super::{certificates, storage, zookeeper};
 use crate::Failure;

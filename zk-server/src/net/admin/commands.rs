@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use serde_json::{Map, Value, json};
 use service_common::http::Request;
+use service_common::secrets::is_secret;
 
 use super::member;
 use crate::core::Server;
@@ -328,11 +329,6 @@ fn server_stats(net: &Net) -> Body {
     }
     body.insert("node_count".to_owned(), json!(stats.node_count));
     body
-}
-
-fn is_secret(name: &str) -> bool {
-    let lower = name.to_ascii_lowercase();
-    lower.contains("password") || lower.contains("superdigest")
 }
 
 /// The text of zoo.cfg with the values of passwords replaced, also in comments. Java shows them.

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use broker::security::PrincipalRules;
 use integration_tests::certificates::Authority;
 use integration_tests::proc::{binary, run};
 
@@ -80,4 +81,16 @@ fn check_names_users_and_open_ports_of_zookeeper() {
         );
     }
     assert!(closed.contains("users: alice") && !closed.contains("geheim"));
+}
+
+#[test]
+fn mapping_rule_uses_named_groups_and_refuses_unknown_ones() {
+    let rule = |replacement: &str| {
+        PrincipalRules::parse(&format!("RULE:^CN=(?<name>[^,]+).*$/{replacement}/"))
+    };
+    let user = rule("${name}.$1\\$").unwrap().apply("CN=alice,O=lab");
+    assert_eq!(user.as_deref(), Some("alice.alice$"));
+    for wrong in ["${other}", "$name", "${name"] {
+        assert!(rule(wrong).unwrap_err().contains("names no group"));
+    }
 }

@@ -48,7 +48,31 @@ impl JavaRegex {
         self.0.is_match(text).unwrap_or(false)
     }
 
-    /// `String.replaceAll`: in the replacement `$1` is a group, and `\\` takes the meaning from what follows. `$` with a
+    /// Refuses a replacement with a `$` that names no group. Java fails with it at each use. As text it would make all
+    /// results alike.
+    pub fn check_replacement(&self, replacement: &str) -> Result<(), String> {
+        let mut rest = replacement.chars();
+        while let Some(c) = rest.next() {
+            if c == '\\' {
+                rest.next();
+            } else if c == '$' {
+                let is_group = match split_group_name(rest.as_str()) {
+                    Some((name, _)) => self.0.capture_names().any(|known| known == Some(name)),
+                    None => match rest.as_str().bytes().next() {
+                        Some(b'0') => true,
+                        Some(b'1'..=b'9') => self.0.captures_len() > 1,
+                        _ => false,
+                    },
+                };
+                if !is_group {
+                    return Err("a $ names no group of the pattern: write $1 or ${NAME}".into());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// `String.replaceAll`: in the replacement `$1` and `${name}` are groups, and `\\` takes the meaning from what follows. `$` with a
     /// number that no group has stays.
     pub fn replace_all(&self, text: &str, replacement: &str) -> String {
         self.replace(text, replacement, usize::MAX)
@@ -86,12 +110,22 @@ impl JavaRegex {
     }
 }
 
+/// Splits `{name}` off the front of a text.
+fn split_group_name(text: &str) -> Option<(&str, &str)> {
+    text.strip_prefix('{')?.split_once('}')
+}
+
 fn expand_replacement(groups: &Captures<'_, str>, replacement: &str, out: &mut String) {
     let mut rest = replacement.chars();
     while let Some(c) = rest.next() {
         match c {
             '\\' => out.extend(rest.next()),
             '$' => {
+                if let Some((name, after)) = split_group_name(rest.as_str()) {
+                    out.push_str(groups.name(name).map_or("", |group| group.as_str()));
+                    rest = after.chars();
+                    continue;
+                }
                 let digits = rest.as_str();
                 let digits = digits.bytes().take_while(u8::is_ascii_digit).count();
                 // As many digits belong to the number as leave it one of a group.

@@ -88,6 +88,8 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
         replacement: replacement.to_owned(),
         case,
     };
+    let checked = rule.pattern.check_replacement(replacement);
+    checked.map_err(|why| format!("Invalid rule: the replacement `{replacement}`: {why}"))?;
     Ok((Some(Rule::Replace(Box::new(rule))), after))
 }
 

@@ -1,10 +1,11 @@
 //! Output of `--check` for secured listeners and ports.
 
+use std::path::Path;
 use std::process::Command;
 
 use broker::security::PrincipalRules;
 use integration_tests::certificates::Authority;
-use integration_tests::proc::{binary, run};
+use integration_tests::proc::{Finished, binary, run};
 
 #[test]
 fn check_names_certificates_users_and_open_listeners() {
@@ -92,5 +93,42 @@ fn mapping_rule_uses_named_groups_and_refuses_unknown_ones() {
     assert_eq!(user.as_deref(), Some("alice.alice$"));
     for wrong in ["${other}", "$name", "${name"] {
         assert!(rule(wrong).unwrap_err().contains("names no group"));
+    }
+}
+
+/// Runs `--check` for a broker with a listener SSL and these lines.
+fn check_broker(dir: &Path, lines: &str) -> Finished {
+    let key_store = Authority::new(dir).certify("server", "/CN=server", "DNS:localhost", 99);
+    let text = format!(
+        "broker.id=1\nzookeeper.connect=localhost:2181\nlog.dirs={}\n\
+         listeners=PLAINTEXT://localhost:9092,SSL://localhost:9093\nssl.keystore.location={}\n{lines}\n",
+        dir.join("logs").display(),
+        key_store.display()
+    );
+    let file = dir.join("server.properties");
+    std::fs::write(&file, text).unwrap();
+    let mut check = Command::new(binary("broker"));
+    check.arg("--check").arg(&file);
+    run(check, b"")
+}
+
+#[test]
+fn foreign_classes_of_a_listener_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let former =
+        "principal.builder.class=org.apache.kafka.common.security.auth.DefaultPrincipalBuilder";
+    check_broker(dir.path(), former).success();
+    for lines in [
+        "listener.name.plaintext.principal.builder.class=com.example.Builder",
+        "listener.name.ssl.ssl.engine.factory.class=com.example.Engine",
+        "ssl.trustmanager.algorithm=Spiffe",
+        &format!("{former}\nssl.principal.mapping.rules=RULE:.*/x/"),
+    ] {
+        let refused = check_broker(dir.path(), lines);
+        let first = lines.lines().next().unwrap();
+        assert!(
+            !refused.status.success() && refused.stderr.contains(first),
+            "{lines}"
+        );
     }
 }

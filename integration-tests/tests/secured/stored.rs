@@ -330,3 +330,15 @@ fn each_cipher_needs_its_secret() {
         assert_eq!(cut, Err(Error::Damaged));
     }
 }
+
+#[test]
+fn stored_principal_builder_ends_the_start() {
+    let lab = Lab::new("SASL_PLAINTEXT");
+    for key in [
+        "principal.builder.class",
+        "listener.name.plaintext.principal.builder.class",
+    ] {
+        lab.write(key, "com.example.Builder");
+        lab.assert_refuses_start(&format!("{key}=com.example.Builder"));
+    }
+}

@@ -13,6 +13,7 @@ use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
 use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
 use super::stored::LISTENER_KEYS;
+use super::tls::{BUILDERS, CANNOT_LOAD, PRINCIPAL_BUILDER};
 use super::topic::{TopicConfig, TopicOverrides, safe_retention_value};
 
 /// Replication quotas of leaders, of followers and of moves between log directories, in bytes a second: set while a
@@ -549,20 +550,14 @@ fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
             return refuse(key, problem);
         }
     }
-    const BUILDER: &str =
-        "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
     for (key, harmless) in [
-        ("create.topic.policy.class.name", ""),
-        ("alter.config.policy.class.name", ""),
-        ("client.quota.callback.class", ""),
-        ("principal.builder.class", BUILDER),
+        ("create.topic.policy.class.name", &[][..]),
+        ("alter.config.policy.class.name", &[]),
+        ("client.quota.callback.class", &[]),
+        (PRINCIPAL_BUILDER, &BUILDERS),
     ] {
-        if !text(key).is_empty() && text(key) != harmless {
-            return refuse(
-                key,
-                "this Java class cannot be loaded and running without it would let \
-                                through what it should stop: remove the line",
-            );
+        if !text(key).is_empty() && !harmless.contains(&text(key)) {
+            return refuse(key, CANNOT_LOAD);
         }
     }
     Ok(())

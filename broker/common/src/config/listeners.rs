@@ -209,6 +209,7 @@ fn listeners_or_legacy_keys<'a>(
 }
 
 fn check(settings: &Settings, point: &EndPoint, is_for_brokers: bool) -> Result<(), ConfigError> {
+    tls::check_classes(settings, point)?;
     tls::check(settings, point, is_for_brokers)?;
     sasl::check(settings, point, is_for_brokers)
 }

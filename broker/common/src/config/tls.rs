@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use proto::text::trim;
 use service_common::kafka_client::ssl;
 use service_common::tls::{ClientAuth, Connector, Settings as TlsSettings};
 
@@ -13,6 +14,16 @@ use crate::security::PrincipalRules;
 
 const RULES: &str = "ssl.principal.mapping.rules";
 const CLIENT_AUTH: &str = "ssl.client.auth";
+pub(super) const PRINCIPAL_BUILDER: &str = "principal.builder.class";
+/// Kafka's default before 1.0, which applies no mapping rules.
+const FORMER_BUILDER: &str = "org.apache.kafka.common.security.auth.DefaultPrincipalBuilder";
+/// Classes that name users as this broker does.
+pub(super) const BUILDERS: [&str; 2] = [
+    "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+    FORMER_BUILDER,
+];
+const ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
+pub(super) const CANNOT_LOAD: &str = "this Java class cannot be loaded and running without it would let through what it should stop: remove the line";
 
 /// The key that is set for this listener, or else the one for all.
 fn effective_key_name(settings: &Settings, listener: &str, key: &str) -> String {
@@ -41,6 +52,37 @@ fn read(
     let rules = text(RULES).unwrap_or_else(|| "DEFAULT".to_owned());
     let rules = PrincipalRules::parse(&rules).map_err(|why| invalid(RULES, why))?;
     Ok((tls, rules))
+}
+
+/// Refuses Java classes that name the clients of a listener, or decide which ones it trusts.
+pub(super) fn check_classes(settings: &Settings, listener: &EndPoint) -> Result<(), ConfigError> {
+    let find = |key: &str| {
+        let name = effective_key_name(settings, &listener.name, key);
+        let text = trim(settings.protection_text(&name)?);
+        (!text.is_empty()).then_some((name, text))
+    };
+    let mut classes = vec![(PRINCIPAL_BUILDER, &BUILDERS[..])];
+    if listener.protocol.has_tls() {
+        classes.push(("ssl.engine.factory.class", &[ENGINE_FACTORY]));
+        let of_jdk = &["PKIX", "SunPKIX", "SunX509", "X509", "X.509"];
+        classes.push(("ssl.trustmanager.algorithm", of_jdk));
+    }
+    for (key, harmless) in classes {
+        let is_harmless = |text: &str| harmless.iter().any(|one| one.eq_ignore_ascii_case(text));
+        if let Some((name, _)) = find(key).filter(|(_, text)| !is_harmless(text)) {
+            return Err(settings.invalid_value_error(&name, CANNOT_LOAD));
+        }
+    }
+    let has_rules = find(RULES).is_some_and(|(_, rules)| rules != "DEFAULT");
+    match find(PRINCIPAL_BUILDER) {
+        Some((name, FORMER_BUILDER)) if has_rules && listener.protocol.has_tls() => {
+            let why = format!(
+                "this class ignores {RULES}, and this broker applies them: remove one of the two"
+            );
+            Err(settings.invalid_value_error(&name, why))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a listener that could serve no client.

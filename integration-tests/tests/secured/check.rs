@@ -132,3 +132,15 @@ fn foreign_classes_of_a_listener_are_refused() {
         );
     }
 }
+
+#[test]
+fn oauth_without_an_issuer_gets_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let lines = "listeners=PLAINTEXT://localhost:9092,SASL_SSL://localhost:9093\nsasl.enabled.mechanisms=OAUTHBEARER\n\
+        sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n\
+        sasl.oauthbearer.jwks.endpoint.url=http://127.0.0.1:1/keys";
+    let warning = "accepts tokens of every issuer";
+    assert!(check_broker(dir.path(), lines).success().contains(warning));
+    let lines = format!("{lines}\nlistener.name.sasl_ssl.sasl.oauthbearer.expected.issuer=lab");
+    assert!(!check_broker(dir.path(), &lines).success().contains(warning));
+}

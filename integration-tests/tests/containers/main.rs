@@ -367,6 +367,18 @@ fn failed_starts_end_with_one_sentence(engine: &mut Engine) {
             "num.partitions=many: ",
         ),
         (
+            service("zoo1", "ZOO_ENABLE_AUTH=\"on\""),
+            "ZOO_ENABLE_AUTH needs ZOO_SERVER_USERS ",
+        ),
+        (
+            service("zoo1", "ZOO_ENABLE_AUTH=enabled"),
+            "ZOO_ENABLE_AUTH must be yes or no.",
+        ),
+        (
+            service("zoo1", "ALLOW_ANONYMOUS_LOGIN=no"),
+            "ALLOW_ANONYMOUS_LOGIN=no needs ZOO_ENABLE_AUTH=yes",
+        ),
+        (
             service("zoo1", "").mount("of-root:/data"),
             "The user 1000 cannot write to /data: ",
         ),

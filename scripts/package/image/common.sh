@@ -38,8 +38,18 @@ read_environment() {
 }
 
 is_given() { [ -n "${given[$1]:-}" ]; }
-is_yes() { [[ ${1,,} =~ ^(yes|true|1)$ ]]; }
-is_on() { is_yes "${given[$1]:-}"; }
+# docker --env-file leaves quotes around a value.
+is_word_of() { # value words
+  local word=${1//[\"\'[:space:]]/}
+  [[ ${word,,} =~ ^($2)$ ]]
+}
+is_yes() { is_word_of "$1" 'yes|true|on|1'; }
+# A mistyped switch ends the start, because it may be one that turns a protection on.
+is_on() {
+  is_yes "${given[$1]:-}" && return
+  is_word_of "${given[$1]:-no}" 'no|false|off|0|' || refuse "$1 must be yes or no."
+  return 1
+}
 
 # Sets a key that has no value yet.
 default() { [ -n "${settings[$1]+set}" ] || settings[$1]=$2; }

@@ -144,3 +144,22 @@ fn oauth_without_an_issuer_gets_a_warning() {
     let lines = format!("{lines}\nlistener.name.sasl_ssl.sasl.oauthbearer.expected.issuer=lab");
     assert!(!check_broker(dir.path(), &lines).success().contains(warning));
 }
+
+#[test]
+fn users_of_a_second_login_module_count() {
+    let dir = tempfile::tempdir().unwrap();
+    let (jaas, file) = (dir.path().join("jaas"), dir.path().join("zoo.cfg"));
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    let users = format!("Server {{ {module} user_alice=\"a\"; {module} user_bob=\"b\"; }};");
+    std::fs::write(&jaas, users).unwrap();
+    let text = format!(
+        "dataDir={}\nclientPort=2181\nauthProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n",
+        dir.path().display()
+    );
+    std::fs::write(&file, text).unwrap();
+    let mut check = Command::new(binary("zk-server"));
+    let option = format!("-Djava.security.auth.login.config={}", jaas.display());
+    check.arg(option).arg("--check").arg(&file);
+    let printed = run(check, b"").success();
+    assert!(printed.contains("alice, bob"), "{printed}");
+}

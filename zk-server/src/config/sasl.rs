@@ -28,23 +28,38 @@ pub struct JaasText {
     pub text: String,
 }
 
-/// The login module of a section; none where the file or the section is missing.
-pub(super) fn login_module(
+/// The login modules of a section.
+struct Section {
+    /// decides between Kerberos and DIGEST-MD5
+    first: LoginModule,
+    /// passwords by user, of all modules; the last one counts
+    users: BTreeMap<String, String>,
+}
+
+/// Reads a section; none where the file or the section is missing.
+fn read_section(
     set: &mut Settings,
     jaas: Option<&JaasText>,
     section: &str,
-) -> Result<Option<LoginModule>, ConfigError> {
+) -> Result<Option<Section>, ConfigError> {
     let Some(JaasText { file, text }) = jaas else {
         return Ok(None);
     };
     let properties: BTreeMap<String, String> = set.system_properties().into_iter().collect();
     let parsed = JaasFile::parse(file, text, |name| properties.get(name).cloned())
         .map_err(|error| ConfigError::invalid(format!("{error}.")))?;
-    let Some([module, ..]) = parsed.section(section) else {
+    let Some(modules @ [module, ..]) = parsed.section(section) else {
         return Ok(None);
     };
+    let users = modules.iter().flat_map(LoginModule::users);
+    let found = Section {
+        first: module.clone(),
+        users: users
+            .map(|(user, password)| (user.to_owned(), password.to_owned()))
+            .collect(),
+    };
     if Account::is_module(module) {
-        return Ok(Some(module.clone()));
+        return Ok(Some(found));
     }
     if !DIGEST_MODULES.contains(&module.class.as_str()) {
         return Err(ConfigError::invalid(format!(
@@ -63,7 +78,7 @@ pub(super) fn login_module(
             set.describe_key("fips-mode")
         )));
     }
-    Ok(Some(module.clone()))
+    Ok(Some(found))
 }
 
 /// The account with which a section checks tickets, if it asks for Kerberos.
@@ -101,22 +116,19 @@ pub(super) fn read_sasl_logins(
     jaas: Option<&JaasText>,
 ) -> Result<SaslLogins, ConfigError> {
     let section = set.text("sasl.serverconfig");
-    let module = login_module(set, jaas, &section)?;
+    let module = read_section(set, jaas, &section)?;
     if module.is_none() && set.value(KEY).is_some() {
         set.warn(format!(
             "{}: no such file with a section {section} is here, so clients cannot log in by SASL",
             set.describe_key(KEY)
         ));
     }
-    let kerberos = match server_account(&section, module.as_ref(), set)? {
+    let kerberos = match server_account(&section, module.as_ref().map(|found| &found.first), set)? {
         Some(account) => Some(read_kerberos_logins(set, account)?),
         None => None,
     };
     let users = module.filter(|_| kerberos.is_none()).map(|module| {
-        let users = module.users();
-        let mut users: BTreeMap<String, String> = users
-            .map(|(user, password)| (user.to_owned(), password.to_owned()))
-            .collect();
+        let mut users = module.users;
         let password = set.value("SASLAuthenticationProvider.superPassword");
         if let (Some(known), Some(password)) = (users.get_mut("super"), password) {
             *known = password.text;
@@ -196,7 +208,7 @@ pub(super) fn read_quorum_auth(
     }
     let mut module = |context: &str| {
         let section = set.text(context);
-        match login_module(set, jaas, &section)? {
+        match read_section(set, jaas, &section)? {
             Some(module) => Ok((section, module)),
             None => Err(ConfigError::invalid(format!(
                 "{}: servers log in by a JAAS file with the section {section}: name one by -D{KEY}=FILE in \
@@ -207,6 +219,7 @@ pub(super) fn read_quorum_auth(
     };
     let (server_section, server) = module("quorum.auth.server.saslLoginContext")?;
     let (section, learner) = module("quorum.auth.learner.saslLoginContext")?;
+    let learner = learner.first;
     let login = match Account::is_module(&learner) {
         true => Account::for_client(&learner).map(|account| PeerLogin::Kerberos {
             account,
@@ -223,12 +236,9 @@ pub(super) fn read_quorum_auth(
         })?),
         false => None,
     };
-    let users = server.users();
     Ok(Some(Arc::new(QuorumAuth {
-        users: users
-            .map(|(user, password)| (user.to_owned(), password.to_owned()))
-            .collect(),
-        kerberos: server_account(&server_section, Some(&server), set)?,
+        kerberos: server_account(&server_section, Some(&server.first), set)?,
+        users: server.users,
         canonicalizes_hosts: set.bool("kerberos.canonicalizeHostNames"),
         login,
         is_required: set.bool(SERVER),

@@ -16,7 +16,7 @@ fn check_names_certificates_users_and_open_listeners() {
         "broker.id=1\nzookeeper.connect=localhost:2181\nlog.dirs={}\n\
          listeners=PLAINTEXT://:9092,SSL://:9093,SASL_SSL://:9094\n\
          advertised.listeners=PLAINTEXT://pi1:9092,SSL://pi1:9093,SASL_SSL://pi2:9094\n\
-         ssl.keystore.location={}\nssl.keystore.password=geheim\nsasl.enabled.mechanisms=PLAIN\n\
+         ssl.keystore.location={}\nssl.keystore.password=geheim \nsasl.enabled.mechanisms=PLAIN\n\
          listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
          user_alice=\"geheim\";\n",
         dir.path().join("logs").display(),

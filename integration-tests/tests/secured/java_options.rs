@@ -70,7 +70,8 @@ fn jaas_file_in_any_variable_is_read() {
     let jaas = dir.path().join("jaas.conf");
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
     let section = format!("KafkaServer {{ {module} user_alice=\"a\"; }};");
-    std::fs::write(&jaas, section).unwrap();
+    // with an umlaut in the encoding of Windows
+    std::fs::write(&jaas, [b"// Zug\xe4nge\r\n", section.as_bytes()].concat()).unwrap();
     let options = format!(
         "-Xmx1g -Djava.security.auth.login.config={}",
         jaas.display()

@@ -6,6 +6,7 @@
 )]
 
 use proto::jaas::{JaasFile, LoginModule};
+use proto::text::decode;
 
 use crate::console::env_var;
 use crate::java_options::{kafka_options, property};
@@ -19,11 +20,11 @@ pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>,
     let Some(path) = jaas_path_in(&options) else {
         return Ok(None);
     };
-    let text = std::fs::read_to_string(&path)
+    let bytes = std::fs::read(&path)
         .map_err(|error| format!("{path} (-D{OPTION}) cannot be read: {error}"))?;
     let home = |name: &str| env_var("HOME").filter(|_| name == "user.home");
     let value = |name: &str| property(&options, name).or_else(|| home(name));
-    let file = JaasFile::parse(&path, &text, value).map_err(|error| error.to_string())?;
+    let file = JaasFile::parse(&path, &decode(&bytes), value).map_err(|error| error.to_string())?;
     let found = sections.iter().find_map(|name| file.section(name));
     Ok(found.map(<[LoginModule]>::to_vec))
 }

@@ -88,8 +88,11 @@ fn list_contains(list: &str, name: &str) -> bool {
     list.split(',').any(|one| trim(one) == name)
 }
 
+/// Kafka trims passwords like all other values.
 fn password(text: Option<String>) -> Password {
-    text.map_or(Password::None, Password::Text)
+    text.map_or(Password::None, |text| {
+        Password::Text(trim(&text).to_owned())
+    })
 }
 
 /// PEM in the configuration counts more than a file.

@@ -8,7 +8,7 @@ use arc_swap::ArcSwap;
 use ring::digest::{Context, SHA256};
 
 use super::certificate::Summary;
-use super::settings::{Material, Settings};
+use super::settings::{Material, Settings, read_file};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Days before the last one of a certificate at which the log has a warning.
@@ -190,7 +190,7 @@ fn load<C>(
 fn hash_files(settings: &Settings) -> Vec<u8> {
     let mut context = Context::new(&SHA256);
     for path in settings.files() {
-        let content = std::fs::read(path).unwrap_or_else(|error| error.to_string().into_bytes());
+        let content = read_file(path).unwrap_or_else(String::into_bytes);
         context.update(&(content.len() as u64).to_be_bytes());
         context.update(&content);
     }

@@ -120,7 +120,7 @@ impl Source {
     }
 }
 
-fn read_file(path: &std::path::Path) -> Result<Vec<u8>, String> {
+pub(super) fn read_file(path: &std::path::Path) -> Result<Vec<u8>, String> {
     /// The longest store of authorities has a few hundred kilobytes.
     const MAX_BYTES: u64 = 64 << 20;
     let failed = |error: std::io::Error| format!("{} cannot be read: {error}", path.display());

@@ -163,3 +163,11 @@ fn users_of_a_second_login_module_count() {
     let printed = run(check, b"").success();
     assert!(printed.contains("alice, bob"), "{printed}");
 }
+
+#[test]
+fn types_of_zookeepers_stores_get_no_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let lines = "zookeeper.ssl.keystore.type=PEM\nzookeeper.ssl.truststore.type=PEM";
+    let printed = check_broker(dir.path(), lines).success();
+    assert!(!printed.contains("has no effect"), "{printed}");
+}

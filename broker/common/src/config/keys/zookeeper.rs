@@ -40,7 +40,7 @@ pub(super) const KEYS: &[Key] = &[
         "Key store towards ZooKeeper."),
     key("zookeeper.ssl.keystore.password", Password, None, Any, Medium, ReadOnly, Both, Effective,
         "Its password."),
-    key("zookeeper.ssl.keystore.type", Str, None, Any, Medium, ReadOnly, Both, JavaClass,
+    key("zookeeper.ssl.keystore.type", Str, None, Any, Medium, ReadOnly, Both, Protection,
         "Its type."),
     key("zookeeper.ssl.ocsp.enable", Bool, Some("false"), Any, Low, ReadOnly, Both, Effective,
         "Whether OCSP is used for ZooKeeper."),
@@ -50,6 +50,6 @@ pub(super) const KEYS: &[Key] = &[
         "Trust store towards ZooKeeper."),
     key("zookeeper.ssl.truststore.password", Password, None, Any, Medium, ReadOnly, Both, Effective,
         "Its password."),
-    key("zookeeper.ssl.truststore.type", Str, None, Any, Medium, ReadOnly, Both, JavaClass,
+    key("zookeeper.ssl.truststore.type", Str, None, Any, Medium, ReadOnly, Both, Protection,
         "Its type."),
 ];

@@ -171,3 +171,20 @@ fn types_of_zookeepers_stores_get_no_warning() {
     let printed = check_broker(dir.path(), lines).success();
     assert!(!printed.contains("has no effect"), "{printed}");
 }
+
+/// A read of a pipe never ends, so the refusal shows that the limits come first.
+#[test]
+fn key_store_is_judged_before_it_is_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let (image, pipe) = (dir.path().join("disk.img"), dir.path().join("pipe"));
+    let sparse = std::fs::File::create(&image).unwrap();
+    sparse.set_len(400 << 20).unwrap();
+    let mut mkfifo = Command::new("mkfifo");
+    mkfifo.arg(&pipe);
+    run(mkfifo, b"").success();
+    for (path, reason) in [(image, "is too long"), (pipe, "is no file")] {
+        let line = format!("ssl.keystore.location={}", path.display());
+        let refused = check_broker(dir.path(), &line);
+        assert!(refused.stderr.contains(reason), "{}", refused.stderr);
+    }
+}

@@ -10,7 +10,9 @@ mod bad_input;
 mod brokers;
 mod check;
 mod ensemble;
+mod java_options;
 mod shipped;
+mod stored;
 mod tunnel;
 
 use std::path::Path;

@@ -6,6 +6,7 @@ use proto::config_lint::{
 };
 use proto::properties::{Place, Properties, Repeated, decode_long, nearest_key};
 use proto::text::{is_word, trim};
+use service_common::java_options::{self, CHECK_REVOCATION};
 
 use super::error::ConfigError;
 use super::flags::JvmFlags;
@@ -70,6 +71,7 @@ impl Settings {
         self.warnings.extend(lint_warnings(&self.cfg));
         self.warnings.extend(repeated_key_warnings(&self.cfg));
         self.check_file()?;
+        self.refuse_revocation_check()?;
         self.check_flags()
     }
 
@@ -211,6 +213,20 @@ impl Settings {
         Ok(())
     }
 
+    /// Refuses Java's own switch for the check of revoked certificates, if the server has any TLS.
+    fn refuse_revocation_check(&self) -> Result<(), ConfigError> {
+        let in_file = self.cfg.iter().map(|property| property.key.as_str());
+        let mut names = in_file.chain(self.flags.properties().map(|(name, ..)| name));
+        let has_tls = names.any(|name| name.to_lowercase().contains("keystore"));
+        match self.flags.get(CHECK_REVOCATION) {
+            Some((value, source)) if has_tls && is_word(value, "true") => {
+                let sentence = java_options::revocation_refusal(source, CHECK_REVOCATION);
+                Err(ConfigError::invalid(format!("{sentence}.")))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn check_flags(&mut self) -> Result<(), ConfigError> {
         let set: Vec<String> = self
             .flags
@@ -238,7 +254,7 @@ impl Settings {
         if !ignored.is_empty() {
             self.notes.push(format!(
                 "Options for a JVM have no meaning here and are ignored: {}",
-                ignored.join(" ")
+                java_options::without_values(ignored.iter().map(String::as_str))
             ));
         }
         let jmx = |(name, ..): (&str, &str, &str)| name.starts_with("com.sun.management.jmxremote");

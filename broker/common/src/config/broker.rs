@@ -12,6 +12,8 @@ use super::keys;
 use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
 use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
+use super::stored::LISTENER_KEYS;
+use super::tls::{BUILDERS, CANNOT_LOAD, PRINCIPAL_BUILDER};
 use super::topic::{TopicConfig, TopicOverrides, safe_retention_value};
 
 /// Replication quotas of leaders, of followers and of moves between log directories, in bytes a second: set while a
@@ -303,7 +305,8 @@ impl KafkaConfig {
     /// Returns this configuration with other dynamic layers (all brokers, this broker), and a line
     /// for each invalid value there. An invalid value is ignored alone
     /// (DynamicBrokerConfig.removeInvalidConfigs).
-    pub fn with_dynamic(&self, [default, broker]: [TopicOverrides; 2]) -> (Self, Vec<String>) {
+    pub fn with_dynamic(&self, [mut default, broker]: [TopicOverrides; 2]) -> (Self, Vec<String>) {
+        default.retain(|name, _| !LISTENER_KEYS.contains(&name.as_str()));
         if let Ok(config) = Self::new(self.settings.with_dynamic(default.clone(), broker.clone())) {
             return (config, Vec::new());
         }
@@ -547,20 +550,14 @@ fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
             return refuse(key, problem);
         }
     }
-    const BUILDER: &str =
-        "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
     for (key, harmless) in [
-        ("create.topic.policy.class.name", ""),
-        ("alter.config.policy.class.name", ""),
-        ("client.quota.callback.class", ""),
-        ("principal.builder.class", BUILDER),
+        ("create.topic.policy.class.name", &[][..]),
+        ("alter.config.policy.class.name", &[]),
+        ("client.quota.callback.class", &[]),
+        (PRINCIPAL_BUILDER, &BUILDERS),
     ] {
-        if !text(key).is_empty() && text(key) != harmless {
-            return refuse(
-                key,
-                "this Java class cannot be loaded and running without it would let \
-                                through what it should stop: remove the line",
-            );
+        if !text(key).is_empty() && !harmless.contains(&text(key)) {
+            return refuse(key, CANNOT_LOAD);
         }
     }
     Ok(())

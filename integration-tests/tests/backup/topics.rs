@@ -419,7 +419,8 @@ fn start_from_backup(
     let zk = ZkConfig::new(&dir.join("zk"));
     let cfg = zk.write();
     let args = ["--zoo-cfg", text(&cfg), "--restore-data-dir", "--execute"];
-    zk_backup(zk_folder, &args).success();
+    let printed = zk_backup(zk_folder, &args).success();
+    super::assert_lines(&printed, &["The last transaction is of 2"]);
     let _zk_server = zk.start_ours();
     let mut client = ZkClient::connect(zk.addr(), 40_000).unwrap();
     wait_until("the sessions of the lost brokers to expire", || {
@@ -436,7 +437,8 @@ fn start_from_backup(
             "--broker-id",
             &id.to_string(),
         ]);
-        run(command, b"").success();
+        let printed = run(command, b"").success();
+        super::assert_lines(&printed, &["The topics were backed up at 2"]);
     };
     let (mut addrs, mut ours, mut apache) = (BTreeMap::new(), Vec::new(), Vec::new());
     for id in 1..=3 {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use proto::jute::Jute;
 use proto::zk::OpCode;
@@ -45,6 +46,69 @@ pub(super) fn write_snapshot(dir: &Path, zxid: i64) {
     database.apply_logged(&record(zxid, 1)).unwrap();
     let snapshots = Snapshots::new(Arc::new(RealDisk), dir.to_owned(), Compression::Gzip, true);
     snapshots.write(&*database.image().0).unwrap();
+}
+
+/// Makes the first log of a backup look as if it was copied that long after the time of [`record`].
+fn set_copy_time(backup: &Path, seconds: u64) {
+    let log = fs::File::open(backup.join("version-2/log.100000001")).unwrap();
+    let time = UNIX_EPOCH + Duration::from_secs(seconds);
+    log.set_modified(time).unwrap();
+}
+
+#[test]
+fn ensemble_restored_from_an_older_copy_leaves_the_backup_unchanged() {
+    // Each case has one sign that the second transaction was committed.
+    for sign in ["age", "later transaction", "snapshot", "used session"] {
+        let dir = tempfile::tempdir().unwrap();
+        let (source, backup) = (dir.path().join("version-2"), dir.path().join("backup"));
+        fs::create_dir(&source).unwrap();
+        write_snapshot(&source, 0);
+        let back_up = || zk_backup(&source, &["--to", text(&backup)]);
+        back_up().success();
+        let header = |zxid, time, op: OpCode| TxnHeader {
+            client_id: 2,
+            cxid: 0,
+            zxid,
+            time,
+            op: op.code(),
+        };
+        let older = log(&[EPOCH + 1], 1);
+        let mut newer = older.clone();
+        let created = header(EPOCH + 2, 0, OpCode::CreateSession).to_vec();
+        push_record(&mut newer, &[created, vec![0, 0, 16, 0]].concat());
+        let mut last = header(EPOCH + 3, 0, OpCode::CloseSession);
+        last.client_id += i64::from(sign != "used session");
+        last.time += 60_000 * i64::from(sign == "later transaction");
+        push_record(&mut newer, &last.to_vec());
+        fs::write(source.join("log.100000001"), newer).unwrap();
+        if sign == "snapshot" {
+            write_snapshot(&source, EPOCH + 2);
+        }
+        back_up().success();
+        set_copy_time(&backup, if sign == "age" { 60 } else { 1 });
+        let manifest = || fs::read(backup.join("version-2/backup.json")).unwrap();
+        let before = manifest();
+
+        fs::remove_dir_all(&source).unwrap();
+        fs::create_dir(&source).unwrap();
+        write_snapshot(&source, 0);
+        fs::write(source.join("log.100000001"), older).unwrap();
+        fs::write(source.join("log.200000001"), log(&[2 * EPOCH + 1], 1)).unwrap();
+        assert_refused(back_up(), "The backup is unchanged. Keep it");
+        assert_eq!(manifest(), before, "{sign}");
+        let verified = zk_backup(&backup, &["--verify"]).success();
+        assert_lines(&verified, &["ends with zxid 0x100000003"]);
+    }
+}
+
+#[test]
+fn folder_of_a_kafka_backup_is_refused() {
+    let (source, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    write_snapshot(source.path(), 0);
+    fs::write(backup.path().join("manifest.json"), "{}").unwrap();
+    let done = zk_backup(source.path(), &["--to", text(backup.path())]);
+    assert_refused(done, "a backup of kafka-backup.sh");
+    assert_eq!(fs::read_dir(backup.path()).unwrap().count(), 1);
 }
 
 #[test]
@@ -103,6 +167,7 @@ fn backup_never_mixes_histories() {
     assert_eq!(get("now").success(), "0x100000003\n");
 
     // A new leader does not have the third transaction.
+    set_copy_time(&backup, 1);
     fs::write(source.join("log.200000001"), log(&[2 * EPOCH + 1], 1)).unwrap();
     assert_lines(&back_up().stderr, &["has dropped the transactions"]);
     assert_eq!(get("before 0x200000001").success(), "0x100000002\n");

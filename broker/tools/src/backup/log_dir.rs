@@ -17,6 +17,7 @@ use broker_common::names::{RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING}
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
 use service_common::folders;
+use service_common::local_time::LocalTime;
 use service_common::progress::{self, Unit};
 
 use super::Options;
@@ -51,6 +52,13 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         chosen.len(),
         to.display()
     );
+    if let Some(time_ms) = topics().map(|topic| topic.time_ms).max() {
+        println!(
+            "The topics were backed up at {}. The backup of the znodes must have been made after that: with older znodes \
+             the cluster does not work.",
+            LocalTime::from_millis(time_ms)
+        );
+    }
     println!("copy {summary}");
     if !options.include_deleted {
         print_deleted(backup);

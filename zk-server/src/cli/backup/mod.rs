@@ -32,7 +32,7 @@ use crate::config;
 use crate::store::StoreConfig;
 use crate::store::backup::{
     BackupError, DataDirRestore, Folders, Moment, Past, Scope, Verified, back_up, check_source,
-    verify,
+    format_time, verify,
 };
 use crate::store::facade::VERSION_DIR;
 use arguments::{Action, Options, USAGE};
@@ -185,6 +185,12 @@ fn verify_and_report(backup: &Folders) -> Result<Verified, Failure> {
 fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), Failure> {
     let config = configured_folders(options, "Name the server's configuration with --config DIR")?;
     let verified = verify_and_report(backup)?;
+    if let Some(time_ms) = verified.end_time_ms {
+        out!(
+            "The last transaction is of {}. For a Kafka cluster, this backup must have been made after that of the topics.",
+            format_time(time_ms)
+        );
+    }
     let restore = DataDirRestore::new(backup, &verified, config);
     let files = restore.plan()?.len();
     out!(

@@ -3,10 +3,13 @@
 //! Each run adds the new snapshots, and the new transactions as logs of their own. Files are written as `writing.*`,
 //! synced, and renamed in an order in which a server can start from the folder after each step. The manifest lists them last.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use proto::zk::OpCode;
 use proto::zk::txn::TxnHeader;
 use service_common::progress::{self, Unit};
 
@@ -26,6 +29,11 @@ use crate::store::real::RealDisk;
 use crate::store::{cut, snapshot, txnlog};
 
 const MAX_LOG_BYTES: usize = 64 << 20;
+/// Age at which a proposal counts as committed: a leader without a quorum resigns after `syncLimit`, which is 10 s in the
+/// sample configuration.
+const MAX_PROPOSAL_AGE_MS: i64 = 10_000;
+/// The file that marks a backup of `kafka-backup.sh`.
+const KAFKA_MANIFEST: &str = "manifest.json";
 
 /// Result of one run.
 #[derive(Debug, Default)]
@@ -147,6 +155,12 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock),
     let inner = dir.join(VERSION_DIR);
     let real = |path: &Path| path.canonicalize().map_err(StoreError::io("find", path));
     let sources = [real(&source.snapshot_dir)?, real(&source.log_dir)?];
+    if dir.join(KAFKA_MANIFEST).exists() && !inner.exists() {
+        return Err(BackupError::Refused(format!(
+            "{} has a {KAFKA_MANIFEST}, as a backup of kafka-backup.sh does. Name another folder for the znodes",
+            dir.display()
+        )));
+    }
     fs::create_dir_all(&inner).map_err(StoreError::io("create", &inner))?;
     sync_dir(dir)?;
     let refused = |why: &str| BackupError::Refused(format!("{} {why}", inner.display()));
@@ -211,12 +225,11 @@ fn find_resume_zxid(
     if !has_dropped {
         return Ok(None);
     }
-    if !backup.snapshots()?.iter().any(|file| file.zxid <= common) {
+    if !may_be_uncommitted(backup, common, tail)? {
         return Err(other_history_error(source, backup, Zxid(tail.zxid)));
     }
-    let (dir, logs, kept) = (&backup.log_dir, backup.logs()?, backup.snapshots()?);
-    let newer = kept.iter().filter(|file| file.zxid > common);
-    let changed = newer.chain(names::logs_after(&logs, common));
+    let (dir, logs) = (&backup.log_dir, backup.logs()?);
+    let changed = names::logs_after(&logs, common).iter();
     manifest.unlist(dir, changed.map(|file| file_name(&file.path)))?;
     cut::truncate(&RealDisk, dir, dir, common)?;
     manifest.list_new_files(dir)?;
@@ -225,6 +238,36 @@ fn find_resume_zxid(
         common.0, tail.zxid
     ));
     Ok(Some(common))
+}
+
+/// Whether all transactions after `common`, up to the backup's `tail`, can have been mere proposals when they were copied.
+/// An ensemble that was restored from an older copy also continues in a new epoch, but has lost committed ones.
+fn may_be_uncommitted(
+    backup: &Folders,
+    common: Zxid,
+    tail: TxnHeader,
+) -> Result<bool, BackupError> {
+    let has_snapshot = backup.snapshots()?.iter().any(|file| file.zxid > common);
+    let Some(log) = backup.logs()?.pop().filter(|_| !has_snapshot) else {
+        return Ok(false);
+    };
+    let metadata = fs::metadata(&log.path).map_err(StoreError::io("read", &log.path))?;
+    // The leader's clock may be ahead of this machine's.
+    let copied_ms = metadata.mtime().saturating_mul(1000).max(tail.time);
+    let mut new_sessions = HashSet::new();
+    let mut transactions = Transactions::open_after(backup, common)?;
+    while let Some(Entry { header, .. }) = transactions.next_record()? {
+        // A client can use its session only after the creation is committed.
+        if copied_ms.saturating_sub(header.time) > MAX_PROPOSAL_AGE_MS
+            || new_sessions.contains(&header.client_id)
+        {
+            return Ok(false);
+        }
+        if header.op == OpCode::CreateSession.code() {
+            new_sessions.insert(header.client_id);
+        }
+    }
+    Ok(true)
 }
 
 /// Chooses the snapshot to begin with: the newest for a new backup, otherwise the first from the backup's `end` on.
@@ -253,7 +296,8 @@ fn no_snapshot_error(source: &Folders) -> BackupError {
 fn other_history_error(source: &Folders, backup: &Folders, end: Zxid) -> BackupError {
     BackupError::Refused(format!(
         "The backup in {} ends with the transaction {:#x}, which {} does not have: that server is behind, has lost \
-         data, or belongs to another ensemble. The backup is unchanged. Keep it, and name a new folder",
+         data, was restored from an older copy, or belongs to another ensemble. The backup is unchanged. Keep it, and name a \
+         new folder",
         backup.log_dir.display(),
         end.0,
         source.log_dir.display()

@@ -18,7 +18,7 @@ use crate::ids::Zxid;
 use crate::store::epochs::{self, Epoch};
 use crate::store::error::StoreError;
 use crate::store::names::Named;
-use crate::store::reader::{Damage, LogReader, PAST_END, Step};
+use crate::store::reader::{Damage, Entry, LogReader, PAST_END, Step};
 use crate::store::real::RealDisk;
 use crate::store::snapshot;
 use crate::store::txnlog::PREFIX_LEN;
@@ -40,6 +40,8 @@ pub struct Verified {
     pub bytes: u64,
     /// the zxid at which the parsed files end
     pub end: Zxid,
+    /// time of the last parsed transaction
+    pub end_time_ms: Option<i64>,
     /// limits of the check, and gaps in the history
     pub notes: Vec<String>,
     /// the files that were checked
@@ -199,7 +201,9 @@ pub(super) fn check(
             is_last_known = false;
             continue;
         }
-        verified.transactions += read_log(file, dir, &mut |zxid| {
+        verified.transactions += read_log(file, dir, &mut |entry| {
+            let zxid = entry.zxid();
+            verified.end_time_ms = Some(entry.header.time);
             if std::mem::replace(&mut is_last_known, true) && is_gap(last, zxid) {
                 let gap = format!("transactions between {:#x} and {:#x}", last.0, zxid.0);
                 if !is_listed(file) && !has_base(&snapshots, last, zxid) {
@@ -250,11 +254,11 @@ fn has_base(snapshots: &[Named], last: Zxid, next: Zxid) -> bool {
     zxids.any(|zxid| zxid > last && zxid < next && !is_gap(zxid, next))
 }
 
-/// Parses a log, and passes each zxid to `visit`. Returns the number of transactions.
+/// Parses a log, and passes each transaction to `visit`. Returns their number.
 fn read_log(
     file: &Named,
     dir: &Path,
-    visit: &mut dyn FnMut(Zxid) -> Result<(), BackupError>,
+    visit: &mut dyn FnMut(&Entry<'_>) -> Result<(), BackupError>,
 ) -> Result<u64, BackupError> {
     let damaged = |Damage { offset, why }| {
         let name = file_name(&file.path);
@@ -268,7 +272,7 @@ fn read_log(
                 let entry = reader.entry();
                 operations(&entry)?;
                 (count, last) = (count + 1, entry.zxid());
-                visit(last)?;
+                visit(&entry)?;
                 progress::advance(entry.end() - entry.offset);
             }
             Step::End(offset) if offset == file.len && count > 0 => return Ok(count),

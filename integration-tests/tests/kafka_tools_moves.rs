@@ -5,12 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use integration_tests::broker::BrokerConfig;
 use integration_tests::java_or_skip;
-use integration_tests::peers::{Java, JavaBroker};
+use integration_tests::peers::{Java, JavaBroker, broker_count};
 use integration_tests::proc::{Finished, Process, binary, run, wait_until};
 use integration_tests::zk::ZkConfig;
 use serde_json::Value;
@@ -373,4 +374,41 @@ fn through_zookeeper_as_in_2_7() {
     let lines = lines.map(|line| format!("{line} --zookeeper {zookeeper}"));
     let different = differences(java, "kafka-2.7.0", &OF_2_7, &lines);
     assert!(different.is_empty(), "{}", different.join("\n\n"));
+}
+
+#[test]
+fn producer_without_retries_follows_a_leader_that_moves() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    let configs =
+        [0, 1].map(|id| BrokerConfig::new(&dir.path().join(id.to_string()), id, &connect, &[]));
+    let _brokers = configs.each_ref().map(BrokerConfig::start);
+    let addr = configs[0].addr();
+    wait_until("both brokers", || broker_count(addr) == Some(2));
+    let tool = |line: &str| {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args(line.split(' '));
+        command.args(["--bootstrap-server", &addr.to_string()]);
+        command
+    };
+    let create = tool("kafka-topics --create --topic t --replica-assignment 1");
+    run(create, b"").success();
+    let [to_broker_0, ..] = files(dir.path());
+    let reassign = tool(&format!(
+        "kafka-reassign-partitions --execute --reassignment-json-file {to_broker_0}"
+    ));
+
+    let mut producer =
+        tool("kafka-verifiable-producer --topic t --max-messages 3000 --throughput 50");
+    let mut producer = producer.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(producer.stdout.take().unwrap()).lines();
+    let mut prints = |event: &str| lines.any(|line| line.unwrap().contains(event));
+    let has_begun = prints("producer_send_success");
+    let moved = run(reassign, b"");
+    let has_followed = prints("producer_send_error") && prints("producer_send_success");
+    producer.kill().unwrap();
+    producer.wait().unwrap();
+    moved.success();
+    assert!(has_begun && has_followed);
 }

@@ -155,6 +155,8 @@ pub struct Producer {
     identity: Option<(i64, i16)>,
     /// whether brokers have a batch that was given up is not known, and its sequence numbers are not either
     is_identity_over: bool,
+    /// a send has failed since the last metadata, so a leader may have changed
+    is_metadata_stale: bool,
     /// requests under way. A flush that was dropped leaves them to the next one.
     running: JoinSet<Answer>,
     acked: Vec<Acked>,
@@ -176,6 +178,7 @@ impl Producer {
             buffered: 0,
             identity: None,
             is_identity_over: false,
+            is_metadata_stale: false,
             running: JoinSet::new(),
             acked: Vec::new(),
             lost: Vec::new(),
@@ -315,6 +318,7 @@ impl Producer {
     async fn refresh_metadata(&mut self) -> Result<ErrorCode, CallError> {
         let topic = self.topic.clone();
         let response = self.cluster.fetch_metadata_or_create(&[&topic]).await?;
+        self.is_metadata_stale = false;
         let found = response.topics.into_iter().next();
         let Some(topic) = found else {
             return Ok(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -401,7 +405,7 @@ impl Producer {
         // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
         let leaders = self.partitions.iter().map(|partition| partition.leader);
         let mut hung_up = leaders.filter(|leader| self.cluster.has_lost(*leader));
-        if self.options.acks == 0 && hung_up.next().is_some() {
+        if self.is_metadata_stale || self.options.acks == 0 && hung_up.next().is_some() {
             if let Err(error) = self.refresh_metadata().await {
                 warn_once!(reported, error.to_string());
             }
@@ -439,6 +443,7 @@ impl Producer {
     }
 
     fn apply_outcome(&mut self, at: usize, outcome: Outcome, reported: &mut Reported) -> bool {
+        self.is_metadata_stale |= matches!(outcome, Outcome::Again(_));
         let options = &self.options;
         let partition = &mut self.partitions[at];
         let Some(batch) = partition.queue.front() else {

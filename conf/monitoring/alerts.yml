@@ -32,7 +32,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.job }} at {{ $labels.instance }} is almost full"
-          action: "Remove other files from that disk, or keep less: `retention.bytes` of the topics that `kafka-log-dirs.sh --describe` shows as the largest, autopurge.purgeInterval=24 in zoo.cfg. Remove nothing in the data folders by hand."
+          action: "Remove other files from that disk, or keep less: `retention.bytes` of the topics that `kafka-log-dirs.sh --bootstrap-server HOST:9092 --describe` shows as the largest, autopurge.purgeInterval=24 in zoo.cfg. Remove nothing in the data folders by hand."
 
       - alert: KafkaPartitionsOffline
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0

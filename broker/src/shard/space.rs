@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use service_common::disk_space::{DiskState, Shortage, Volume};
+use service_common::disk_space::{DiskState, Shortage, Volume, format_megabytes};
 
 use super::manager::Dirs;
 use crate::log::LogError;
@@ -163,9 +163,9 @@ impl SpaceWatch {
                 tracing::error!("{message}");
             }
             None => tracing::info!(
-                "{} has room again ({} MB): producers are served",
+                "{} has room again ({}): producers are served",
                 dir.display(),
-                volume.free_bytes >> 20
+                format_megabytes(volume.free_bytes)
             ),
         }
         let all = self.dirs.iter();
@@ -188,8 +188,8 @@ fn disk_full_message(
     shortage: Shortage,
     min_free: Option<u64>,
 ) -> String {
-    let (free, total) = (volume.free_bytes >> 20, volume.total_bytes >> 20);
-    let space = format!("{free} MB of {total} are free");
+    let [free, total] = [volume.free_bytes, volume.total_bytes].map(format_megabytes);
+    let space = format!("{free} of {total} are free");
     let inodes = volume.free_inodes.unwrap_or(0);
     let found = match volume.shortage(min_free) {
         Some(Shortage::Bytes(_)) => format!("{space}, and {shortage}: log.dir.min.free.bytes"),

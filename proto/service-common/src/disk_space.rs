@@ -9,9 +9,11 @@ use nix::sys::statvfs::statvfs;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::types::TaggedField;
 
+/// Messages use the decimal unit, so an amount that must be free is also enough when it is read as MiB.
+const MB: u64 = 1_000_000;
 /// Default of the free space that a server keeps for the work that frees more. It is small, because Apache's servers work
 /// until the last byte.
-const DEFAULT_MIN_FREE_BYTES: u64 = 32 << 20;
+const DEFAULT_MIN_FREE_BYTES: u64 = 32 * MB;
 /// A small disk keeps one part in `MIN_FREE_PART` instead.
 const MIN_FREE_PART: u64 = 50;
 /// Enough for a new segment and the checkpoints.
@@ -101,10 +103,7 @@ impl Shortage {
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // rounded up, so that the named amount is enough
-        let size = |bytes: u64| match bytes {
-            ..0x10_0000 => format!("{} KB", bytes.div_ceil(1 << 10)),
-            _ => format!("{} MB", bytes.div_ceil(1 << 20)),
-        };
+        let size = |bytes: u64| format!("{} MB", bytes.div_ceil(MB));
         match *self {
             Self::Bytes(bytes) => write!(f, "{}", size(bytes))?,
             Self::Inodes => write!(f, "{MIN_FREE_INODES} inodes")?,
@@ -112,8 +111,13 @@ impl fmt::Display for Shortage {
                 write!(f, "{} and {MIN_FREE_INODES} inodes", size(bytes))?;
             }
         }
-        f.write_str(" must be free")
+        write!(f, " must be free for {} s", SETTLE_TIME.as_secs())
     }
+}
+
+/// Formats bytes in the unit of a [`Shortage`], rounded down.
+pub fn format_megabytes(bytes: u64) -> String {
+    format!("{}.{} MB", bytes / MB, bytes % MB / (MB / 10))
 }
 
 /// State of one disk. It is full at the first shortage, and until it has had none for [`SETTLE_TIME`].
@@ -146,8 +150,6 @@ impl DiskState {
 mod tests {
     use super::*;
 
-    const MB: u64 = 1 << 20;
-
     fn volume(free_bytes: u64, total_bytes: u64, free_inodes: Option<u64>) -> Volume {
         Volume {
             total_bytes,
@@ -173,13 +175,19 @@ mod tests {
         for (free, inodes, configured, expected) in [
             (32 * MB - 1, None, None, "32 MB"),
             (MB, None, Some(10_000_000), "10 MB"),
-            (0, None, Some(1), "1 KB"),
+            (4 * MB, None, Some(4 << 20), "5 MB"),
+            (0, None, Some(1), "1 MB"),
             (32 * MB, Some(15), None, "16 inodes"),
             (0, Some(0), None, "32 MB and 16 inodes"),
         ] {
-            let expected = format!("{expected} must be free");
+            let expected = format!("{expected} must be free for 10 s");
             assert_eq!(text(free, inodes, configured), Some(expected));
         }
+    }
+
+    #[test]
+    fn free_space_is_rounded_down() {
+        assert_eq!(format_megabytes(4 * MB - 1), "3.9 MB");
     }
 
     #[test]

@@ -115,7 +115,7 @@ impl State {
 mod tests {
     use super::*;
 
-    const MB: u64 = 1 << 20;
+    const MB: u64 = 1_000_000;
 
     #[test]
     fn full_disk_of_either_folder_counts() {

@@ -100,13 +100,14 @@ impl Jobs {
             return;
         };
         self.core.set_disk_full(change.shortage.is_some());
-        let (folder, free) = (change.folder.display(), change.free >> 20);
+        let folder = change.folder.display();
+        let free = service_common::disk_space::format_megabytes(change.free);
         let Some(shortage) = change.shortage else {
-            tracing::info!("The disk of {folder} has room again: {free} MB are free");
+            tracing::info!("The disk of {folder} has room again: {free} are free");
             return;
         };
         tracing::error!(
-            "The disk of {folder} is nearly full: {free} MB are free, and {shortage} (diskMinFreeBytes). \
+            "The disk of {folder} is nearly full: {free} are free, and {shortage} (diskMinFreeBytes). \
              Writes that need more room get SystemError, in an ensemble once no quorum has room. All else goes on. Make \
              room there: zkCleanup.sh -n 3 removes snapshots and logs that no start needs. No restart is needed"
         );

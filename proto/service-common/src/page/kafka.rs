@@ -525,7 +525,7 @@ fn broker_findings(
                 on_host(host, "sudo dmesg"),
             );
         } else if let Some(shortage) = &dir.shortage {
-            let sentence = format!("The disk of broker {name} is full: {shortage} for {path}.");
+            let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
             let command = on_host(host, Shortage::command(shortage));
             add(Level::Error, "disk-full", sentence, command);
         } else if free < total / LOW_DISK_PART {

@@ -1,6 +1,6 @@
 //! Checks of each machine: disks, memory, power, ports, names, and files that no server starts with.
 
-use service_common::disk_space::{Shortage, Volume};
+use service_common::disk_space::{Shortage, Volume, format_megabytes};
 
 use super::brokers::is_local;
 use super::format_size;
@@ -8,6 +8,7 @@ use crate::doctor::facts::{
     BROKER_MIN_FREE, ConfigFile, DAY_MS, Facts, Folder, Kind, Machine, ZOOKEEPER_MIN_FREE,
 };
 use crate::doctor::finding::Finding;
+use crate::doctor::remote::shell_quote;
 
 /// Clocks differ from here on.
 const CLOCK_LIMIT_MS: i64 = 1000;
@@ -158,28 +159,41 @@ fn local_shortage(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Opt
     shortage.map(|shortage| shortage.to_string())
 }
 
-fn low_space_finding(kind: Kind, shortage: Option<String>, folder: &Folder) -> Option<Finding> {
+/// `name` is what the sentence calls the folder.
+fn low_space_finding(
+    facts: &Facts,
+    kind: Kind,
+    shortage: Option<String>,
+    folder: &Folder,
+    name: &str,
+) -> Option<Finding> {
     let (free, total) = (folder.free_bytes, folder.total_bytes);
-    let sentence = format!(
-        "{} of {} are free for {}",
-        format_size(free),
-        format_size(total),
-        folder.path
-    );
+    let mount_point = format!("\"$(stat -c %m {})\"", shell_quote(&folder.path));
     let command = match kind {
-        Kind::ZooKeeper => {
-            "zkCleanup.sh -n 3 removes old snapshots and logs, du -x -d 1 / shows all other files"
-        }
-        _ => "kafka-log-dirs.sh --describe shows the largest topics, du -x -d 1 / all others",
+        Kind::ZooKeeper => format!(
+            "zkCleanup.sh -n 3 removes old snapshots and logs, du -x -d 1 {mount_point} shows all other files"
+        ),
+        _ => format!(
+            "kafka-log-dirs.sh --bootstrap-server {} --describe shows the largest topics, du -x -d 1 {mount_point} all others",
+            facts.broker_address()
+        ),
     };
     if let Some(shortage) = shortage.filter(|_| total > 0) {
-        let sentence = format!("{sentence}: the disk is full, and {shortage} for writes");
+        let free = format_megabytes(free);
+        let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
         let command = match Shortage::command(&shortage) {
-            "df -i" => "du -x -d 1 --inodes / shows the folders with the most files",
+            "df -i" => {
+                format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
+            }
             _ => command,
         };
         return Some(Finding::error(sentence, command));
     }
+    let sentence = format!(
+        "{} of {} are free for {name}",
+        format_size(free),
+        format_size(total)
+    );
     (free < total / FREE_PART).then(|| Finding::warning(sentence, command))
 }
 
@@ -195,7 +209,8 @@ pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
             };
             let file = machine.files.iter().find(has_folder);
             let kind = file.map_or(Kind::Broker, |file| file.kind);
-            low_space_finding(kind, local_shortage(kind, file, folder), folder)
+            let shortage = local_shortage(kind, file, folder);
+            low_space_finding(facts, kind, shortage, folder, &folder.path)
         },
     );
     // those of other machines
@@ -207,15 +222,17 @@ pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
     for dir in dirs.filter(|dir| !here.contains(&dir.broker.into())) {
         let (total_bytes, free_bytes) = dir.space.unwrap_or_default();
         let folder = Folder {
-            path: format!("{} of broker {}", dir.path, dir.broker),
+            path: dir.path.clone(),
             total_bytes,
             free_bytes,
             ..Folder::default()
         };
         found.extend(low_space_finding(
+            facts,
             Kind::Broker,
             dir.shortage.clone(),
             &folder,
+            &format!("{} of broker {}", dir.path, dir.broker),
         ));
     }
     found

@@ -209,12 +209,33 @@ pub(super) fn check_isr(facts: &Facts) -> Vec<Finding> {
     let found = partition_names(facts, is_behind).map(|names| {
         let sentence = format!("not all replicas are in sync: {names}");
         let command = format!(
-            "kafka-topics.sh --bootstrap-server {} --describe --under-replicated-partitions: start the brokers that Isr lacks",
-            facts.broker_address()
+            "kafka-topics.sh --bootstrap-server {} --describe --under-replicated-partitions: {}",
+            facts.broker_address(),
+            facts.kafka().map(isr_advice).unwrap_or_default()
         );
         Finding::warning(sentence, command)
     });
     found.into_iter().collect()
+}
+
+/// Says what each broker needs that is missing from an ISR.
+fn isr_advice(kafka: &Kafka) -> String {
+    let mut missing = BTreeSet::new();
+    let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
+    for one in partitions.filter(|one| one.leader >= 0) {
+        missing.extend(one.replicas.iter().filter(|id| !one.in_sync.contains(id)));
+    }
+    let advice = missing.into_iter().map(|id: i32| {
+        let mut dirs = kafka.log_dirs.iter();
+        if !kafka.brokers.contains_key(&id) {
+            format!("start broker {id}")
+        } else if dirs.any(|dir| dir.broker == id && dir.shortage.is_some()) {
+            format!("make room on the full disk of broker {id}")
+        } else {
+            format!("read the log of broker {id} if it does not catch up")
+        }
+    });
+    first_few(advice.collect())
 }
 
 /// Retention by time waits for the newest record of a segment, and keeps all later segments meanwhile.

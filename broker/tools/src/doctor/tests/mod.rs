@@ -251,16 +251,44 @@ fn harmless_differences_are_no_findings() {
 #[test]
 fn full_disk_is_an_error_with_the_command_of_its_server() {
     for (folder, megabytes, start, command) in [
-        (0, 30, "error   pi1: 30 MB of 32 GB", "zkCleanup.sh"),
+        (0, 30, "error   pi1: 31.4 MB are free", "zkCleanup.sh"),
         (0, 400, "warning pi1: 400 MB of 32 GB", "zkCleanup.sh"),
-        (1, 30, "error   pi1: 30 MB of 32 GB", "32 MB must be free"),
-        (1, 400, "warning pi1: 400 MB of 32 GB", "kafka-log-dirs.sh"),
+        (1, 30, "error   pi1: 31.4 MB", "32 MB must be free for 10 s"),
+        (
+            1,
+            400,
+            "warning pi1: 400 MB of 32 GB",
+            "kafka-log-dirs.sh --bootstrap-server ",
+        ),
+        (
+            1,
+            30,
+            "error",
+            "du -x -d 1 \"$(stat -c %m '/opt/kafka_data')\"",
+        ),
     ] {
         let mut facts = sound();
         facts.machines[0].folders[folder].free_bytes = megabytes << 20;
         let text = run(&facts)[0].text();
         assert!(text.starts_with(start) && text.contains(command), "{text}");
     }
+}
+
+#[test]
+fn advice_for_a_replica_out_of_sync_fits_its_broker() {
+    let advice = |facts: &Facts| {
+        let mut findings = run(facts).into_iter();
+        findings.find(|one| one.id == "isr").unwrap().command
+    };
+    let mut facts = sound();
+    test_topic(&mut facts).partitions[0].in_sync = vec![1, 2];
+    assert!(advice(&facts).ends_with(": read the log of broker 3 if it does not catch up"));
+    for dir in &mut kafka(&mut facts).log_dirs {
+        dir.shortage = Some("32 MB must be free for 10 s".into());
+    }
+    assert!(advice(&facts).ends_with(": make room on the full disk of broker 3"));
+    kafka(&mut facts).brokers.remove(&3);
+    assert!(advice(&facts).ends_with(": start broker 3"));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::time::Duration;
 use service_common::http::{Request, Response};
 use service_common::page::events::{self, Answers};
 use service_common::page::{
-    Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble, size,
+    Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble,
 };
 
 use crate::net::Net;
@@ -200,7 +200,7 @@ fn add_own_state(net: &Net, page: &mut Page) {
         page.facts.push(("Disk free", Cell::Bytes(free)));
     }
     if let Some(shortage) = shortage {
-        let free = size(free);
+        let free = service_common::disk_space::format_megabytes(free);
         let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
         let command = service_common::disk_space::Shortage::command(&sentence);
         let finding = Finding::new(Level::Error, "disk-full", "", sentence);

@@ -58,6 +58,9 @@ impl World {
                     self.coverage.happened("role abandoned");
                     if reason.starts_with("zxid lower 32 bits have rolled over") {
                         self.coverage.happened("zxids of an epoch used up");
+                        if let Some(live) = &mut self.servers[index].live {
+                            live.has_used_up_epoch = true;
+                        }
                     }
                     self.judge([history::abandoned(&reason)]);
                 }
@@ -202,12 +205,14 @@ impl World {
         let zab = live.status.as_ref().map(|status| status.zab);
         let idle = zab == Some(ZabState::Election) && live.peer.is_looking();
         let was_idle = std::mem::replace(&mut live.idle, idle);
+        // The commit of one write can start the one that ends the epoch, in the same input.
+        let has_served = std::mem::take(&mut live.has_used_up_epoch);
         let Some(db) = live.peer.database() else {
             return;
         };
         let digest = db.tree().digest();
         let zxid = self.facts.real(db.last_zxid().0);
-        let serves = zab == Some(ZabState::Broadcast);
+        let serves = has_served || zab == Some(ZabState::Broadcast);
         if live.idle && !was_idle {
             let logged = live.tail;
             return self.see(Seen::Idle {

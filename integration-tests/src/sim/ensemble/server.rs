@@ -95,6 +95,8 @@ pub struct Live {
     pub leads: bool,
     /// it did when its last input came
     pub led: bool,
+    /// its last input has ended its role at the last zxid of the epoch
+    pub has_used_up_epoch: bool,
     /// end of what was appended, as the invariants count
     pub tail: i64,
     pub delivered: i64,
@@ -308,6 +310,7 @@ impl World {
             status: None,
             leads: false,
             led: false,
+            has_used_up_epoch: false,
             tail: self.facts.real(last.0),
             delivered: 0,
             idle: false,

@@ -75,7 +75,10 @@ impl World {
             let can_close = server.life == conn.life
                 && server.deferred.is_empty()
                 && self.now >= server.paused_until;
-            !conn.is_closed && (can_close || self.plan.has_single_faults)
+            // Only a read-only server answers without a role, and it tells its client so.
+            let is_read_only =
+                server.live.is_some() && server.life == conn.life && !server.serves();
+            !conn.is_closed && !is_read_only && (can_close || self.plan.has_single_faults)
         };
         if let Some(conn) = conn.filter(is_judged) {
             let since_answer = self.now - conn.answered_at;

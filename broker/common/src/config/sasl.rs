@@ -424,7 +424,7 @@ mod tests {
             ),
             (
                 "sasl.enabled.mechanisms=PLAIN\nlistener.name.sasl_plaintext.connections.max.reauth.ms=1h",
-                "write milliseconds",
+                "write 3600000",
             ),
         ] {
             let error = config(lines).unwrap_err();

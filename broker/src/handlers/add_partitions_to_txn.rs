@@ -13,11 +13,11 @@ use proto::kafka::messages::add_partitions_to_txn::{
 };
 use tokio::sync::oneshot;
 
-use super::groups::{answer_when_ready, group_coordinator};
+use super::groups::{answer_when_ready, await_reply, group_coordinator};
 use super::records::check_allowed;
 use super::transactions::{downgrade_fenced_error, txn_coordinator};
 use super::{Call, Handled};
-use crate::metadata::{OFFSETS_TOPIC, is_internal};
+use crate::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use crate::names::TopicPartition;
 use crate::security::{Operation, ResourceType};
 use crate::txn::effect::{Producer, Reply};
@@ -60,8 +60,8 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             let mut codes = match asked {
                 Asked::Known(codes) => codes,
                 Asked::Waits(reply) => {
-                    let code = match reply.await {
-                        Ok(Reply::Done(code)) => code,
+                    let code = match await_reply(&call, TRANSACTIONS_TOPIC, reply).await {
+                        Some(Reply::Done(code)) => code,
                         _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
                     };
                     vec![code; count(&transaction.topics)]
@@ -195,5 +195,5 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, offsets);
     });
-    answer_when_ready(call, reply, add_offsets_response)
+    answer_when_ready(call, TRANSACTIONS_TOPIC, reply, add_offsets_response)
 }

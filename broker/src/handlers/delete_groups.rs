@@ -5,9 +5,10 @@ use proto::kafka::messages::delete_groups::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::groups::group_coordinator;
+use super::groups::{await_reply, group_coordinator};
 use super::{Call, Handled};
 use crate::group::effect::Reply;
+use crate::metadata::OFFSETS_TOPIC;
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
@@ -40,8 +41,8 @@ pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
         for (name, reply) in begun {
             let error = match reply {
                 None => ErrorCode::GROUP_AUTHORIZATION_FAILED,
-                Some(reply) => match reply.await {
-                    Ok(Reply::Deleted(error)) => error,
+                Some(reply) => match await_reply(&call, OFFSETS_TOPIC, reply).await {
+                    Some(Reply::Deleted(error)) => error,
                     _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 },
             };

@@ -8,6 +8,7 @@ use proto::kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use super::groups::answer_when_ready;
 use super::transactions::{downgrade_fenced_error, txn_coordinator};
 use super::{Call, Handled};
+use crate::metadata::TRANSACTIONS_TOPIC;
 use crate::security::{Operation, ResourceType};
 use crate::txn::effect::{Producer, Reply};
 
@@ -39,5 +40,5 @@ pub(super) fn handle(call: Call, request: EndTxnRequest) -> Handled {
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.end_transaction(now, token, &id, producer, request.committed)
     });
-    answer_when_ready(call, reply, response)
+    answer_when_ready(call, TRANSACTIONS_TOPIC, reply, response)
 }

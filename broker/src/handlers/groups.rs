@@ -18,10 +18,21 @@ pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
         .cloned()
 }
 
-/// Answers with what `respond` makes of the reply: at once when it is there already. A reply that
-/// never comes means that the broker is going down.
+/// Waits for a reply of the coordinator of `topic`. Returns `None` if the broker stops, or may have been replaced meanwhile.
+pub(super) async fn await_reply<R>(
+    call: &Call,
+    topic: &str,
+    reply: oneshot::Receiver<R>,
+) -> Option<R> {
+    let reply = reply.await.ok();
+    reply.filter(|_| call.broker.may_coordinate(topic))
+}
+
+/// Answers with what `respond` makes of the reply: at once when it is there already, and otherwise
+/// after [`await_reply`].
 pub(super) fn answer_when_ready<R: Send + 'static, M: Message + Send + 'static>(
     call: Call,
+    topic: &'static str,
     mut reply: oneshot::Receiver<R>,
     respond: impl FnOnce(&Call, Option<R>) -> M + Send + 'static,
 ) -> Handled {
@@ -31,7 +42,7 @@ pub(super) fn answer_when_ready<R: Send + 'static, M: Message + Send + 'static>(
             call.answer_now(&body)
         }
         Err(_) => Handled::pending(async move {
-            let reply = reply.await.ok();
+            let reply = await_reply(&call, topic, reply).await;
             let body = respond(&call, reply);
             call.answer(&body)
         }),

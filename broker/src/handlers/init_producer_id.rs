@@ -4,8 +4,10 @@
 use proto::kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use proto::kafka::{ErrorCode, Str};
 
+use super::groups::await_reply;
 use super::transactions::{downgrade_fenced_error, txn_coordinator};
 use super::{Call, Handled};
+use crate::metadata::TRANSACTIONS_TOPIC;
 use crate::security::{Operation, ResourceType};
 use crate::txn::effect::{InitRequest, Producer, Reply};
 
@@ -86,8 +88,8 @@ async fn init_transactional(
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.init_producer(now, token, &request, new_id);
     });
-    match reply.await {
-        Ok(Reply::Producer(producer)) => producer,
+    match await_reply(call, TRANSACTIONS_TOPIC, reply).await {
+        Some(Reply::Producer(producer)) => producer,
         _ => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
     }
 }

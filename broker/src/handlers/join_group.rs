@@ -11,6 +11,7 @@ use proto::kafka::messages::join_group::{
 use super::groups::{answer_when_ready, group_coordinator, to_wire_str};
 use super::{Call, Handled};
 use crate::group::effect::{JoinReply, JoinRequest, Reply};
+use crate::metadata::OFFSETS_TOPIC;
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: JoinGroupRequest) -> Handled {
@@ -39,7 +40,7 @@ pub(super) fn handle(call: Call, request: JoinGroupRequest) -> Handled {
     let request = join_request(&call, request);
     let reply =
         groups.submit_request(|coordinator, now, token| coordinator.join(now, token, request));
-    answer_when_ready(call, reply, move |call, reply| match reply {
+    answer_when_ready(call, OFFSETS_TOPIC, reply, move |call, reply| match reply {
         Some(Reply::Join(reply)) => response(call, reply),
         _ => error_response(call, &member_id, ErrorCode::COORDINATOR_NOT_AVAILABLE),
     })

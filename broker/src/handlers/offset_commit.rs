@@ -14,6 +14,7 @@ use super::groups::{answer_when_ready, group_coordinator, identity};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::effect::{CommitRequest, CommittedOffset, Reply};
+use crate::metadata::OFFSETS_TOPIC;
 use crate::names::TopicPartition;
 use crate::security::{Operation, ResourceType};
 use crate::zk::consumer_offsets;
@@ -95,7 +96,7 @@ fn commit_to_coordinator(
     };
     let reply =
         groups.submit_request(|coordinator, now, token| coordinator.commit(now, token, commit));
-    answer_when_ready(call, reply, move |_, reply| {
+    answer_when_ready(call, OFFSETS_TOPIC, reply, move |_, reply| {
         let codes = match reply {
             Some(Reply::Commit(codes)) => codes,
             _ => Vec::new(),

@@ -10,6 +10,7 @@ use super::groups::{answer_when_ready, group_coordinator};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::effect::Reply;
+use crate::metadata::OFFSETS_TOPIC;
 use crate::names::TopicPartition;
 use crate::security::{Operation, ResourceType};
 
@@ -50,7 +51,7 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
     let reply = groups.submit_request(|coordinator, now, token| {
         codes = coordinator.delete_offsets(now, token, &request.group_id, &deletable);
     });
-    answer_when_ready(call, reply, move |_, reply| {
+    answer_when_ready(call, OFFSETS_TOPIC, reply, move |_, reply| {
         let group_error = match reply {
             Some(Reply::Deleted(error)) => error,
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,

@@ -7,6 +7,7 @@ use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use super::groups::{answer_when_ready, group_coordinator, to_wire_str};
 use super::{Call, Handled};
 use crate::group::effect::{Reply, SyncReply, SyncRequest};
+use crate::metadata::OFFSETS_TOPIC;
 use crate::security::{Operation, ResourceType};
 
 pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
@@ -48,7 +49,7 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
     };
     let reply =
         groups.submit_request(|coordinator, now, token| coordinator.sync(now, token, request));
-    answer_when_ready(call, reply, |_, reply| match reply {
+    answer_when_ready(call, OFFSETS_TOPIC, reply, |_, reply| match reply {
         Some(Reply::Sync(reply)) => response(reply),
         _ => response(SyncReply::error(ErrorCode::COORDINATOR_NOT_AVAILABLE)),
     })

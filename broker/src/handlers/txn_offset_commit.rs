@@ -9,7 +9,7 @@ use proto::kafka::messages::txn_offset_commit::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::groups::{group_coordinator, identity};
+use super::groups::{await_reply, group_coordinator, identity};
 use super::records::check_allowed;
 use super::{Call, Handled};
 use crate::group::Groups;
@@ -129,8 +129,8 @@ async fn commit_verified(
     }
     let reply =
         coordinator.submit_request(|machine, now, token| machine.commit(now, token, commit));
-    match reply.await {
-        Ok(Reply::Commit(codes)) => codes,
+    match await_reply(call, OFFSETS_TOPIC, reply).await {
+        Some(Reply::Commit(codes)) => codes,
         _ => Vec::new(),
     }
 }

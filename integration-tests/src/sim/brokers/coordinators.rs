@@ -237,7 +237,12 @@ impl World {
             let process = self.at(node);
             let asker = process.and_then(|process| M::of(process).waiting.remove(&token));
             if let Some((conn, number)) = asker {
-                self.answer(conn, number, M::answer(reply));
+                // as `handlers::groups::await_reply`
+                let answer = match self.may_coordinate(node, &TopicPartition::new(M::TOPIC, 0)) {
+                    true => M::answer(reply),
+                    false => Answer::NotCoordinator,
+                };
+                self.answer(conn, number, answer);
             }
         }
         is_busy

@@ -247,6 +247,8 @@ impl World {
         self.judge([(COMMITTED_ONCE, once)]);
         if self.facts.restored != restored {
             self.history.restored();
+            // the same commits may have ended sessions that the snapshot has
+            self.facts.timed_out.clear();
         }
         let config = self.facts.config_of(before);
         let next = self.facts.config_of(self.facts.last_committed());

@@ -320,9 +320,13 @@ fn ours_follows_apaches_leaders() {
         wait_until("our broker to lead", || {
             state(ours.addr(), &topic).is_some_and(|(leader, _)| leader == 0)
         });
-        let found = RawKafka::connect(ours.addr())
-            .unwrap()
-            .read_to_end(&topic, 0);
+        // the metadata may name the leader before its high watermark has risen
+        let mut reader = RawKafka::connect(ours.addr()).unwrap();
+        let mut found = Vec::new();
+        wait_until("all acknowledged records", || {
+            found = reader.read_to_end(&topic, 0);
+            found.len() >= 250
+        });
         assert_eq!(found.len(), 250);
         assert_eq!(found[249], (249, "49 4".to_owned()));
         let their_files = segments(&their_dir.join("kafka-logs"), &topic);

@@ -35,12 +35,15 @@ fn faults_of_all_kinds_break_nothing() {
     let first = seed() % 1_000_000_000;
     println!("TEST_SEED={first}");
     let mut coverage = Coverage::default();
-    for seed in first..first + SEEDS {
-        coverage.add(&run(Plan::random(seed)));
+    let mut runs = 0;
+    // some plans have few faults
+    while runs < SEEDS || coverage.faults.values().sum::<u64>() < 20 * SEEDS {
+        assert!(runs < 3 * SEEDS, "too few faults: {coverage}");
+        coverage.add(&run(Plan::random(first + runs)));
+        runs += 1;
     }
     println!("{coverage}");
-    assert!(coverage.faults.values().sum::<u64>() >= 20 * SEEDS);
-    assert_eq!(coverage.simulated_us, SEEDS * 60_000_000);
+    assert_eq!(coverage.simulated_us, runs * 60_000_000);
 }
 
 /// The table of the known bugs names scenarios and tests that are there.

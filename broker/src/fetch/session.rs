@@ -121,6 +121,10 @@ impl ReadConditions {
         }
     }
 
+    fn follower_id(&self) -> Option<i32> {
+        self.follower.map(|(id, _)| id)
+    }
+
     /// Whether topics are named by their ids.
     fn by_id(&self) -> bool {
         self.version >= 13
@@ -413,6 +417,10 @@ impl FetchSessions {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         };
         let mut state = lock(&session);
+        // The id of an evicted session may be given again. One follower's offsets must not count as another's.
+        if state.conditions.follower_id() != conditions.follower_id() {
+            return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+        }
         if state.epoch != epoch {
             return BegunFetch::refused(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }

@@ -306,7 +306,13 @@ fn ours_follows_apaches_leaders() {
             known.brokers.len() == 2
         });
         let topic = format!("of-{id}");
-        create(ours.addr(), &topic, vec![id, 0]);
+        // with min.insync.replicas=2 a lone leader would not raise its high watermark
+        let request = create_on(&topic, [vec![id, 0]]);
+        let made = RawKafka::connect(ours.addr())
+            .unwrap()
+            .call(4, &request)
+            .unwrap();
+        assert_eq!(made.topics[0].error_code, ErrorCode::NONE, "{made:?}");
         await_isr(ours.addr(), &topic, &[0, id]);
         let mut leader = RawKafka::connect(theirs.addr()).unwrap();
         // all are in sync from the beginning, and it may not know yet that it leads

@@ -282,7 +282,15 @@ fn an_observer_names_the_follower_that_serves_it() {
         }
     }
     let theirs = Kind::Java(VERSION);
-    let leader = ensemble.start_all(&[Kind::Ours, theirs, Kind::Ours, Kind::Ours, theirs]);
+    // An observer turns to the leader if no follower serves yet, so the voters start first.
+    let kinds = [Kind::Ours, theirs, Kind::Ours, Kind::Ours, theirs];
+    let mut leader = 0;
+    for ids in [1..=3, 4..=5] {
+        for id in ids {
+            ensemble.start(id, kinds[id - 1]);
+        }
+        leader = ensemble.wait_serving();
+    }
     let get = |id: usize, command: &str| {
         let path = format!("/commands/{command}");
         http_get(admins[id - 1].addr(), &path, &[]).json()

@@ -68,7 +68,7 @@ impl Promises {
         if !self.is_ours(answer.server) {
             return leader == Some(answer.server) && apache_stops_in_time;
         }
-        // On the side of Apache's replaced leader, our server can know no more than that leader.
+        // Our server follows Apache's replaced leader here, so it learns of the new leader no earlier.
         let relies_on_apache = leader.is_some_and(|leader| !self.is_ours(leader))
             && self.companions.contains(&(answer.epoch, answer.server));
         !relies_on_apache || apache_stops_in_time

@@ -248,7 +248,7 @@ impl World {
                 self.schedule(self.now + lasts.min(2 * SECOND), Event::NetFast);
             }
             Kind::Balance => self.balance(),
-            // a move of the only replica would take a leader away that nobody has asked
+            // moving the only replica would replace a live leader without a handover request
             Kind::Reassign if self.plan.replicas < 3 => return,
             Kind::Reassign => self.operate(pick),
         }

@@ -35,7 +35,7 @@ struct Deposed {
 #[derive(Debug, Default)]
 pub struct Leaders {
     deposed: BTreeMap<(TopicPartition, usize), Deposed>,
-    /// Leaders that have kept their process and their session, and that nobody has asked to hand over.
+    /// Leaders that have kept their process and their session, and have no request to hand over.
     entitled: BTreeSet<(TopicPartition, usize)>,
     /// Brokers that have let a lease of `failover.lease.ms` end. That key gives up their last records.
     lapsed: BTreeSet<usize>,

@@ -1,7 +1,7 @@
 //! A ZooKeeper server: client protocol, files and operations of Apache ZooKeeper 3.4 to 3.9.
 
+pub mod admin;
 pub mod auth;
-pub mod cli;
 pub mod config;
 pub mod core;
 pub mod election;
@@ -10,12 +10,12 @@ pub mod image;
 pub mod loggers;
 pub mod mutants;
 pub mod net;
-pub mod options;
 pub mod peer;
 pub mod quorum;
 pub mod session;
 pub mod store;
 pub mod threads;
+pub mod tools;
 pub mod tree;
 pub mod watch;
 pub mod zab;

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use service_common::logging;
+use proto_runtime::logging;
 
 /// Lines of the audit log.
 pub const AUDIT: &str = "zk_server::audit";

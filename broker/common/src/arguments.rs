@@ -6,8 +6,8 @@
     reason = "command line programs speak to their user"
 )]
 
-use proto::config_lint::Stray;
-use service_common::secrets::{HIDDEN, mentions_secret};
+use proto::java::config_lint::Stray;
+use proto_security::secrets::{HIDDEN, mentions_secret};
 
 use crate::flags::{ParsedArgs, Table, UsageError, flag, usage};
 

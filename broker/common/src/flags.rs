@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use proto::config_lint::Stray;
+use proto::java::config_lint::Stray;
 
 /// Columns of a usage text: all of it, and the names in front.
 const USAGE_COLUMNS: usize = 100;

@@ -13,5 +13,3 @@ pub mod names;
 pub mod quota;
 pub mod security;
 pub mod zk;
-
-pub use service_common::java_regex;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use broker_common::flags::options;
 use proto::kafka::{ApiKey, VersionRange};
 
-use super::Failure;
-use super::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
+use crate::errors::Failure;
+use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str = "This tool helps to retrieve broker version information.";
 

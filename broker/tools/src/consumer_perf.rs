@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use broker_common::clock::now_ms;
 use broker_common::flags::{flag, may_take, options, takes_value};
-use service_common::kafka_client::consumer::{Consumer, Reset, Subscription};
-use service_common::kafka_client::fetcher::Delivered;
-use service_common::signals::Interrupt;
+use proto_client::kafka_client::consumer::{Consumer, Reset, Subscription};
+use proto_client::kafka_client::fetcher::Delivered;
+use proto_runtime::process::signals::Interrupt;
 
-use super::Failure;
-use super::consuming::{connect, consumer_options};
-use super::date_format::DateFormat;
-use super::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
 use super::producer_perf::print_metrics;
-use super::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::consuming::{connect, consumer_options};
+use crate::shared::date_format::DateFormat;
+use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
+use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool is used to verify the consumer performance.";
 const CLIENT_ID: &str = "perf-consumer-client";

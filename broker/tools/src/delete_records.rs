@@ -11,10 +11,12 @@ use std::time::Duration;
 use broker_common::flags::{options, takes_value};
 use broker_common::names::TopicPartition;
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::offsets::delete_records;
+use proto_client::kafka_client::offsets::delete_records;
 
-use super::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
-use super::{Failure, errors, json_file};
+use super::errors;
+use crate::errors::Failure;
+use crate::shared::json_file;
+use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str =
     "This tool helps to delete records of the given partitions down to the specified offset.";
@@ -46,7 +48,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let path = options.offset_json_file.as_deref().unwrap_or_default();
     let text = std::fs::read(path);
     let text = text.map_err(|error| Failure::new(format!("{path}: {error}")))?;
-    let offsets = parse_offsets(&proto::text::decode(&text))?;
+    let offsets = parse_offsets(&proto::java::text::decode(&text))?;
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     println!("Executing records delete operation");

@@ -9,17 +9,17 @@ use broker_common::clock::now_ms;
 use bytes::Bytes;
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::cluster::parse_addresses;
-use service_common::kafka_client::fetcher::{FetchOptions, Fetcher};
-use service_common::kafka_client::offsets::{LATEST, list_offsets};
-use service_common::kafka_client::producer::{Producer, ProducerRecord};
-use service_common::kafka_client::{Cluster, Options as ClientOptions};
+use proto_client::kafka_client::cluster::parse_addresses;
+use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher};
+use proto_client::kafka_client::offsets::{LATEST, list_offsets};
+use proto_client::kafka_client::producer::{Producer, ProducerRecord};
+use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 use tokio::time::timeout;
 
-use super::Failure;
-use super::options::on_standard_error;
-use super::producing::{connect, producer_options};
-use super::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::options::on_standard_error;
+use crate::shared::producing::{connect, producer_options};
+use crate::shared::settings::Settings;
 
 const USAGE: &str = "USAGE: kafka-e2e-latency.sh broker_list topic num_messages producer_acks message_size_bytes [optional] \
                      properties_file";

@@ -1,7 +1,54 @@
 //! Errors as Java's tools show them: the exception's class and its message (Java: `Errors`).
 
+use std::fmt;
+use std::io;
+
 use broker_common::java_errors::java_exception_of;
 use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::CallError;
+use proto_client::kafka_client::cluster::AddressError;
+
+/// Error that ends a tool early: a message for the user, and exit code 1.
+#[derive(Debug)]
+pub struct Failure(pub String);
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl Failure {
+    pub fn new(message: impl Into<String>) -> Self {
+        Self(message.into())
+    }
+
+    /// A broker's error code, with its message.
+    pub fn from_code(code: ErrorCode, message: Option<&Str>) -> Self {
+        match message {
+            Some(message) => Self(message.to_string()),
+            None => Self(code.name().unwrap_or("UNKNOWN_SERVER_ERROR").to_owned()),
+        }
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl From<AddressError> for Failure {
+    fn from(error: AddressError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self(error.to_string())
+    }
+}
 
 /// `org.apache.kafka.common.errors.X: message`, or the code's name where tools rarely meet it.
 pub fn format_exception(error: ErrorCode) -> String {

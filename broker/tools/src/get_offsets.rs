@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use broker_common::flags::{flag, options, takes_value};
-use service_common::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
-use super::options::{
+use super::errors;
+use crate::errors::Failure;
+use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
     split_list,
 };
-use super::{Failure, errors};
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 

@@ -12,8 +12,6 @@ mod backup;
 mod configs;
 pub mod consumer;
 mod consumer_perf;
-mod consuming;
-mod date_format;
 mod delegation_tokens;
 mod delete_records;
 mod doctor;
@@ -24,70 +22,17 @@ pub mod errors;
 mod get_offsets;
 pub mod groups;
 mod internal;
-mod json_file;
 mod log_dirs;
-pub mod options;
 pub mod producer;
 mod producer_perf;
-mod producing;
 mod reassign;
 mod security_migration;
-pub mod settings;
+pub mod shared;
 pub mod topics;
 mod transactions;
 mod verifiable;
 mod verification;
 mod why;
-pub mod znodes;
-
-use std::fmt;
-use std::io;
-
-use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::CallError;
-use service_common::kafka_client::cluster::AddressError;
-
-/// Error that ends a tool early: a message for the user, and exit code 1.
-#[derive(Debug)]
-pub struct Failure(pub String);
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl Failure {
-    pub fn new(message: impl Into<String>) -> Self {
-        Self(message.into())
-    }
-
-    /// A broker's error code, with its message.
-    pub fn from_code(code: ErrorCode, message: Option<&Str>) -> Self {
-        match message {
-            Some(message) => Self(message.to_string()),
-            None => Self(code.name().unwrap_or("UNKNOWN_SERVER_ERROR").to_owned()),
-        }
-    }
-}
-
-impl From<CallError> for Failure {
-    fn from(error: CallError) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl From<AddressError> for Failure {
-    fn from(error: AddressError) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
-        Self(error.to_string())
-    }
-}
 
 /// Each tool, and the classes that have been its main class in Java, which `kafka-run-class.sh` gets.
 const TOOLS: [(&str, &[&str]); 26] = [
@@ -237,7 +182,7 @@ pub fn run(tool: &str, args: Vec<String>) -> i32 {
 }
 
 async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
-    if let Err(error) = service_common::logging::init_for_tool() {
+    if let Err(error) = proto_runtime::logging::init_for_tool() {
         eprintln!("{error}");
     }
     let mut tools = TOOLS.iter();

@@ -6,13 +6,14 @@ use broker_common::flags::{flag, options, takes_value};
 use proto::kafka::messages::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use proto_client::kafka_client::Cluster;
 use serde_json::{Value, json};
-use service_common::kafka_client::Cluster;
 
-use super::options::{
+use super::errors;
+use crate::errors::Failure;
+use crate::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool, split_list,
 };
-use super::{Failure, errors};
 
 const ABOUT: &str = "This tool helps to query log directory usage on the specified brokers.";
 

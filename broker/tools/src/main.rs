@@ -4,9 +4,11 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    service_common::kerberos::use_config_from_env(&service_common::java_options::kafka_variables());
-    service_common::console::exit_on_broken_pipe();
-    let mut args = service_common::console::arguments().into_iter();
+    proto_security::kerberos::use_config_from_env(
+        &proto_runtime::process::java_options::kafka_variables(),
+    );
+    proto_runtime::process::console::exit_on_broken_pipe();
+    let mut args = proto_runtime::process::console::arguments().into_iter();
     let Some(tool) = args.next() else {
         eprintln!("usage: kafka-tools NAME ARGUMENTS (the scripts kafka-*.sh call it)");
         return ExitCode::FAILURE;

@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 use broker_common::clock::now_ms;
 use broker_common::flags::{flag, options, takes_value, takes_values};
 use bytes::Bytes;
-use service_common::kafka_client::producer::{Acked, ProducerRecord};
+use proto_client::kafka_client::producer::{Acked, ProducerRecord};
 
-use super::Failure;
-use super::options::{ALWAYS, Parser, run_tool};
-use super::producing::{
+use crate::errors::Failure;
+use crate::shared::options::{ALWAYS, Parser, run_tool};
+use crate::shared::producing::{
     Pace, Sent, connect, make_records, producer_options, send_all, send_in_transactions,
     transaction_options,
 };
-use super::settings::Settings;
+use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool is used to verify the producer performance.";
 

@@ -5,10 +5,11 @@ use broker_common::flags::{flag, options, takes_value};
 use broker_common::join_bounded::try_join_bounded;
 use broker_common::zk::protection::acl_for_path;
 use proto::zk::ErrorCode;
-use service_common::zk_client::{OwnedAcl, ZkClient};
+use proto_client::zk_client::{OwnedAcl, ZkClient};
 
-use super::options::{ALWAYS, Parser, ZK_TLS_CONFIG_FILE, run_tool};
-use super::{Failure, znodes};
+use crate::errors::Failure;
+use crate::shared::options::{ALWAYS, Parser, ZK_TLS_CONFIG_FILE, run_tool};
+use crate::shared::znodes;
 
 const ABOUT: &str =
     "This tool protects the znodes of a Kafka cluster by ACLs, or opens them again.";

@@ -19,12 +19,13 @@ use proto::kafka::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster};
 
-use super::options::{
+use super::errors;
+use crate::errors::Failure;
+use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
-use super::{Failure, errors};
 
 const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [--command-config FILE] COMMAND ...\n\n\
                      This tool is used to analyze the transactional state of producers in the cluster. It can be used to \

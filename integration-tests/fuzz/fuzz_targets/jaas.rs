@@ -1,7 +1,7 @@
 //! JAAS files and values of `sasl.jaas.config` of any content: an error with file and line, or login modules.
 #![no_main]
 use libfuzzer_sys::fuzz_target;
-use proto::jaas::{JaasFile, parse_value};
+use proto::java::jaas::{JaasFile, parse_value};
 use proto::sasl::{UnsecuredLogin, UnsecuredValidator};
 
 fuzz_target!(|data: &[u8]| {

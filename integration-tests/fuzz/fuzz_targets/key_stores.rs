@@ -1,7 +1,7 @@
 //! Key stores of any content (JKS, PKCS12, PEM): a sentence, or keys and certificates.
 #![no_main]
 use libfuzzer_sys::fuzz_target;
-use service_common::tls::{Store, Summary};
+use proto_security::tls::{Store, Summary};
 
 fuzz_target!(|data: &[u8]| {
     // without a password the checksum of a JKS file is not checked

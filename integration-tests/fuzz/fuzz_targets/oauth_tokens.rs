@@ -4,7 +4,7 @@ use libfuzzer_sys::fuzz_target;
 use proto::sasl::UnsecuredValidator;
 use proto::sasl::jwt::{ClaimRules, Jwt};
 use proto::sasl::oauthbearer::Bearer;
-use service_common::oauth::KeySet;
+use proto_security::oauth::KeySet;
 
 const NOW_MS: i64 = 100_000;
 

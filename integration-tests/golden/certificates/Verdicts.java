@@ -1,4 +1,4 @@
-// Prints the JDK's verdicts on chains of certificates. proto/service-common/tests/certificates runs it.
+// Prints the JDK's verdicts on chains of certificates. proto/security/tests/certificates runs it.
 //
 // The first line of the file is a P-256 key and its certificate. Each further line is a case: chain;trusted;CRLs, each a
 // list of base64. Each line of the output has the verdict on a client and on a server ("+" or "-"), and the reasons.

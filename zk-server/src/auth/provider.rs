@@ -96,7 +96,7 @@ impl Providers {
         match id.scheme {
             "ip" => ip::is_valid(id.id),
             "digest" => self.digest_enabled && digest::is_valid(id.id),
-            "x509" => self.x509 && service_common::tls::name::is_valid(id.id),
+            "x509" => self.x509 && proto_security::tls::name::is_valid(id.id),
             "sasl" => self.sasl && sasl::is_valid(id.id),
             _ => false,
         }

@@ -5,12 +5,11 @@ use std::fmt;
 
 use proto::sasl::digest_md5::{DigestServer, Service};
 use proto::sasl::{SaslError, nonce};
-use service_common::kerberos::{Account, Client, Principal, Rules};
+use proto_security::kerberos::{Account, Client, Principal, Rules};
 use sha2::{Digest, Sha256};
 
-use crate::ids::ConnId;
-
 use super::Identity;
+use crate::ids::ConnId;
 
 /// Settings of logins by SASL.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -204,7 +203,8 @@ mod tests {
 
     #[test]
     fn authorization_id_gives_no_identity() {
-        let module = proto::jaas::parse_value("", "Krb5LoginModule required useTicketCache=true;");
+        let module =
+            proto::java::jaas::parse_value("", "Krb5LoginModule required useTicketCache=true;");
         let kerberos = KerberosLogins {
             account: Account::for_client(&module.unwrap()).unwrap(),
             rules: Rules::default(),

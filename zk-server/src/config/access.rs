@@ -2,13 +2,12 @@
 //! authentication. Mirrors `BlueThrottle`'s settings, `AuthenticationHelper` and
 //! `ProviderRegistry`.
 
-use proto::text::trim;
-
-use crate::auth::sasl::SaslLogins;
+use proto::java::text::trim;
 
 use super::error::ConfigError;
 use super::resolve::Settings;
 use super::sasl::{JaasText, read_sasl_logins};
+use crate::auth::sasl::SaslLogins;
 
 const PACKAGE: &str = "org.apache.zookeeper.server.auth.";
 

@@ -17,7 +17,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use proto::properties::{escape_value, natural_lines, strip_bom_to_latin_1};
+use proto::java::properties::{escape_value, natural_lines, strip_bom_to_latin_1};
 
 use super::quorum::QuorumConfig;
 
@@ -135,7 +135,7 @@ fn write_atomically(path: &Path, text: &[u8]) -> io::Result<()> {
     file.sync_all()?;
     std::fs::rename(&tmp, path)?;
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    service_common::folders::sync(dir.unwrap_or(Path::new(".")))
+    proto_runtime::process::folders::sync(dir.unwrap_or(Path::new(".")))
 }
 
 #[cfg(test)]
@@ -196,7 +196,7 @@ mod tests {
             assert_eq!(std::fs::read(folder.join("zoo.cfg.bak")).unwrap(), text);
             files.write_active(&quorum("1")).unwrap();
             let edited = std::fs::read(&config).unwrap();
-            let edited = proto::properties::Properties::parse("zoo.cfg", &edited).unwrap();
+            let edited = proto::java::properties::Properties::parse("zoo.cfg", &edited).unwrap();
             assert_eq!(edited.len(), 2, "{edited:?}");
             assert_eq!(edited.value("dataDir"), Some("/d\u{e9}"));
             let named = folder.canonicalize().unwrap().join("zoo.cfg.dynamic.1");

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use proto::properties::Properties;
-use proto::text::trim;
+use proto::java::properties::Properties;
+use proto::java::text::trim;
 
 use super::error::ConfigError;
 use super::quorum::{QuorumConfig, QuorumServer, Role, find_shared_addresses, is_wildcard};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use service_common::tls::{Acceptor, ClientAuth, Settings as TlsSettings};
+use proto_security::tls::{Acceptor, ClientAuth, Settings as TlsSettings};
 
 use super::error::ConfigError;
 use super::resolve::Settings;

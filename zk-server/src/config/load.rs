@@ -8,10 +8,11 @@
 use std::io;
 use std::path::Path;
 
-use proto::jaas::path_of;
-use proto::properties::Properties;
-use proto::text::{decode, trim};
-use service_common::{java_options, secrets};
+use proto::java::jaas::path_of;
+use proto::java::properties::Properties;
+use proto::java::text::{decode, trim};
+use proto_runtime::process::java_options;
+use proto_security::secrets;
 
 use super::dynamic::DynamicFiles;
 use super::error::ConfigError;

@@ -1,13 +1,13 @@
 //! Lays zoo.cfg over the system properties as Java does, and reads typed values out of the result.
 //! A line `KEY=value` that zoo.cfg does not know becomes the property `zookeeper.KEY`.
 
-use proto::config_lint::{
+use proto::java::config_lint::{
     Shape, Stray, Unit, intended_key, intended_number, invisible_key_warning, lint_value,
 };
-use proto::properties::{Place, Properties, Repeated, decode_long, nearest_key};
-use proto::text::{is_word, trim};
-use service_common::java_options;
-use service_common::secrets::{self, HIDDEN, is_secret};
+use proto::java::properties::{Place, Properties, Repeated, decode_long, nearest_key};
+use proto::java::text::{is_word, trim};
+use proto_runtime::process::java_options;
+use proto_security::secrets::{self, HIDDEN, is_secret};
 
 use super::error::ConfigError;
 use super::flags::JvmFlags;

@@ -1,6 +1,6 @@
 //! Restrictions of Apache's server that a configuration asks for and that this server does not apply. Each ends the start.
 
-use service_common::java_security::Protection;
+use proto_security::java_security::Protection;
 
 use super::error::ConfigError;
 use super::resolve::Settings;

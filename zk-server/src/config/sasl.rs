@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use proto::jaas::{JaasFile, LoginModule};
-use proto::text::is_word;
+use proto::java::jaas::{JaasFile, LoginModule};
+use proto::java::text::is_word;
 use proto::zk::client::Login;
-use service_common::kerberos::{Account, Rules, Service};
-
-use crate::auth::sasl::{KerberosLogins, SaslLogins};
+use proto_security::kerberos::{Account, Rules, Service};
 
 use super::error::ConfigError;
 use super::resolve::Settings;
+use crate::auth::sasl::{KerberosLogins, SaslLogins};
 
 const KEY: &str = "java.security.auth.login.config";
 /// Login modules that leave the login to DIGEST-MD5. Kafka's is what some of its users have in the file of ZooKeeper.

@@ -5,12 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use proto::config_lint::is_for_a_shell;
-use proto::properties::{Place, Properties};
-use proto::text::trim;
-use service_common::page::Audience;
-
-use crate::auth::digest::Algorithm;
+use proto::java::config_lint::is_for_a_shell;
+use proto::java::properties::{Place, Properties};
+use proto::java::text::trim;
+use proto_status::page::Audience;
 
 use super::access::{Access, ThrottleSettings, read_access, read_connection_throttle};
 use super::ensemble::{Ensemble, MemberFiles, Members, read_ensemble, read_members};
@@ -22,6 +20,7 @@ use super::quorum::QuorumConfig;
 use super::resolve::Settings;
 use super::sasl::{JaasText, QuorumAuth, read_quorum_auth};
 use super::tls::{ClientTls, QuorumTls, read_client_tls, read_quorum_tls};
+use crate::auth::digest::Algorithm;
 
 /// The texts that a configuration is made of.
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
 //! The configuration as the AdminServer shows it to any client: only the values of known keys that are not secret. Java shows
 //! everything.
 
-use proto::properties::Properties;
-use service_common::secrets::{is_secret, may_be_slipped, shown_value};
+use proto::java::properties::Properties;
+use proto_security::secrets::{is_secret, may_be_slipped, shown_value};
 
 use super::keys;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use proto::properties::Properties;
+use proto::java::properties::Properties;
 
 use super::key::{Key, Kind, Status};
 use super::{Config, JvmFlags, Sources, keys};
@@ -245,7 +245,7 @@ fn keys_held_by_stories_reach_what_the_stories_are_about() {
         "src/session",
         "src/store",
         "src/tree",
-        "../integration-tests/tests/zk_store_crash.rs",
+        "../integration-tests/sim/tests/simulations/store_crash.rs",
     ]);
     let given = |lines: &str| {
         let config = with(lines).unwrap();

@@ -3,8 +3,8 @@
 
 use std::path::PathBuf;
 
-use proto::text::trim;
-use service_common::tls::{
+use proto::java::text::trim;
+use proto_security::tls::{
     ClientAuth, HostRule, Password, Revocation, Settings as TlsSettings, StoreSettings,
     WeakAlgorithms,
 };

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use service_common::kerberos::{KerberosError, ServerStep};
+use proto_security::kerberos::{KerberosError, ServerStep};
 
 use crate::auth::Identity;
 use crate::ids::{ConnId, LinkId, Zxid};

@@ -2,8 +2,7 @@
 
 use hashbrown::HashMap;
 use hashbrown::hash_map::EntryRef;
-
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 
 /// Limit of the namespaces that get their own metrics.
 const MAX_NAMESPACES: usize = 500;

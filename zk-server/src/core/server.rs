@@ -8,14 +8,7 @@ use std::collections::{HashSet, VecDeque};
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::zk::OpCode;
-use service_common::kerberos::ServerExchange;
-
-use crate::image::Image;
-use crate::mutants::{self, Mutant};
-use crate::session::expiry::LastConnections;
-use crate::session::{SessionTracker, id};
-use crate::tree::Database;
-use crate::watch::Watches;
+use proto_security::kerberos::ServerExchange;
 
 use super::conn::{Conns, Phase};
 use super::containers::ContainerSweep;
@@ -35,6 +28,12 @@ use super::throttle::ConnectionThrottle;
 use super::top_paths::TopPaths;
 use super::views::Views;
 use crate::ids::{ConnId, Now, Zxid};
+use crate::image::Image;
+use crate::mutants::{self, Mutant};
+use crate::session::expiry::LastConnections;
+use crate::session::{SessionTracker, id};
+use crate::tree::Database;
+use crate::watch::Watches;
 
 /// Events beyond this many between two drains are only counted.
 const MAX_EVENTS: usize = 1000;

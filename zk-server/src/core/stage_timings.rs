@@ -2,7 +2,7 @@
 //! out (`PrepRequestProcessor`, `CommitProcessor`). Here a batch of inputs goes through all of that in one
 //! call. Its time is taken once and shared evenly by what was done in it.
 
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 
 use super::io::Mode;
 use super::server::Server;

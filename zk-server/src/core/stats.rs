@@ -1,7 +1,7 @@
 //! Counters of the whole server (Java: `ServerStats` and what `ServerMetrics` counts of the same
 //! events). Latencies in microseconds.
 
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 
 use super::commit_processor_stats::CommitProcessorStats;
 use super::namespaces::Namespaces;

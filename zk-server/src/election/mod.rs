@@ -10,19 +10,15 @@
 mod ballot;
 mod effect;
 pub mod links;
-#[cfg(test)]
-mod links_tests;
 mod machine;
 #[cfg(test)]
 mod random;
 mod settings;
 mod standing;
 #[cfg(test)]
-mod stories;
-#[cfg(test)]
 mod testing;
 #[cfg(test)]
-mod weights_tests;
+mod tests;
 
 pub use ballot::{Basis, Vote};
 pub use effect::Effect;

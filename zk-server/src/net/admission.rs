@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use service_common::metrics::Counter;
+use proto_runtime::metrics::Counter;
 
 #[derive(Debug)]
 pub struct Admission {

@@ -30,7 +30,7 @@ pub(super) fn explain_bind_error(
 /// Names the process on the port of this server's own line. Several servers of an ensemble on one machine
 /// differ by their myid, which is easily copied.
 pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
-    let holder = service_common::port_holder::describe(port);
+    let holder = proto_runtime::net::port_holder::describe(port);
     let may_be_a_server = ["(zk-server)", "(java)"].map(|name| holder.contains(name));
     let otherwise = match may_be_a_server.contains(&true) {
         true => {

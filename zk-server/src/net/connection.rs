@@ -11,7 +11,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use service_common::tls::{Accepted, Received, Wire};
+use proto_security::tls::{Accepted, Received, Wire};
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
@@ -80,7 +80,7 @@ pub(super) async fn reply_to_refused(mut stream: TcpStream, peer: SocketAddr, ne
         let mut head = [0; 4];
         tokio::io::AsyncReadExt::read_exact(&mut stream, &mut head).await?;
         if let Some(SniffedProtocol::Word(word)) = detect_protocol(&head) {
-            let answer = super::four_letter::answer(word, &[], peer, net).await;
+            let answer = crate::admin::four_letter::answer(word, &[], peer, net).await;
             stream.write_all(answer.as_bytes()).await?;
             stream.shutdown().await?;
         }
@@ -151,7 +151,7 @@ async fn answer_non_client(
                 }
             }
             let arguments = buffer.partial_frame().get(4..).unwrap_or_default();
-            let text = super::four_letter::answer(word, arguments, conn.peer, net).await;
+            let text = crate::admin::four_letter::answer(word, arguments, conn.peer, net).await;
             text.into()
         }
         SniffedProtocol::Http => {

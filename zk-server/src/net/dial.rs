@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use proto::quorum::Address;
-use service_common::resolver;
-use service_common::tls::Duplex;
+use proto_runtime::net::resolver;
+use proto_security::tls::Duplex;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

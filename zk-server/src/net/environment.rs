@@ -5,7 +5,7 @@ use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
 use nix::unistd::{Uid, User};
-use service_common::names;
+use proto_runtime::net::names;
 
 /// The ZooKeeper whose behaviour this server has.
 pub const ZOOKEEPER: &str = "3.9.5";

@@ -7,17 +7,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use service_common::listen::{self, Options};
-use service_common::resolver;
+use proto_runtime::net::listen::{self, Options};
+use proto_runtime::net::resolver;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
-use crate::config::ClientPort;
-
 use super::admission::Refusal;
 use super::secure::{self, PortProtocols};
 use super::{Net, bind, connection};
+use crate::config::ClientPort;
 
 /// The system takes as much of it as it allows. Java's default, 50, makes clients that come together
 /// wait for seconds.
@@ -32,7 +31,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
         let what = match (error.kind(), &line) {
             (io::ErrorKind::AddrInUse, Some(line)) => bind::describe_port_holder(port.port, line),
             (io::ErrorKind::AddrInUse, None) => {
-                let who = service_common::port_holder::describe(port.port);
+                let who = proto_runtime::net::port_holder::describe(port.port);
                 format!(
                     "the port is taken{who}: stop what listens there or change {}",
                     port.key
@@ -75,7 +74,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
         match listen::listen(address, &options) {
             Ok(listener) => {
                 let shown = format_address(host, address.ip());
-                tracing::info!(target: service_common::logging::STARTUP, "binding to port {shown}:{}", port.port);
+                tracing::info!(target: proto_runtime::logging::STARTUP, "binding to port {shown}:{}", port.port);
                 return Ok(listener);
             }
             // A machine without IPv6 has the second address.

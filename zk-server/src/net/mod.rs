@@ -9,13 +9,10 @@
 //! | `sniff` | the protocol of a client, by the first bytes | `checkFourLetterWord` |
 //! | [`secure`] | clients with TLS | `NettyServerCnxnFactory` |
 //! | [`quorum`] | links between leader and learners | `LearnerHandler`, `Learner` |
-//! | [`four_letter`] | four-letter words | `server.command` |
-//! | [`admin`] | the AdminServer | `server.admin` |
 //! | [`snapshot_rate_limit`] | what its two large commands may do and did | `RateLimiter` |
 //! | `bind`, `dial` | listens on the ports between servers, connects to them | |
 //! | [`election`] | the election port | `QuorumCnxManager` |
 //! | `pending_handshakes` | connections to those ports that are not identified as servers | |
-//! | [`monitor`] | the values of mntr and Prometheus | `ServerMetrics` |
 #![allow(
     clippy::disallowed_methods,
     reason = "this module is the driver of sockets: it starts tasks and reads clocks"
@@ -25,25 +22,23 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 
-use service_common::metrics::Counter;
+use proto_runtime::metrics::Counter;
 
+use crate::admin::four_letter;
 use crate::config::{Config, Limits};
 use crate::ids::Zxid;
 use crate::store::SnapshotUpload;
 use crate::threads::core::Core;
 use crate::threads::log::LogQueue;
 
-pub mod admin;
 pub mod admission;
 mod bind;
 pub mod connection;
 mod dial;
 pub mod election;
 pub mod environment;
-pub mod four_letter;
 mod frames;
 pub mod listener;
-pub mod monitor;
 pub mod outbox;
 mod peer_auth;
 pub mod peer_tls;
@@ -71,8 +66,8 @@ pub struct Net {
     pub secure: Option<secure::Secure>,
     pub admin_port: Option<u16>,
     pub startup: Startup,
-    pub open_files: service_common::limits::OpenFiles,
-    pub descriptors: Arc<service_common::limits::Descriptors>,
+    pub open_files: proto_runtime::process::limits::OpenFiles,
+    pub descriptors: Arc<proto_runtime::process::limits::Descriptors>,
     /// the mask of `stmk`; it has no effect, as in Java without trace logging
     pub trace_mask: AtomicI64,
     pub wrong_port: WrongPort,

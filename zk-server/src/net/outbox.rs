@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use service_common::tls::Wire;
+use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
 use crate::ids::ConnId;

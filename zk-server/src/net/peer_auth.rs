@@ -8,10 +8,10 @@ use proto::quorum::{AuthPacket, AuthStatus, is_sasl};
 use proto::sasl::digest_md5::{DigestClient, DigestServer, Service};
 use proto::sasl::nonce;
 use proto::zk::client::{Exchange, Login};
-use service_common::kerberos::{
+use proto_security::kerberos::{
     self, Account, Client, ClientExchange, Principal, ServerExchange, ServerStep,
 };
-use service_common::tls::Duplex;
+use proto_security::tls::Duplex;
 use tokio::time::timeout;
 
 use crate::config::{PeerLogin, QuorumAuth};

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use service_common::resolver;
-use service_common::tls::{
+use proto_runtime::net::resolver;
+use proto_security::tls::{
     Acceptor, Connector, Duplex, HostRule, Refusal, Remote, Summary, is_tls,
 };
 use tokio::net::TcpStream;
@@ -170,7 +170,7 @@ pub(super) async fn secure_incoming(
         Err(Refusal::Silent) => Ok(None),
         Err(Refusal::Crowded) => Err("too many TLS handshakes are under way".to_owned()),
         Err(Refusal::Failed(why)) => {
-            service_common::tls::finish(&stream).await;
+            proto_security::tls::finish(&stream).await;
             Err(why)
         }
     }

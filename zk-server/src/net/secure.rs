@@ -6,17 +6,16 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use service_common::metrics::Counter;
-use service_common::tls::{
+use proto_runtime::metrics::Counter;
+use proto_security::tls::{
     Accepted, Acceptor, Connector, HostRule, Password, Refusal, Remote, Settings, Source,
     StoreSettings, Summary, Usage, finish, is_tls,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::config::Config;
-
 use super::{Net, connection};
+use crate::config::Config;
 
 /// Protocols of a client port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,7 +100,7 @@ impl Secure {
         );
         let own = self.certificates();
         let is_missing = |name: &&str| {
-            !service_common::listen::is_every_interface(name)
+            !proto_runtime::net::listen::is_every_interface(name)
                 && !own.iter().any(|own| own.matches_host(name))
         };
         let names: Vec<&str> = names.into_iter().filter(is_missing).collect();
@@ -168,7 +167,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let host = port
         .host
         .as_deref()
-        .filter(|host| !service_common::listen::is_every_interface(host));
+        .filter(|host| !proto_runtime::net::listen::is_every_interface(host));
     let host = host.unwrap_or("localhost");
     let exchange = async {
         let stream = TcpStream::connect((host, port.port)).await?;

@@ -4,13 +4,13 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 
 /// Rate limit of the two commands, and their results.
 #[derive(Debug)]
 pub struct SnapshotRateLimit {
-    pub(super) snapshots: RateLimiter,
-    pub(super) restores: RateLimiter,
+    pub(crate) snapshots: RateLimiter,
+    pub(crate) restores: RateLimiter,
     figures: Mutex<SnapshotCommandMetrics>,
 }
 
@@ -43,14 +43,14 @@ impl SnapshotRateLimit {
         *self.lock() = SnapshotCommandMetrics::default();
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, SnapshotCommandMetrics> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, SnapshotCommandMetrics> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// One in each interval.
 #[derive(Debug)]
-pub(super) struct RateLimiter {
+pub struct RateLimiter {
     interval: Duration,
     /// when the interval began, and whether its one is left
     state: Mutex<(Instant, bool)>,
@@ -64,7 +64,7 @@ impl RateLimiter {
         }
     }
 
-    pub(super) fn try_acquire(&self) -> bool {
+    pub(crate) fn try_acquire(&self) -> bool {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.0.elapsed() > self.interval {
             *state = (Instant::now(), true);

@@ -14,7 +14,7 @@ mod room;
 mod settings;
 mod status;
 #[cfg(test)]
-mod stories;
+mod tests;
 mod unlogged;
 
 pub use events::PeerEvent;

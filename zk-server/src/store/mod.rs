@@ -22,8 +22,6 @@
 //! | [`purge`] | removing what no start needs | `PurgeTxnLog` |
 //! | [`epochs`] | `currentEpoch`, `acceptedEpoch` | `QuorumPeer` |
 //! | [`orders`] | carrying out what the core asks for | `SyncRequestProcessor` |
-//! | [`toolkit`] | what the command line tools print | `TxnLogToolkit`, `SnapshotFormatter` |
-//! | [`backup`] | copies of a running server's files, and its znodes at a past moment | |
 //! | [`facade`] | [`Store`]: all of it for the log thread | `FileTxnSnapLog` |
 
 #![allow(
@@ -31,20 +29,15 @@
     reason = "this module is the driver of the data files"
 )]
 
-pub mod backup;
 pub mod cut;
 mod damaged_snapshots;
 pub mod disk;
 pub mod epochs;
 pub mod error;
 pub mod facade;
-#[cfg(test)]
-mod golden_tests;
 pub mod lock;
 pub mod log_search;
 pub mod names;
-#[cfg(test)]
-mod order_tests;
 pub mod orders;
 pub mod purge;
 pub mod reader;
@@ -61,7 +54,6 @@ pub mod snapshot_upload;
 mod testing;
 #[cfg(test)]
 mod tests;
-pub mod toolkit;
 pub mod txnlog;
 
 pub use disk::{Disk, DiskFile};

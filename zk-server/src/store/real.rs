@@ -83,7 +83,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        service_common::folders::sync(dir)
+        proto_runtime::process::folders::sync(dir)
     }
 
     fn clock(&self) -> Duration {

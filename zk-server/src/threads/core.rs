@@ -10,10 +10,15 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::quorum::QuorumPacket;
-use service_common::complaints::Complaints;
-use service_common::tls::Wire;
+use proto_runtime::net::complaints::Complaints;
+use proto_security::tls::Wire;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::clock::Clock;
+use super::deferred_flush;
+use super::ensemble::Ensemble;
+use super::events::{CoreEvent, report};
+use super::log::LogQueue;
 use crate::core::io::{Input, Output, Ticket};
 use crate::core::server::Server;
 use crate::core::stats::Stats;
@@ -24,12 +29,6 @@ use crate::net::quorum::Link;
 use crate::peer::{Peer, PeerEvent, PeerInput, PeerOutput, PeerStatus};
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
-
-use super::clock::Clock;
-use super::deferred_flush;
-use super::ensemble::Ensemble;
-use super::events::{CoreEvent, report};
-use super::log::LogQueue;
 
 /// Shared by all threads.
 #[derive(Debug)]

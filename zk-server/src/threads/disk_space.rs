@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use service_common::disk_space::{DiskState, Shortage, Volume};
+use proto_runtime::process::disk_space::{DiskState, Shortage, Volume};
 
 #[derive(Debug)]
 pub(super) struct DiskSpace {

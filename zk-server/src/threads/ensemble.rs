@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use proto::quorum::QuorumConfig;
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 use tokio::sync::watch;
 
 use super::config_diff;

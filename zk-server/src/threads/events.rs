@@ -3,8 +3,9 @@
 
 use std::sync::PoisonError;
 
-use service_common::history::{self, Kind, text};
+use proto_status::history::{self, Kind, text};
 
+use super::ensemble::Ensemble;
 use crate::config::Role;
 use crate::core::Event;
 use crate::ids::Now;
@@ -12,8 +13,6 @@ use crate::loggers::AUDIT;
 use crate::peer::PeerEvent;
 use crate::peer::events::Replaced;
 use crate::zab;
-
-use super::ensemble::Ensemble;
 
 /// An event of either.
 #[derive(Debug)]

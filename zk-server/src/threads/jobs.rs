@@ -5,17 +5,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::core::Core;
+use super::disk_space::DiskSpace;
+use super::log::{LogQueue, Purges, SnapshotSender, Taken, millis};
+use super::throttled_image::ThrottledImage;
 use crate::ids::{LinkId, Zxid};
 use crate::image::Image;
 use crate::store::names::Named;
 use crate::store::orders::DiskDone;
 use crate::store::snapshot::Written;
 use crate::store::{Job, Snapshots, StoreError, SyncedLog};
-
-use super::core::Core;
-use super::disk_space::DiskSpace;
-use super::log::{LogQueue, Purges, SnapshotSender, Taken, millis};
-use super::throttled_image::ThrottledImage;
 
 /// Time that a learner waits for the log while the disk hangs. Then it gets a snapshot from memory.
 const READ_LIMIT: Duration = Duration::from_secs(5);
@@ -101,7 +100,7 @@ impl Jobs {
         };
         self.core.set_disk_full(change.shortage.is_some());
         let folder = change.folder.display();
-        let free = service_common::disk_space::format_megabytes(change.free);
+        let free = proto_runtime::process::disk_space::format_megabytes(change.free);
         let Some(shortage) = change.shortage else {
             tracing::info!("The disk of {folder} has room again: {free} are free");
             return;

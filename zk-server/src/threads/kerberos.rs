@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
-use service_common::kerberos::ServerExchange;
+use proto_security::kerberos::ServerExchange;
 use tokio::sync::mpsc;
 
+use super::core::Core;
 use crate::config::{Config, PeerLogin};
 use crate::core::io::{Input, Ticket};
-
-use super::core::Core;
 
 /// Tickets that wait for their check. The connection of a further one is closed, and its client connects again.
 const MAX_WAITING_TICKETS: usize = 1024;

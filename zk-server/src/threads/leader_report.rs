@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use service_common::history::text::format_duration;
+use proto_status::history::text::format_duration;
 
 use crate::peer::PeerEvent;
 use crate::zab;

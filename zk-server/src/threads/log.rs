@@ -8,9 +8,13 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 use tokio::sync::oneshot;
 
+use super::core::Core;
+use super::disk_space::DiskSpace;
+use super::disk_watchdog::Waiting;
+use super::jobs::Jobs;
 use crate::config::DynamicFiles;
 use crate::ids::Zxid;
 use crate::image::Image;
@@ -18,11 +22,6 @@ use crate::quorum::View;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::store::txnlog::Synced;
 use crate::store::{DiskFile, Job, JobRunner, StoreError, Worker};
-
-use super::core::Core;
-use super::disk_space::DiskSpace;
-use super::disk_watchdog::Waiting;
-use super::jobs::Jobs;
 
 /// Between two tries to write to a full disk.
 const ROOM_INTERVAL: Duration = Duration::from_millis(500);
@@ -151,7 +150,7 @@ impl LogQueue {
     }
 
     /// Free bytes on the disk of the data folders, and the shortage of a full disk.
-    pub fn disk_space(&self) -> (u64, Option<service_common::disk_space::Shortage>) {
+    pub fn disk_space(&self) -> (u64, Option<proto_runtime::process::disk_space::Shortage>) {
         self.jobs()
             .map_or((0, None), |jobs| jobs.space.free_and_shortage())
     }
@@ -497,7 +496,7 @@ pub(super) fn millis(elapsed: Duration) -> u64 {
 /// Ends the process at once: what was not synced was not acknowledged.
 fn exit_on_log_error(error: &StoreError) -> ! {
     tracing::error!(
-        target: service_common::logging::STARTUP,
+        target: proto_runtime::logging::STARTUP,
         "The transaction log cannot be written, stopping: {error}. Free the disk or replace it, then \
          start again; nothing that was acknowledged is lost"
     );

@@ -3,9 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use service_common::limits::Descriptors;
-use service_common::logging::STARTUP;
+use proto_runtime::logging::STARTUP;
+use proto_runtime::process::limits::Descriptors;
 
+use super::clock::Clock;
+use super::core::Core;
+use super::ensemble::Ensemble;
+use super::log::LogQueue;
+use super::oracle;
+use super::prepare::{self, StartError, unexpected_error};
+use super::quorum_report;
 use crate::config::{Config, is_wildcard};
 use crate::election;
 use crate::net::election::{ElectionNet, ElectionNetSettings, FromServer};
@@ -15,14 +22,6 @@ use crate::peer::{Peer, PeerInput, PeerSettings, PeerStart};
 use crate::quorum::View;
 use crate::store::{Loaded, Worker};
 use crate::zab;
-
-use super::clock::Clock;
-use super::core::Core;
-use super::ensemble::Ensemble;
-use super::log::LogQueue;
-use super::oracle;
-use super::prepare::{self, StartError, unexpected_error};
-use super::quorum_report;
 
 /// The core of this server as a member; it does nothing before its first tick.
 pub(super) async fn build_core(
@@ -65,7 +64,7 @@ pub(super) async fn build_core(
         let warnings = PeerTls::certificate_warnings(config);
         tokio::spawn(async move {
             for warning in warnings.await {
-                tracing::warn!(target: service_common::logging::STARTUP, "{warning}");
+                tracing::warn!(target: proto_runtime::logging::STARTUP, "{warning}");
             }
         });
     }

@@ -21,13 +21,13 @@ mod jobs;
 mod kerberos;
 mod leader_report;
 pub mod log;
-#[cfg(test)]
-mod log_tests;
 pub(crate) mod member;
 mod oracle;
 mod overview;
 pub(crate) mod prepare;
 mod quorum_report;
 pub mod start;
+#[cfg(test)]
+mod tests;
 mod throttled_image;
 pub mod why;

@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 
-use crate::net::{Net, four_letter};
+use crate::admin::four_letter;
+use crate::net::Net;
 
 pub(super) fn write(net: &Net, out: &mut dyn Write) -> io::Result<()> {
     let orders = net.log.waiting_orders();

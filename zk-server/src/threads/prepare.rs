@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use service_common::folders::is_tmpfs;
-use service_common::logging::STARTUP;
+use proto_runtime::logging::STARTUP;
+use proto_runtime::process::folders::is_tmpfs;
 
 use crate::auth::Providers;
 use crate::auth::sasl::SaslLogins;

@@ -6,14 +6,13 @@ use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
-use service_common::history::{self, Kind};
-use service_common::logging::STARTUP;
-
-use crate::election::links::Contact;
-use crate::quorum::View;
+use proto_runtime::logging::STARTUP;
+use proto_status::history::{self, Kind};
 
 use super::clock::Clock;
 use super::core::Core;
+use crate::election::links::Contact;
+use crate::quorum::View;
 
 /// Time that the other servers get to appear before a warning is logged.
 const WARN_AFTER_US: u64 = 2_000_000;

@@ -7,20 +7,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use service_common::limits::Descriptors;
-use service_common::logging::STARTUP;
+use proto_runtime::logging::STARTUP;
+use proto_runtime::process::limits::Descriptors;
 use tokio::net::TcpListener;
-
-use crate::config::{Config, DynamicFiles};
-use crate::core::Server;
-use crate::core::io::Input;
-use crate::net::admission::Admission;
-use crate::net::secure::{PortProtocols, Secure};
-use crate::net::{
-    ClientPortBound, Net, NetCounters, WrongPort, admin, four_letter, listener, monitor,
-    snapshot_rate_limit,
-};
-use crate::store::FolderLock;
 
 use super::clock::{self, Clock};
 use super::core::Core;
@@ -31,6 +20,14 @@ use super::log::{LogQueue, LogSettings, LogThread, Purges};
 use super::member;
 use super::overview;
 use super::prepare::{self, RestoredState, unexpected_error};
+use crate::admin::{four_letter, http, monitor};
+use crate::config::{Config, DynamicFiles};
+use crate::core::Server;
+use crate::core::io::Input;
+use crate::net::admission::Admission;
+use crate::net::secure::{PortProtocols, Secure};
+use crate::net::{ClientPortBound, Net, NetCounters, WrongPort, listener, snapshot_rate_limit};
+use crate::store::FolderLock;
 
 pub use super::kerberos::check_keytabs;
 pub use super::prepare::{StartError, folder_warnings};
@@ -55,9 +52,9 @@ pub struct Origin {
 /// Starts everything on the current runtime.
 pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, StartError> {
     let clock = Clock::start();
-    let open_files = service_common::limits::raise_open_files().unwrap_or_else(|error| {
+    let open_files = proto_runtime::process::limits::raise_open_files().unwrap_or_else(|error| {
         tracing::warn!("cannot raise the limit of open files: {error}");
-        service_common::limits::OpenFiles {
+        proto_runtime::process::limits::OpenFiles {
             soft: 1024,
             hard: 1024,
         }
@@ -128,7 +125,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         bound,
         secure_bound,
         secure,
-        admin_port: admin.as_ref().and_then(admin::Port::number),
+        admin_port: admin.as_ref().and_then(http::Port::number),
         startup,
         open_files,
         descriptors,
@@ -183,7 +180,7 @@ async fn run(
     net: &Arc<Net>,
     clock: Clock,
     (client, secure_client): (Option<TcpListener>, Option<TcpListener>),
-    admin: Option<admin::Port>,
+    admin: Option<http::Port>,
 ) {
     let timer = net.core.clone();
     timer.feed_input(Input::Tick);
@@ -204,7 +201,7 @@ async fn run(
         events::report_writes_begin(0);
     }
     if let Some(listener) = admin {
-        tokio::spawn(admin::serve(listener, net.clone()));
+        tokio::spawn(http::serve(listener, net.clone()));
     }
     if net.config.metrics.prometheus {
         monitor::serve(net).await;
@@ -282,18 +279,18 @@ impl RunningServer {
     pub fn stop(self) {
         self.net.core.close_all();
         self.log.stop();
-        service_common::history::close();
+        proto_status::history::close();
     }
 }
 
 /// Binds the admin port. The server continues even if that fails.
-async fn bind_admin(config: &Config) -> Option<admin::Port> {
+async fn bind_admin(config: &Config) -> Option<http::Port> {
     let admin = &config.admin;
     if !admin.enabled {
         tracing::info!("The AdminServer is off (admin.enableServer=false)");
         return None;
     }
-    match admin::bind(admin).await {
+    match http::bind(admin).await {
         Ok(listener) => {
             tracing::info!(
                 "Started AdminServer on address {}, port {} and command URL {}",

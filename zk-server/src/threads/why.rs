@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use service_common::history::text::{self, format_duration};
-use service_common::history::{self, Answer, Entry, Kind, MAX_ENTRIES, Question};
+use proto_status::history::text::{self, format_duration};
+use proto_status::history::{self, Answer, Entry, Kind, MAX_ENTRIES, Question};
 
 use crate::config::Config;
 use crate::net::Net;

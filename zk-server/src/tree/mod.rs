@@ -12,10 +12,10 @@ pub mod digest;
 pub mod ephemeral;
 pub mod image;
 mod index;
-#[cfg(test)]
-mod model_tests;
 pub mod nodes;
 pub mod quota;
+#[cfg(test)]
+mod tests;
 pub mod txn;
 
 pub use apply::{Applied, ApplyError, Changed, Observer};

@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use proto::text::{is_word, trim};
-use service_common::tls::ClientAuth;
+use proto::java::text::{is_word, trim};
+use proto_security::tls::ClientAuth;
 
 use super::broker::KafkaConfig;
 use super::listeners::SecurityProtocol;
@@ -140,7 +140,7 @@ impl KafkaConfig {
 
 #[cfg(test)]
 mod tests {
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use proto::text::{is_word, trim};
-use service_common::kafka_client::Security;
+use proto::java::text::{is_word, trim};
+use proto_client::kafka_client::Security;
 
 use super::authorizer::AccessRules;
 use super::def::Value;
@@ -565,7 +565,7 @@ fn refuse_what_is_not_served(settings: &Settings) -> Result<(), ConfigError> {
 
 #[cfg(test)]
 mod tests {
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
 

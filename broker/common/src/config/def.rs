@@ -3,8 +3,8 @@
 
 use std::fmt;
 
-use proto::config_lint::{Unit, intended_number};
-use proto::text::{is_word, trim};
+use proto::java::config_lint::{Unit, intended_number};
+use proto::java::text::{is_word, trim};
 
 /// The type of a value (ConfigDef.Type).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -241,7 +241,7 @@ fn normalize_value(key: &Key, text: &str) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Options meant for a Java machine, in the variables that Kafka's scripts read: nothing here runs on
 //! one, so each gets a note with what to do instead.
 
-use service_common::java_options;
+use proto_runtime::process::java_options;
 
 /// The variables of Kafka's scripts that get a note.
 pub fn variables() -> impl Iterator<Item = &'static str> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::net::IpAddr;
 
-use proto::text::trim;
+use proto::java::text::trim;
 
 use super::broker::KafkaConfig;
 use super::settings::{ConfigError, Settings};
@@ -344,7 +344,7 @@ fn unreachable_reason(host: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
 

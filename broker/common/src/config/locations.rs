@@ -1,6 +1,6 @@
 //! Where the data lies and where ZooKeeper is: `log.dirs` and `zookeeper.connect`, taken apart. Looks at neither.
 
-use proto::text::trim;
+use proto::java::text::trim;
 
 use super::settings::{ConfigError, Settings};
 
@@ -70,7 +70,7 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
 
 #[cfg(test)]
 mod tests {
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
 

@@ -9,10 +9,9 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use proto::properties::Properties;
-use proto::text::{decode, trim};
-
-use crate::java_regex::JavaRegex;
+use proto::java::properties::Properties;
+use proto::java::text::{decode, trim};
+use proto_runtime::format::java_regex::JavaRegex;
 
 /// The key that names the providers.
 pub const KEY: &str = "config.providers";
@@ -147,7 +146,7 @@ impl Provider {
             )),
             Kind::Environment => {
                 let is_allowed = self.names.as_ref().is_none_or(|names| names.is_match(key));
-                Ok(service_common::console::env_var(key).filter(|_| is_allowed))
+                Ok(proto_runtime::process::console::env_var(key).filter(|_| is_allowed))
             }
             Kind::File | Kind::Directory if path.is_empty() || !self.allows(Path::new(path)) => {
                 Ok(None)

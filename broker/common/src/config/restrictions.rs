@@ -1,7 +1,7 @@
 //! Restrictions of Apache's broker that the Java options ask for and that this broker does not apply. Each ends the start.
 
-use service_common::java_options::kafka_property;
-use service_common::java_security::Protection;
+use proto_runtime::process::java_options::kafka_property;
+use proto_security::java_security::Protection;
 
 use super::broker::KafkaConfig;
 use super::sasl::mechanisms;

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use proto::jaas::{LoginModule, parse_value};
+use proto::java::jaas::{LoginModule, parse_value};
+use proto::java::text::trim;
 use proto::sasl::Mechanism;
-use proto::text::trim;
-use service_common::java_options::kafka_property;
-use service_common::kafka_client::{Login, LoginError, Security, jaas};
-use service_common::kerberos::{Account, Rules};
-use service_common::oauth::{Handler, Validator};
+use proto_client::kafka_client::{Login, LoginError, Security};
+use proto_runtime::process::java_options::kafka_property;
+use proto_security::kafka::jaas;
+use proto_security::kerberos::{Account, Rules};
+use proto_security::oauth::{Handler, Validator};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
@@ -432,7 +433,7 @@ impl KafkaConfig {
 
 #[cfg(test)]
 mod tests {
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
 

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::config_lint::{Shape, intended_key, invisible_key_warning, lint_value};
-use proto::properties::{Properties, Property, nearest_key};
-use proto::text::trim;
-use service_common::secrets::{self, HIDDEN, is_secret};
+use proto::java::config_lint::{Shape, intended_key, invisible_key_warning, lint_value};
+use proto::java::properties::{Properties, Property, nearest_key};
+use proto::java::text::trim;
+use proto_security::secrets::{self, HIDDEN, is_secret};
 
 use super::authorizer;
 use super::def::{Key, Kind, Status, Value};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use proto::text::{is_word, trim};
-use service_common::password_encoder::{self, Parameters};
+use proto::java::text::{is_word, trim};
+use proto_security::password_encoder::{self, Parameters};
 
 use super::authorizer::{self, AccessRules};
 use super::broker::KafkaConfig;

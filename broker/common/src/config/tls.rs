@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use proto::text::{is_word, trim};
-use service_common::java_security::TRUST_MANAGERS;
-use service_common::kafka_client::ssl;
-use service_common::tls::{ClientAuth, Connector, Settings as TlsSettings};
+use proto::java::text::{is_word, trim};
+use proto_security::java_security::TRUST_MANAGERS;
+use proto_security::kafka::ssl;
+use proto_security::tls::{ClientAuth, Connector, Settings as TlsSettings};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;

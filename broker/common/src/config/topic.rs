@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use proto::text::{is_word, trim};
+use proto::java::text::{is_word, trim};
 
 use super::def::Value;
 use super::keys::{self, TopicKey};
@@ -285,7 +285,7 @@ impl TopicConfig {
 
 #[cfg(test)]
 mod tests {
-    use proto::properties::Properties;
+    use proto::java::properties::Properties;
 
     use super::*;
     use crate::config::def::Status;

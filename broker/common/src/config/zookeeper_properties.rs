@@ -1,9 +1,9 @@
 //! Java properties of ZooKeeper's client that stand in for keys of the broker. Mirrors
 //! `ZkConfigs.ZK_SSL_CONFIG_TO_SYSTEM_PROPERTY_MAP`.
 
-use proto::properties::Properties;
-use proto::text::{decode, is_word, trim};
-use service_common::java_options::{
+use proto::java::properties::Properties;
+use proto::java::text::{decode, is_word, trim};
+use proto_runtime::process::java_options::{
     kafka_property, kafka_variables, read_file, refuse_unreadable_files,
 };
 

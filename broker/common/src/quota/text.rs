@@ -1,7 +1,7 @@
 //! Format of quotas in ZooKeeper, as Java writes it: names of users, clients and addresses as URLs have them, and
 //! numbers. Mirrors org.apache.kafka.common.utils.Sanitizer and Double.toString.
 
-pub use service_common::http::decode;
+pub use proto_status::http::decode;
 
 pub use crate::names::encode;
 

@@ -7,8 +7,8 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use proto::kafka::ErrorCode;
 use proto::sasl::scram::{Mechanism, ScramCredential};
+use proto_status::http::decode;
 use serde_json::{Value, json};
-use service_common::http::decode;
 
 use super::Principal;
 use crate::names::encode;

@@ -59,7 +59,7 @@ pub fn super_users(value: &str) -> Result<HashSet<Principal>, String> {
         return Ok(HashSet::new());
     }
     let principal = |part: &str| {
-        let part = proto::text::trim(part);
+        let part = proto::java::text::trim(part);
         Principal::parse(part).ok_or_else(|| part.to_owned())
     };
     value.split(';').map(principal).collect()

@@ -1,7 +1,7 @@
 //! `ssl.principal.mapping.rules`: from a certificate's distinguished name to a user. Mirrors
 //! org.apache.kafka.common.security.ssl.SslPrincipalMapper.
 
-use crate::java_regex::JavaRegex;
+use proto_runtime::format::java_regex::JavaRegex;
 
 /// Rules in their order; the first that matches counts.
 #[derive(Debug)]

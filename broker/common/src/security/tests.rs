@@ -1,4 +1,4 @@
-//! Principals, ACLs and what they allow. `integration-tests/tests/security.rs` compares all of it with Apache's.
+//! Principals, ACLs and what they allow. `integration-tests/process/tests/broker/security.rs` compares all of it with Apache's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

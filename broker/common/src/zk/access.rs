@@ -8,8 +8,8 @@ use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use proto::zk::ErrorCode;
 use proto::zk::stat::Stat;
-use service_common::pause::pause;
-use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, States, ZkClient};
+use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, States, ZkClient};
+use proto_runtime::process::pause::pause;
 use tracing::error;
 
 use super::json::{self, TopicAssignment};

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use proto::zk::ErrorCode;
-use service_common::pause::pause;
-use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use proto_runtime::process::pause::pause;
 use tracing::warn;
 
 use super::access::{self, MOST_AT_ONCE};

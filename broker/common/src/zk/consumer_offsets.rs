@@ -3,7 +3,7 @@
 //! methods of KafkaZkClient around it.
 
 use proto::zk::ErrorCode;
-use service_common::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 
 use super::{access, paths};
 

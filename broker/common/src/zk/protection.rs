@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use proto::escape::shell_word;
-use proto::properties::Properties;
-use proto::text::{is_word, trim};
+use proto::java::properties::Properties;
+use proto::java::text::{is_word, trim};
 use proto::zk::acl::perms;
-use service_common::kafka_client::ssl;
-use service_common::tls::{Connector, HostRule, Revocation, Settings, Usage};
-use service_common::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
+use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
+use proto_security::kafka::ssl;
+use proto_security::tls::{Connector, HostRule, Revocation, Settings, Usage};
 
 use super::paths;
 use crate::config::{KafkaConfig, zookeeper_properties};
@@ -74,7 +74,7 @@ pub fn certificate_warnings(client: &ClientConfig) -> Vec<String> {
 
 /// Gives a client the login that the Java options name.
 fn log_in(client: &mut ClientConfig) -> Result<(), String> {
-    let options = service_common::java_options::kafka_options();
+    let options = proto_runtime::process::java_options::kafka_options();
     LoginProperties::from_options(&options).apply(client)
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use proto::zk::ErrorCode;
-use service_common::zk_client::{Error, Op, ZkClient};
+use proto_client::zk_client::{Error, Op, ZkClient};
 
 use super::access::{self, ZkAccess, ZkError, retry};
 use super::{json, paths};

@@ -14,12 +14,14 @@ use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::Cluster;
-use service_common::zk_client::ZkClient;
+use proto_client::kafka_client::Cluster;
+use proto_client::zk_client::ZkClient;
 
 use self::options::{Options, Wanted};
-use super::options::{Tool, connect, on_standard_error, parse};
-use super::{Failure, errors, znodes};
+use super::errors;
+use crate::errors::Failure;
+use crate::shared::options::{Tool, connect, on_standard_error, parse};
+use crate::shared::znodes;
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 

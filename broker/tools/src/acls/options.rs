@@ -7,7 +7,7 @@ use broker_common::security::{
     AclEntry, Operation, Operations, PatternType, Permission, Principal, Resource, ResourceType,
 };
 
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE};
+use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE};
 
 options! {
     Options {

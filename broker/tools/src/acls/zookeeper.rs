@@ -2,9 +2,9 @@
 
 use broker_common::security::{AclEntry, AclFilter, Resource, acls_path};
 use broker_common::zk::acls::{self, AclError};
-use service_common::zk_client::ZkClient;
+use proto_client::zk_client::ZkClient;
 
-use crate::Failure;
+use crate::errors::Failure;
 
 impl From<AclError> for Failure {
     fn from(error: AclError) -> Self {

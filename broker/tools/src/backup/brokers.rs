@@ -18,11 +18,11 @@ use proto::kafka::messages::list_offsets::{
 use proto::kafka::messages::metadata::MetadataResponse;
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use proto::kafka::{ErrorCode, Records, Str};
-use service_common::kafka_client::offsets::{Committer, TopicPartition, commit, fetch_committed};
-use service_common::kafka_client::{CallError, Cluster, Connection};
+use proto_client::kafka_client::offsets::{Committer, TopicPartition, commit, fetch_committed};
+use proto_client::kafka_client::{CallError, Cluster, Connection};
 
 use crate::configs::resource::{self, Resource};
-use crate::{Failure, errors};
+use crate::errors::{self, Failure};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Time to retry after one request has used the whole timeout: a dead broker leads many partitions.

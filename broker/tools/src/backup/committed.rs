@@ -11,7 +11,7 @@ use proto::records::{Batch, Compression, ControlType, Record, RecordsError};
 
 use super::manifest::Partition;
 use super::reader::Reader;
-use crate::Failure;
+use crate::errors::Failure;
 
 /// Bytes of a batch after decompression.
 const MAX_BATCH_BYTES: usize = 1 << 30;

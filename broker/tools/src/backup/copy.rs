@@ -10,15 +10,15 @@ use broker_common::names::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{Batch, Batches};
-use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
-use service_common::progress::{self, Unit};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic, no_whole_batch_error};
 use super::manifest::{Backup, Partition, State, Topic};
 use super::segments::{self, Writer};
 use super::{topic_list, verify};
-use crate::Failure;
-use crate::options::TopicFilter;
+use crate::errors::Failure;
+use crate::shared::options::TopicFilter;
 
 const MAX_FETCH_BYTES: i32 = 4 << 20;
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.

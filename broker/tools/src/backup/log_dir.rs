@@ -16,9 +16,9 @@ use std::path::Path;
 use broker_common::names::{RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING};
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
-use service_common::folders;
-use service_common::local_time::LocalTime;
-use service_common::progress::{self, Unit};
+use proto_runtime::format::local_time::LocalTime;
+use proto_runtime::process::folders;
+use proto_runtime::process::progress::{self, Unit};
 
 use super::Options;
 use super::manifest::{
@@ -28,7 +28,7 @@ use super::manifest::{
 use super::reader::Reader;
 use super::segments::{self, BUFFER_BYTES, counted_segments, segment_path};
 use super::verify;
-use crate::Failure;
+use crate::errors::Failure;
 
 const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
 

@@ -19,10 +19,10 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::stat::{Mode, umask};
 use proto::records::Batch;
+use proto_runtime::process::folders;
 use serde::{Deserialize, Serialize};
-use service_common::folders;
 
-use crate::Failure;
+use crate::errors::Failure;
 
 const VERSION: u32 = 1;
 const MANIFEST: &str = "manifest.json";
@@ -417,7 +417,7 @@ fn read(dir: &Path) -> Result<Option<Manifest>, Failure> {
     };
     let refused = |why: String| Failure(format!("{}: {why}", path.display()));
     let damaged = |why: &dyn Display| Failure(format!("{} is damaged: {why}", path.display()));
-    let text = proto::text::decode(&bytes);
+    let text = proto::java::text::decode(&bytes);
     let Versioned { version } = serde_json::from_str(&text).map_err(|why| damaged(&why))?;
     if version != VERSION {
         return Err(refused(format!(

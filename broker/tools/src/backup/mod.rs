@@ -35,11 +35,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
-use service_common::local_time::LocalTime;
-use service_common::{folders, progress};
+use proto_runtime::format::local_time::LocalTime;
+use proto_runtime::process::{folders, progress};
 
-use super::Failure;
-use super::options::{
+use crate::errors::Failure;
+use crate::shared::options::{
     AdminClient, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, TopicFilter, run_tool,
 };
 use brokers::Brokers;

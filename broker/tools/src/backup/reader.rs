@@ -10,11 +10,11 @@ use std::io::{self, BufReader, Read, Take};
 use std::path::Path;
 
 use proto::records::{Batch, BatchHeader, HEADER_PREFIX_V2, NO_LEADER_EPOCH};
-use service_common::progress;
+use proto_runtime::process::progress;
 
 use super::manifest::{Partition, error_at};
 use super::segments::{BUFFER_BYTES, counted_segments, segment_path};
-use crate::Failure;
+use crate::errors::Failure;
 
 fn damaged(path: &Path, why: impl Display) -> Failure {
     Failure(format!("{} is damaged: {why}", path.display()))

@@ -13,16 +13,16 @@ use proto::kafka::messages::create_topics::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{BatchBuilder, BatchOptions, Compression, Record};
-use service_common::kafka_client::offsets::{LATEST, TopicPartition};
-use service_common::progress::{self, Unit};
+use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
+use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};
 use super::committed::{Survey, record_bytes};
 use super::manifest::{Backup, Topic};
 use super::suspended::{self, Suspended};
 use super::{Options, connect, describe, resume};
-use crate::Failure;
-use crate::settings::parse_key_values;
+use crate::errors::Failure;
+use crate::shared::settings::parse_key_values;
 
 const OTHER_WRITER: &str = "another client has written to the partition, so the topic stays incomplete. Stop its producers, \
                             and restore under another name with --as";

@@ -5,11 +5,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 
 use proto::records::{Batches, Record};
-use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::brokers::{Brokers, no_whole_batch_error};
 use super::committed::{Survey, records};
-use crate::Failure;
+use crate::errors::Failure;
 
 const MAX_FETCH_BYTES: i32 = 1 << 20;
 

@@ -13,10 +13,10 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use proto::records::{Batch, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
-use service_common::folders;
+use proto_runtime::process::folders;
 
 use super::manifest::{Partition, Tail, error_at, write_synced};
-use crate::Failure;
+use crate::errors::Failure;
 
 const MAX_SEGMENT_BYTES: u64 = 128 << 20;
 pub(super) const BUFFER_BYTES: usize = 1 << 18;

@@ -2,7 +2,7 @@
 
 use broker_common::names::is_legal_in_topics;
 
-use crate::options::TopicFilter;
+use crate::shared::options::TopicFilter;
 
 /// Returns the names and patterns of `list` that match none of `topics`.
 pub(super) fn unmatched_parts(list: &str, topics: &[&str]) -> Vec<String> {

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use service_common::progress::{self, Unit};
+use proto_runtime::process::progress::{self, Unit};
 
 use super::manifest::{Backup, Topic, error_at};
 use super::reader::Reader;
 use super::segments::{PARTITION_METADATA, derived_files, has_content, has_uncounted_bytes};
-use crate::Failure;
+use crate::errors::Failure;
 
 #[derive(Debug, Default)]
 pub(super) struct Findings {

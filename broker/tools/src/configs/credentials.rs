@@ -4,7 +4,7 @@
 use proto::sasl::scram::{Mechanism, ScramCredential};
 
 use super::End;
-use crate::Failure;
+use crate::errors::Failure;
 
 /// Iterations where none are given.
 const DEFAULT_ITERATIONS: u32 = 4096;

@@ -15,18 +15,18 @@ mod zookeeper;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use proto::java::properties::Properties;
+use proto::java::text::trim;
 use proto::kafka::Str;
 use proto::kafka::messages::describe_configs::DescribeConfigsResourceResult;
-use proto::properties::Properties;
-use proto::text::trim;
-use service_common::kafka_client::Cluster;
-use service_common::secrets::{is_secret, mentions_secret, shown_arguments};
+use proto_client::kafka_client::Cluster;
+use proto_security::secrets::{is_secret, mentions_secret, shown_arguments};
 
 pub(super) use self::options::Options;
 use self::options::{Entities, Kind};
 use self::resource::Resource;
-use super::Failure;
-use super::options::{AdminClient, Tool, on_standard_error, parse, split_list};
+use crate::errors::Failure;
+use crate::shared::options::{AdminClient, Tool, on_standard_error, parse, split_list};
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
 

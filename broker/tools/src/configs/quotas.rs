@@ -17,13 +17,13 @@ use proto::kafka::messages::describe_user_scram_credentials::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto::sasl::scram::Mechanism;
-use service_common::kafka_client::Cluster;
-use service_common::secrets::shown_value;
+use proto_client::kafka_client::Cluster;
+use proto_security::secrets::shown_value;
 
 use super::credentials::{NewCredential, new_salt};
 use super::options::{Entities, Kind};
 use super::{Changes, End};
-use crate::{Failure, errors};
+use crate::errors::{self, Failure};
 
 /// Match types of a component in DescribeClientQuotas.
 const EXACT: i8 = 0;

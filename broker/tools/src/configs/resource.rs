@@ -7,9 +7,9 @@ use proto::kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::{CallError, Cluster, Connection};
+use proto_client::kafka_client::{CallError, Cluster, Connection};
 
-use crate::Failure;
+use crate::errors::Failure;
 
 /// Operations of IncrementalAlterConfigs.
 const SET: i8 = 0;

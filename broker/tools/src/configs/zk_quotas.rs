@@ -9,7 +9,7 @@ use broker_common::zk::paths::DEFAULT_ENTITY;
 use broker_common::zk::quotas::{self, Names};
 use broker_common::zk::{ZkAccess, ZkError};
 use proto::sasl::scram::Mechanism;
-use service_common::zk_client::ZkClient;
+use proto_client::zk_client::ZkClient;
 
 use super::credentials::NewCredential;
 use super::options::{Entities, Kind};

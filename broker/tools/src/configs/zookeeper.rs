@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use broker_common::config::{REPLICATION_RATES, TopicConfig, keys, stored};
 use broker_common::zk::{ZkAccess, ZkError, paths};
-use service_common::password_encoder;
-use service_common::secrets::{HIDDEN, is_secret};
-use service_common::zk_client::ZkClient;
+use proto_client::zk_client::ZkClient;
+use proto_security::password_encoder;
+use proto_security::secrets::{HIDDEN, is_secret};
 
 use super::options::{Entities, Kind};
 use super::{Changes, End};
-use crate::{Failure, znodes};
+use crate::errors::Failure;
+use crate::shared::znodes;
 
 pub(super) fn to_failure(error: ZkError) -> Failure {
     Failure::new(error.to_string())

@@ -3,11 +3,11 @@
 
 use std::collections::HashMap;
 
+use proto::java::text::{is_word, trim};
 use proto::records::{Compression, MessageSetBuilder};
-use proto::text::{is_word, trim};
-use service_common::kafka_client::fetcher::Delivered;
+use proto_client::kafka_client::fetcher::Delivered;
 
-use crate::Failure;
+use crate::errors::Failure;
 use crate::internal::InternalFormatter;
 
 /// Deserializer of keys and values; prints them as Java's `toString` does.

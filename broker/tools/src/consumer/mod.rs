@@ -16,19 +16,19 @@ use std::io::Write;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use service_common::kafka_client::consumer::{
+use proto_client::kafka_client::consumer::{
     Consumer, ConsumerError, ConsumerOptions, Reset, Subscription,
 };
-use service_common::kafka_client::fetcher::Delivered;
-use service_common::signals::Interrupt;
+use proto_client::kafka_client::fetcher::Delivered;
+use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 
 use self::formatter::Formatter;
 use self::options::Options;
-use super::Failure;
-use super::consuming::{connect, consumer_options, reset};
-use super::options::{Tool, TopicFilter, on_standard_error, parse};
-use super::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::consuming::{connect, consumer_options, reset};
+use crate::shared::options::{Tool, TopicFilter, on_standard_error, parse};
+use crate::shared::settings::Settings;
 
 const TOOL: Tool = Tool {
     about: options::ABOUT,

@@ -11,13 +11,13 @@ use proto::kafka::Str;
 use proto::zk::ErrorCode;
 use proto::zk::client::{Error, OwnedAcl};
 use proto::zk::request::CreateMode;
+use proto_client::kafka_client::offsets::TopicPartition;
+use proto_client::zk_client::ZkClient;
 use serde_json::{Value, json};
-use service_common::kafka_client::offsets::TopicPartition;
-use service_common::zk_client::ZkClient;
 
-use crate::Failure;
-use crate::options::TopicFilter;
-use crate::znodes::{self, has_code};
+use crate::errors::Failure;
+use crate::shared::options::TopicFilter;
+use crate::shared::znodes::{self, has_code};
 
 /// The topics that a consumer wants.
 #[derive(Debug)]

@@ -2,9 +2,9 @@
 
 use broker_common::flags::{flag, options, takes_value};
 
-use crate::Failure;
-use crate::options::BOOTSTRAP_SERVER;
-use crate::settings::parse_key_values;
+use crate::errors::Failure;
+use crate::shared::options::BOOTSTRAP_SERVER;
+use crate::shared::settings::parse_key_values;
 
 pub(super) const ABOUT: &str =
     "This tool helps to read data from Kafka topics and outputs it to standard output.";
@@ -132,7 +132,7 @@ impl Options {
 
     /// The offset to begin at: at least 0, or a time as `ListOffsets` takes it.
     pub(super) fn start(&self) -> Result<i64, Failure> {
-        use service_common::kafka_client::offsets::{EARLIEST, LATEST};
+        use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
         let Some(offset) = &self.offset else {
             return Ok(if self.from_beginning {
                 EARLIEST

@@ -11,21 +11,21 @@ use std::time::{Duration, Instant};
 use broker_common::clock::now_ms;
 use proto::kafka::Str;
 use proto::zk::client::SessionState;
-use service_common::kafka_client::fetcher::{FetchOptions, Fetcher, Trouble};
-use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list_offsets};
-use service_common::kafka_client::reports::{REPORT_AFTER, Reported};
-use service_common::kafka_client::{Cluster, Options as ClientOptions, Security};
-use service_common::signals::Interrupt;
-use service_common::zk_client::ZkEvents;
+use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, Trouble};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list_offsets};
+use proto_client::kafka_client::reports::{REPORT_AFTER, Reported};
+use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
+use proto_client::zk_client::ZkEvents;
+use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 
 use super::old_group::{OldGroup, Wanted};
 use super::options::Options;
 use super::{Shown, build_formatter, write_stdout};
-use crate::Failure;
-use crate::options::TopicFilter;
-use crate::settings::Settings;
-use crate::znodes;
+use crate::errors::Failure;
+use crate::shared::options::TopicFilter;
+use crate::shared::settings::Settings;
+use crate::shared::znodes;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -239,9 +239,9 @@ impl OldConsumer {
 
     async fn on_event(
         &mut self,
-        event: Option<service_common::zk_client::ZkEvent>,
+        event: Option<proto_client::zk_client::ZkEvent>,
     ) -> Result<(), Failure> {
-        use service_common::zk_client::ZkEvent;
+        use proto_client::zk_client::ZkEvent;
         match event {
             Some(ZkEvent::Watch(_)) => {
                 // Those that came with it are answered by the same work.

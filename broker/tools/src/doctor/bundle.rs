@@ -15,7 +15,7 @@ use proto::escape;
 use super::checks;
 use super::facts::Facts;
 use super::harmless::Harmless;
-use crate::Failure;
+use crate::errors::Failure;
 
 /// Of each log.
 const MAX_LOG_BYTES: u64 = 4 << 20;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use broker_common::clock::now_ms;
 use broker_common::config::providers::Providers;
-use proto::properties::Properties;
-use proto::text::is_word;
-use service_common::kafka_client::ssl;
-use service_common::tls::{
+use proto::java::properties::Properties;
+use proto::java::text::is_word;
+use proto_security::kafka::ssl;
+use proto_security::tls::{
     self, Cause, ClientAuth, Password, Settings, StoreSettings, Summary, Usage, WeakAlgorithms,
 };
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use proto::escape::name_or;
-use proto::properties::Properties;
+use proto::java::properties::Properties;
 use proto::quorum::{QuorumConfig, Role};
+use proto_security::secrets::shown_value;
 use serde::{Deserialize, Serialize};
-use service_common::secrets::shown_value;
 
 use super::harmless::is_known_key;
 

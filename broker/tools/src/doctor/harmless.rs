@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use broker_common::config::{keys, strip_listener_prefix};
 use proto::kafka::{ApiKey, ErrorCode};
+use proto_security::secrets::{is_secret, mentions_secret, shown_value};
 use serde_json::Value;
-use service_common::secrets::{is_secret, mentions_secret, shown_value};
 
 use super::facts::{
     ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Unanswered, ZOOKEEPER_MIN_FREE,

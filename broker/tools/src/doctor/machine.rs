@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use broker_common::clock::now_ms;
-use proto::properties::Properties;
-use service_common::listen::is_every_interface;
-use service_common::port_holder;
+use proto::java::properties::Properties;
+use proto_runtime::net::listen::is_every_interface;
+use proto_runtime::net::port_holder;
 
 use super::checks::is_elsewhere;
 use super::facts::{
@@ -21,7 +21,7 @@ use super::facts::{
 };
 use super::harmless::is_known_key;
 use super::{certificates, storage, zookeeper};
-use crate::Failure;
+use crate::errors::Failure;
 
 /// Default of `log.dir`.
 pub(crate) const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
@@ -120,7 +120,7 @@ pub(crate) fn read_config_file(path: &str) -> Result<ConfigFile, Failure> {
 pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
     let root = Path::new("/");
     let mut machine = Machine {
-        name: service_common::names::host_name(),
+        name: proto_runtime::net::names::host_name(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         installed_ms_ago: installed_ms_ago().unwrap_or(0),
         disk_errors: disk_errors(root),
@@ -204,7 +204,7 @@ fn option_variables(pid: u32) -> Vec<(&'static str, String)> {
         let mut all = variables.split('\0').filter_map(|one| one.split_once('='));
         Some((name, all.find(|(key, _)| *key == name)?.1.to_owned()))
     };
-    let mut names = service_common::java_options::kafka_variables();
+    let mut names = proto_runtime::process::java_options::kafka_variables();
     names.extend(["SERVER_JVMFLAGS", "JVMFLAGS"]);
     names.into_iter().filter_map(find).collect()
 }
@@ -404,13 +404,14 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
 fn inspect_folder(path: &str) -> Option<Folder> {
     let folder = Path::new(path);
     let existing = folder.ancestors().find(|parent| parent.exists())?;
-    let volume = service_common::disk_space::Volume::read(existing).ok()?;
+    let volume = proto_runtime::process::disk_space::Volume::read(existing).ok()?;
     Some(Folder {
         path: path.to_owned(),
         total_bytes: volume.total_bytes,
         free_bytes: volume.free_bytes,
         free_inodes: volume.free_inodes,
-        is_volatile: service_common::folders::is_tmpfs(folder) || folder.starts_with("/tmp"),
+        is_volatile: proto_runtime::process::folders::is_tmpfs(folder)
+            || folder.starts_with("/tmp"),
         foreign: foreign_files(folder),
         card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),
         ..Folder::default()

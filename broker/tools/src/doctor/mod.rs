@@ -18,15 +18,15 @@ mod zookeeper;
 use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value, takes_values, usage};
-use facts::{Facts, Kind, Machine, Unanswered};
-use finding::{Finding, Level};
 use proto::escape;
 use serde_json::json;
 
-use super::Failure;
-use super::options::{
+use crate::errors::Failure;
+use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, on_standard_error, parse, point_to_help,
 };
+use facts::{Facts, Kind, Machine, Unanswered};
+use finding::{Finding, Level};
 
 const ABOUT: &str = "Looks at the configuration, this machine and the running servers, and names what will cause trouble: \
 a sentence and a command each.\nExit code: 0 nothing found, 1 warnings, 2 errors, 3 could not look.";

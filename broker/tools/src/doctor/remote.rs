@@ -8,7 +8,7 @@ use broker_common::clock::now_ms;
 use proto::escape::shell_word;
 
 use super::facts::Machine;
-use crate::Failure;
+use crate::errors::Failure;
 
 /// A machine that is off holds up the others no longer.
 const CONNECT: &str = "ConnectTimeout=5";

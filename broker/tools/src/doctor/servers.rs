@@ -12,17 +12,17 @@ use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, Describe
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use proto::kafka::{ErrorCode, Str};
-use service_common::disk_space::Shortage;
-use service_common::kafka_client::offsets::{
+use proto_client::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
-use service_common::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster};
+use proto_runtime::process::disk_space::Shortage;
 
 use super::facts::{
     ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
 };
 use super::zookeeper::is_open;
-use crate::options::AdminClient;
+use crate::shared::options::AdminClient;
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,7 +36,7 @@ const RETENTION_BYTES: &str = "retention.bytes";
 
 /// A name by which this machine reaches a server that listens on `host`.
 pub(super) fn connectable_host(host: &str) -> &str {
-    if host.is_empty() || service_common::listen::is_every_interface(host) {
+    if host.is_empty() || proto_runtime::net::listen::is_every_interface(host) {
         "localhost"
     } else {
         host

@@ -8,7 +8,7 @@ use broker_common::log_files::{AbortedTxn, EpochEntry, ProducerEntry};
 
 use super::records::LogFile;
 use super::{Options, Stop, absolute, base_offset_of, read};
-use crate::Failure;
+use crate::errors::Failure;
 
 type Pairs = Vec<(i64, i64)>;
 

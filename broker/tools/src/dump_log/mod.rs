@@ -15,8 +15,8 @@ use broker_common::flags::{flag, may_take, options, takes_value};
 
 use self::indexes::Indexes;
 use self::records::{Decoder, Shown};
-use super::Failure;
-use super::options::{ALWAYS, Parser, run_tool, split_list};
+use crate::errors::Failure;
+use crate::shared::options::{ALWAYS, Parser, run_tool, split_list};
 
 const ABOUT: &str = "This tool helps to parse a log file and dump its contents to the console, useful for debugging a \
                      seemingly corrupt log segment.";

@@ -11,7 +11,7 @@ use proto::records::{
 };
 
 use super::{Options, Stop, base_offset_of, file_error, open};
-use crate::Failure;
+use crate::errors::Failure;
 use crate::internal::dumped;
 
 /// The most that one batch may grow to when it is decompressed.

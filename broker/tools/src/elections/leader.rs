@@ -8,8 +8,8 @@ use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::names::TopicPartition;
 
 use super::{elect, join_partitions, read_partitions};
-use crate::Failure;
-use crate::options::{AdminClient, BOOTSTRAP_SERVER, Tool, on_standard_error, parse};
+use crate::errors::Failure;
+use crate::shared::options::{AdminClient, BOOTSTRAP_SERVER, Tool, on_standard_error, parse};
 
 const ABOUT: &str = "This tool attempts to elect a new leader for a set of topic partitions.";
 

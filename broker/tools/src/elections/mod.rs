@@ -11,14 +11,16 @@ pub(super) mod preferred;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::names::TopicPartition;
+use proto::java::text::{decode, trim};
 use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use proto::kafka::{ErrorCode, Str};
-use proto::text::{decode, trim};
+use proto_client::kafka_client::CallError;
 use serde_json::Value;
-use service_common::kafka_client::CallError;
 
-use super::options::AdminClient;
-use super::{Failure, errors, json_file};
+use super::errors;
+use crate::errors::Failure;
+use crate::shared::json_file;
+use crate::shared::options::AdminClient;
 
 /// Partitions of a file: `{"partitions":[{"topic":"foo","partition":1}]}`.
 fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, Failure> {

@@ -9,11 +9,14 @@ use broker_common::names::TopicPartition;
 use broker_common::zk::json::{TopicAssignment, encode_partitions};
 use broker_common::zk::paths;
 use proto::zk::ErrorCode;
-use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
+use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::{elect, join_partitions, read_partitions};
-use crate::options::{AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse};
-use crate::{Failure, znodes};
+use crate::errors::Failure;
+use crate::shared::options::{
+    AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse,
+};
+use crate::shared::znodes;
 
 const TOOL: Tool = Tool {
     about: "This tool gives partitions back to their preferred leaders.",

@@ -11,12 +11,12 @@ use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::offsets::{
+use proto_client::kafka_client::offsets::{
     Committer, TopicPartition, commit, fetch_committed, list_offsets,
 };
-use service_common::kafka_client::{CallError, Cluster, Connection};
+use proto_client::kafka_client::{CallError, Cluster, Connection};
 
-use crate::{Failure, errors::format_exception};
+use crate::errors::{Failure, format_exception};
 
 pub(super) struct Admin {
     cluster: Cluster,

@@ -16,15 +16,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use proto::kafka::{ErrorCode, Str};
-use service_common::kafka_client::membership::partitions_of;
-use service_common::kafka_client::offsets::{LATEST, TopicPartition};
+use proto_client::kafka_client::membership::partitions_of;
+use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 
 use self::admin::{Admin, Description};
 use self::options::{Action, Options};
 use self::view::OffsetRow;
-use super::Failure;
 use super::errors::format_exception;
-use super::options::{AdminClient, Tool, parse, split_list};
+use crate::errors::Failure;
+use crate::shared::options::{AdminClient, Tool, parse, split_list};
 
 const TOOL: Tool = Tool {
     about: options::ABOUT,

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
 use proto::kafka::Str;
-use service_common::kafka_client::offsets::{LATEST, TopicPartition};
-use service_common::kafka_client::{Cluster, Options as ClientOptions};
-use service_common::zk_client::ZkClient;
+use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
+use proto_client::kafka_client::{Cluster, Options as ClientOptions};
+use proto_client::zk_client::ZkClient;
 
 use super::admin::Admin;
 use super::options::OldAction;
 use super::view::{self, OffsetRow};
-use crate::Failure;
-use crate::znodes::{CONNECT_TIMEOUT, brokers, children, connect, delete_tree, read};
+use crate::errors::Failure;
+use crate::shared::znodes::{CONNECT_TIMEOUT, brokers, children, connect, delete_tree, read};
 
 const NOTE: &str = "Note: This will only show information about consumers that use ZooKeeper (not those \
                     using the Java consumer API).\n";

@@ -2,8 +2,8 @@
 
 use broker_common::flags::{Table, flag, may_take, options, takes_value};
 
-use crate::Failure;
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
+use crate::errors::Failure;
+use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
 
 pub(super) const ABOUT: &str = "This tool helps to list all consumer groups, describe a consumer \
     group, delete consumer group info, or reset consumer group offsets.";

@@ -7,11 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use proto::config_lint::Stray;
-use proto::text::{decode, trim};
-use service_common::kafka_client::offsets::TopicPartition;
+use proto::java::config_lint::Stray;
+use proto::java::text::{decode, trim};
+use proto_client::kafka_client::offsets::TopicPartition;
 
-use crate::Failure;
+use crate::errors::Failure;
 
 pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
 type Plan = BTreeMap<String, Offsets>;

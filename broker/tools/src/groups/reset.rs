@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use service_common::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::admin::Admin;
 use super::options::{Options, parse_topic_argument};
 use super::plan::{Offsets, format_csv, read_plan};
 use super::time::{duration_ms, parse_date_time};
 use super::{print_error, selected_groups};
-use crate::Failure;
+use crate::errors::Failure;
 use crate::errors::format_exception;
 
 pub(super) async fn run(admin: &mut Admin, options: &Options) -> Result<(), Failure> {

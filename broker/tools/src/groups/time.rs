@@ -1,9 +1,9 @@
 //! Times as the flags of `kafka-consumer-groups` write them (Java: `Utils.getDateTime`,
 //! `Duration.parse`), and shorter where that is clear: `7d`, `2026-12-20T10:00`.
 
-use proto::config_lint::{Unit, intended_number};
+use proto::java::config_lint::{Unit, intended_number};
 
-use crate::Failure;
+use crate::errors::Failure;
 
 /// Milliseconds since 1970 of `yyyy-MM-ddTHH:mm:ss.SSS`, with a zone (`Z`, `+02`, `+0200`,
 /// `+02:00`) or in UTC. Seconds and their parts may be left out.

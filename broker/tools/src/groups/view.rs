@@ -5,8 +5,8 @@ use std::fmt::Write;
 
 use proto::kafka::messages::describe_groups::DescribedGroupMember;
 use proto::kafka::messages::list_groups::ListedGroup;
-use service_common::kafka_client::membership::partitions_of;
-use service_common::kafka_client::offsets::TopicPartition;
+use proto_client::kafka_client::membership::partitions_of;
+use proto_client::kafka_client::offsets::TopicPartition;
 
 const MISSING: &str = "-";
 

@@ -16,7 +16,7 @@ use proto::kafka::internal::transactions::{TransactionLogKey, TransactionLogValu
 use proto::kafka::internal::{StoredError, from_versioned, version_of};
 use proto::kafka::wire::Message;
 
-use super::Failure;
+use crate::errors::Failure;
 
 /// Type of the printed records; others are skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,16 +12,16 @@ use std::io::{BufRead, BufReader, IsTerminal, Write};
 
 use broker_common::clock::now_ms;
 use bytes::{Bytes, BytesMut};
-use service_common::console::Piped;
-use service_common::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
+use proto_client::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
+use proto_runtime::process::console::Piped;
 use tokio::sync::mpsc;
 
 use self::options::{Options, RunOptions};
 use self::reader::LineReader;
-use super::Failure;
-use super::options::{Tool, on_standard_error, parse};
-use super::producing::connect;
-use super::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::options::{Tool, on_standard_error, parse};
+use crate::shared::producing::connect;
+use crate::shared::settings::Settings;
 
 const TOOL: Tool = Tool {
     about: "This tool helps to read data from standard input and publish it to Kafka.",

@@ -1,13 +1,13 @@
 //! The flags of `kafka-console-producer`.
 
 use broker_common::flags::{flag, may_take, options, takes_value};
-use service_common::kafka_client::Security;
-use service_common::kafka_client::producer::ProducerOptions;
+use proto_client::kafka_client::Security;
+use proto_client::kafka_client::producer::ProducerOptions;
 
-use crate::Failure;
-use crate::options::BOOTSTRAP_SERVER;
-use crate::producing::producer_options;
-use crate::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::options::BOOTSTRAP_SERVER;
+use crate::shared::producing::producer_options;
+use crate::shared::settings::Settings;
 
 options! {
     Options {

@@ -3,12 +3,12 @@
 
 use std::collections::HashMap;
 
-use broker_common::java_regex::JavaRegex;
 use bytes::Bytes;
-use proto::text::{is_word, trim};
-use service_common::kafka_client::producer::ProducerRecord;
+use proto::java::text::{is_word, trim};
+use proto_client::kafka_client::producer::ProducerRecord;
+use proto_runtime::format::java_regex::JavaRegex;
 
-use crate::Failure;
+use crate::errors::Failure;
 
 #[derive(Debug)]
 pub(super) struct LineReader {

@@ -10,13 +10,13 @@ use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use service_common::kafka_client;
+use proto_client::kafka_client;
 
 use super::plan::{Replicas, plural_suffix};
 use super::{Changes, Cluster, End, Entity};
 use crate::configs::resource::{Resource, alter};
-use crate::options::AdminClient;
-use crate::{Failure, errors};
+use crate::errors::{self, Failure};
+use crate::shared::options::AdminClient;
 
 /// Milliseconds that a broker may take for a change.
 const TIMEOUT_MS: i32 = 60_000;

@@ -14,11 +14,12 @@ use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
-use service_common::kafka_client::Cluster;
+use proto_client::kafka_client::Cluster;
 
 use super::End;
 use super::plan::{join_commas, plural_suffix};
-use crate::{Failure, errors, log_dirs};
+use crate::errors::{self, Failure};
+use crate::log_dirs;
 
 /// A partition's replica on one broker.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

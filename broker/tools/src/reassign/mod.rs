@@ -23,8 +23,8 @@ use self::dirs::Dirs;
 use self::options::{Action, Options};
 use self::plan::{Replicas, join_commas, plural_suffix};
 use self::zookeeper::ZooKeeper;
-use super::Failure;
-use super::options::{AdminClient, Tool, on_standard_error, parse};
+use crate::errors::Failure;
+use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
 const TOOL: Tool = Tool {
     about: "This tool helps to move topic partitions between replicas.",
@@ -175,7 +175,7 @@ fn refuse_dirs(dirs: &Dirs) -> Result<(), Failure> {
 fn read(file: Option<&String>) -> Result<String, Failure> {
     let path = file.map(String::as_str).unwrap_or_default();
     let text = std::fs::read(path).map_err(|error| Failure::new(format!("{path}: {error}")))?;
-    Ok(proto::text::decode(&text).into_owned())
+    Ok(proto::java::text::decode(&text).into_owned())
 }
 
 /// Prints how far each partition is; whether nothing at all is under way.

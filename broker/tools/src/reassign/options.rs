@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
 
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER};
+use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER};
 
 options! {
     Options {

@@ -8,11 +8,11 @@ use broker_common::zk::json::Assignment;
 use serde_json::{Value, json};
 
 use super::dirs::{Dirs, Replica};
-use crate::Failure;
-use crate::json_file::{
+use crate::errors::Failure;
+use crate::shared::json_file::{
     describe_duplicates, list, list_if_any, parse, parse_number, parse_partition, string_field,
 };
-use crate::options::split_list;
+use crate::shared::options::split_list;
 
 /// Replicas by partition.
 pub(super) type Replicas = BTreeMap<TopicPartition, Vec<i32>>;

@@ -10,11 +10,12 @@ use broker_common::zk::json::{
 };
 use broker_common::zk::{ZkAccess, paths};
 use proto::zk::ErrorCode;
-use service_common::zk_client::{CreateMode, OwnedAcl, ZkClient};
+use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::plan::Replicas;
 use super::{Changes, Cluster, End, Entity, IN_PROGRESS};
-use crate::{Failure, znodes};
+use crate::errors::Failure;
+use crate::shared::znodes;
 
 pub(super) struct ZooKeeper {
     client: ZkClient,

@@ -18,13 +18,13 @@ use proto::kafka::messages::list_partition_reassignments::{
 };
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str, Uuid};
-use service_common::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster};
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
 use super::{ensure_found, select_topics};
-use crate::Failure;
-use crate::options::AdminClient;
+use crate::errors::Failure;
+use crate::shared::options::AdminClient;
 
 /// Type of a topic in DescribeConfigs.
 const TOPIC: i8 = 2;

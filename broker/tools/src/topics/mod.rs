@@ -13,8 +13,8 @@ use broker_common::names::is_internal;
 use self::bootstrap::Bootstrap;
 use self::options::{Action, Options};
 use self::zookeeper::ZooKeeper;
-use super::Failure;
-use super::options::{AdminClient, Tool, TopicFilter, parse};
+use crate::errors::Failure;
+use crate::shared::options::{AdminClient, Tool, TopicFilter, parse};
 
 const TOOL: Tool = Tool {
     about: "This tool helps to create, delete, describe, or change a topic.",

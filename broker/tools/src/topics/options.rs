@@ -2,8 +2,8 @@
 
 use broker_common::flags::{Table, flag, options, takes_value};
 
-use crate::Failure;
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, split_list};
+use crate::errors::Failure;
+use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, split_list};
 
 options! {
     Options {

@@ -18,13 +18,13 @@ use broker_common::zk::paths;
 use proto::zk::ErrorCode;
 use proto::zk::client::{Error, OwnedAcl};
 use proto::zk::request::CreateMode;
-use service_common::zk_client::ZkClient;
+use proto_client::zk_client::ZkClient;
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
 use super::{ensure_found, select_topics};
-use crate::Failure;
-use crate::znodes;
+use crate::errors::Failure;
+use crate::shared::znodes;
 
 /// Time to wait for the first broker of a cluster: one may have been started just before.
 const BROKER_TIMEOUT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));

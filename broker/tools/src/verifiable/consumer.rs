@@ -5,16 +5,16 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use broker_common::flags::{flag, options, takes_value};
+use proto_client::kafka_client::consumer::{Consumer, Subscription};
+use proto_client::kafka_client::offsets::TopicPartition;
+use proto_runtime::process::signals::Interrupt;
 use serde_json::json;
-use service_common::kafka_client::consumer::{Consumer, Subscription};
-use service_common::kafka_client::offsets::TopicPartition;
-use service_common::signals::Interrupt;
 
 use super::{json_string, print_event};
-use crate::Failure;
-use crate::consuming::{connect, consumer_options, reset};
-use crate::options::{ALWAYS, Parser, run_tool};
-use crate::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::consuming::{connect, consumer_options, reset};
+use crate::shared::options::{ALWAYS, Parser, run_tool};
+use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, received \
             messages, and offsets committed) as JSON objects to STDOUT.";
@@ -168,7 +168,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn read(&mut self) -> Result<(), service_common::kafka_client::consumer::ConsumerError> {
+    fn read(&mut self) -> Result<(), proto_client::kafka_client::consumer::ConsumerError> {
         let mut read: BTreeMap<TopicPartition, Summary> = BTreeMap::new();
         let (left, verbose) = (&mut self.left, self.options.verbose);
         let _ = self.consumer.drain_records(|message| {

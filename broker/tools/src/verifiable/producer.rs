@@ -3,15 +3,17 @@
 use broker_common::clock::now_ms;
 use broker_common::flags::{options, takes_value};
 use bytes::Bytes;
+use proto_client::kafka_client::producer::ProducerRecord;
+use proto_runtime::process::signals::Interrupt;
 use serde_json::json;
-use service_common::kafka_client::producer::ProducerRecord;
-use service_common::signals::Interrupt;
 
 use super::{json_string, print_event};
-use crate::Failure;
-use crate::options::{ALWAYS, Parser, run_tool};
-use crate::producing::{Pace, Sent, connect, flush, make_records, producer_options, send_all};
-use crate::settings::Settings;
+use crate::errors::Failure;
+use crate::shared::options::{ALWAYS, Parser, run_tool};
+use crate::shared::producing::{
+    Pace, Sent, connect, flush, make_records, producer_options, send_all,
+};
+use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on each \
             \"send\" request, making externally visible which messages have been acked and which have not.";

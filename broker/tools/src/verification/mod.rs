@@ -14,13 +14,13 @@ use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
 };
 use proto::kafka::{Str, Uuid};
-use service_common::kafka_client::offsets::{LATEST, group_by_topic, list_offsets};
-use service_common::kafka_client::{CallError, Cluster, Connection};
-use service_common::local_time::LocalTime;
+use proto_client::kafka_client::offsets::{LATEST, group_by_topic, list_offsets};
+use proto_client::kafka_client::{CallError, Cluster, Connection};
+use proto_runtime::format::local_time::LocalTime;
 
 use self::compare::{Comparison, Fetched, Progress, compare};
-use super::Failure;
-use super::options::{ALWAYS, Parser, TopicFilter, connect, run_tool};
+use crate::errors::Failure;
+use crate::shared::options::{ALWAYS, Parser, TopicFilter, connect, run_tool};
 
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";
 

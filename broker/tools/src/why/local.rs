@@ -7,14 +7,14 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use service_common::history::{self, Answer, Question};
+use proto_status::history::{self, Answer, Question};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::Asked;
-use crate::Failure;
 use crate::doctor::facts::{ConfigFile, Kind};
 use crate::doctor::machine::{self, DEFAULT_LOG_DIR};
+use crate::errors::Failure;
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ANSWER_BYTES: u64 = 8 << 20;
@@ -138,7 +138,7 @@ async fn ask_broker(
         .and_then(|port| port.parse().ok());
     let host = file
         .value("metrics.http.host")
-        .filter(|host| !service_common::listen::is_every_interface(host));
+        .filter(|host| !proto_runtime::net::listen::is_every_interface(host));
     let live = match port {
         Some(port @ 1..) => {
             let host = host.unwrap_or("127.0.0.1");

@@ -5,11 +5,13 @@ mod local;
 
 use broker_common::flags::{Table, flag, options, takes_value, takes_values, usage};
 use proto::escape;
-use service_common::history::{Answer, Entry, Question, text};
+use proto_status::history::{Answer, Entry, Question, text};
 
-use super::Failure;
 use super::doctor::remote;
-use super::options::{Tool, on_standard_error, parse_with_words, point_to_help, split_list};
+use crate::errors::Failure;
+use crate::shared::options::{
+    Tool, on_standard_error, parse_with_words, point_to_help, split_list,
+};
 
 const ABOUT: &str = "Prints why something happened, from the history of this machine's servers. They need not run. Without a \
 question it prints the recent events.\nExit code: 0 answered, 1 a server's history could not be read, 3 none could be read.";

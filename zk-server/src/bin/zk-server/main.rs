@@ -8,11 +8,7 @@
     reason = "the program: reads its environment, talks to the console"
 )]
 
-mod cleanup;
 mod open_ports;
-mod snapshot;
-mod txnlog;
-mod why;
 
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -20,13 +16,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use service_common::java_options;
-use service_common::jps;
-use service_common::kerberos;
-use service_common::logging::{self, LogConfig, Pattern, STARTUP};
-use service_common::signals::StopSignals;
-use service_common::thread_dump::ThreadDump;
-use service_common::tls;
+use proto_runtime::logging::{self, LogConfig, Pattern, STARTUP};
+use proto_runtime::process::java_options;
+use proto_runtime::process::jps;
+use proto_runtime::process::signals::StopSignals;
+use proto_runtime::process::thread_dump::ThreadDump;
+use proto_security::kerberos;
+use proto_security::tls;
 use zk_server::config::{self, Config, ConfigError, JvmFlags};
 use zk_server::loggers::{self, AUDIT};
 use zk_server::net::environment;
@@ -46,11 +42,11 @@ const INVALID: u8 = 2;
 
 fn main() -> ExitCode {
     match own_name().as_str() {
-        "zk-cli" => zk_server::cli::run(&service_common::console::arguments()),
-        "zk-backup" => zk_server::cli::backup::run(&service_common::console::arguments()),
-        "zk-cleanup" => cleanup::main(),
-        "zk-snapshot" => snapshot::main(),
-        "zk-txnlog" => txnlog::main(),
+        "zk-cli" => zk_server::tools::cli::run(&proto_runtime::process::console::arguments()),
+        "zk-backup" => zk_server::tools::backup::run(&proto_runtime::process::console::arguments()),
+        "zk-cleanup" => zk_server::tools::cleanup::main(),
+        "zk-snapshot" => zk_server::tools::snapshot::main(),
+        "zk-txnlog" => zk_server::tools::txnlog::main(),
         _ => server_main(),
     }
 }
@@ -74,7 +70,7 @@ fn server_main() -> ExitCode {
     let mut flags = JvmFlags::default();
     add_variables(&mut flags, &java_options::BEFORE_COMMAND_LINE);
     let mut arguments = Vec::new();
-    for argument in service_common::console::arguments() {
+    for argument in proto_runtime::process::console::arguments() {
         if argument.starts_with("-D") || argument.starts_with("-X") {
             flags.add_one("the command line", &argument);
         } else {
@@ -88,23 +84,23 @@ fn server_main() -> ExitCode {
     if let Some((path, _)) = flags.get(kerberos::CONFIG_PROPERTY) {
         kerberos::use_config(path);
     }
-    if let Some((value, _)) = flags.get(service_common::listen::IPV4_PROPERTY) {
-        service_common::listen::apply_ipv4_property(value);
+    if let Some((value, _)) = flags.get(proto_runtime::net::listen::IPV4_PROPERTY) {
+        proto_runtime::net::listen::apply_ipv4_property(value);
     }
     match arguments.first().map(String::as_str) {
         Some("--version") => {
-            service_common::console::exit_on_broken_pipe();
+            proto_runtime::process::console::exit_on_broken_pipe();
             // Scripts read the output.
             print_error(&environment::own_version());
             println!("Apache ZooKeeper, version {}", environment::version_line());
             ExitCode::SUCCESS
         }
         Some("--four-letter-word") => {
-            service_common::console::exit_on_broken_pipe();
+            proto_runtime::process::console::exit_on_broken_pipe();
             run_four_letter_word(&arguments[1..])
         }
         Some("--secure-four-letter-word") => {
-            service_common::console::exit_on_broken_pipe();
+            proto_runtime::process::console::exit_on_broken_pipe();
             run_secure_four_letter_word(&arguments[1..], flags)
         }
         Some("-h" | "--help") => {
@@ -112,7 +108,7 @@ fn server_main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Some("--check") => check(&arguments[1..], flags),
-        Some("--why") => why::main(&arguments[1..]),
+        Some("--why") => zk_server::tools::why::main(&arguments[1..]),
         Some("--value") => print_value(&arguments[1..]),
         Some(option) if option.starts_with(['-', '\u{2013}', '\u{2014}']) => {
             print_error(&format_args!("unknown option {option}\n{USAGE}"));
@@ -172,7 +168,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
 
 /// Reads everything as a start does, and prints what counts. Opens no port and writes nothing.
 fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
-    service_common::console::exit_on_broken_pipe();
+    proto_runtime::process::console::exit_on_broken_pipe();
     let [file] = arguments else {
         print_error(&USAGE);
         return ExitCode::from(INVALID);

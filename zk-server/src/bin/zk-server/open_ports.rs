@@ -1,6 +1,6 @@
 //! Lines of `--check` about the users that may log in, and the ports that accept any peer.
 
-use service_common::tls::ClientAuth;
+use proto_security::tls::ClientAuth;
 use zk_server::config::Config;
 
 pub(crate) fn describe(config: &Config) -> Vec<String> {

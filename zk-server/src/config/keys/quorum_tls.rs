@@ -1,6 +1,6 @@
 //! Keys about TLS between servers (Java: `QuorumX509Util`).
 
-use service_common::tls::Revocation;
+use proto_security::tls::Revocation;
 
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Int, Text};

@@ -1,6 +1,6 @@
 //! Keys about TLS for clients (Java: `X509Util`, `ClientX509Util`, `NettyServerCnxnFactory`).
 
-use service_common::tls::Revocation;
+use proto_security::tls::Revocation;
 
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Int, Text};

@@ -6,15 +6,14 @@ use proto::jute::Jute;
 use proto::zk::ErrorCode;
 use proto::zk::request::AuthPacket;
 use proto::zk::response::ReplyHeader;
-use service_common::kerberos::{KerberosError, MAX_TOKEN_BYTES, ServerStep};
+use proto_security::kerberos::{KerberosError, MAX_TOKEN_BYTES, ServerStep};
 
+use super::reply;
 use crate::auth::sasl::{LoginFailure, LoginStep};
 use crate::auth::{Identity, Proof};
 use crate::core::io::{Output, Ticket};
 use crate::core::{Event, Server};
 use crate::ids::ConnId;
-
-use super::reply;
 
 impl Server {
     /// Has the client an identity of one of the schemes that are enforced?

@@ -11,8 +11,6 @@ mod containers;
 pub(crate) mod dispatch;
 mod ensemble_input;
 pub(crate) mod forward;
-#[cfg(test)]
-mod golden_tests;
 mod multi_read;
 mod precheck;
 pub mod prep;
@@ -21,4 +19,6 @@ mod reads;
 pub(crate) mod reconfig;
 mod reply;
 pub(crate) mod request;
+#[cfg(test)]
+mod tests;
 mod watches;

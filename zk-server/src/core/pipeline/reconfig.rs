@@ -3,19 +3,18 @@
 
 use std::net::IpAddr;
 
+use proto::java::properties::Place;
 use proto::jute::Jute;
-use proto::properties::Place;
 use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
 use proto::zk::request::ReconfigRequest;
 use proto::zk::stat::StatPersisted;
 
+use super::prep::{Checked, Prep};
 use crate::config::{QuorumConfig, QuorumServer, find_shared_addresses};
 use crate::core::settings::Settings;
 use crate::core::views::Views;
 use crate::quorum::View;
-
-use super::prep::{Checked, Prep};
 
 const CONFIG: &str = "/zookeeper/config";
 

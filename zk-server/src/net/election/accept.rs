@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use proto::quorum::{Address, InitialMessage};
-use service_common::tls::Duplex;
+use proto_security::tls::Duplex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -253,7 +253,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
             true => "",
             false => &address.host,
         };
-        let bound = service_common::listen::bind_host(host, address.port).await;
+        let bound = proto_runtime::net::listen::bind_host(host, address.port).await;
         let listener = bound.map_err(|error| {
             bind::explain_bind_error(
                 "election",

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use proto::quorum::{Address, InitialMessage};
-use service_common::tls::Duplex;
+use proto_security::tls::Duplex;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

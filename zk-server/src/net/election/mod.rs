@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use proto::quorum::{Address, InitialMessage, Notification, PeerState};
-use service_common::limits::Descriptors;
-use service_common::tls::Duplex;
+use proto_runtime::process::limits::Descriptors;
+use proto_security::tls::Duplex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
@@ -34,7 +34,6 @@ use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::HostWarnings;
 use crate::quorum::View;
 use crate::threads::clock::Clock;
-
 use wire::Slot;
 
 /// Settings of the election port.

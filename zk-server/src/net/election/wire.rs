@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use proto::quorum::{Notification, is_sasl};
-use service_common::tls::{self, Duplex};
+use proto_security::tls::{self, Duplex};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Notify;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::quorum::Address;
-use service_common::tls::Duplex;
+use proto_security::tls::Duplex;
 use tokio::task::JoinSet;
 
 use crate::net::dial;

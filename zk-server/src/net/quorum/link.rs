@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use bytes::{Buf, Bytes};
 use proto::quorum::QuorumPacket;
-use service_common::metrics::Summary;
-use service_common::tls::Wire;
+use proto_runtime::metrics::Summary;
+use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
 use crate::ids::LinkId;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use proto::quorum::{PacketType, QuorumPacket, is_sasl};
-use service_common::tls::{Duplex, read_buf};
+use proto_security::tls::{Duplex, read_buf};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;

@@ -177,7 +177,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
         } else {
             &host
         };
-        let bound = service_common::listen::bind_host(bound_host, port).await;
+        let bound = proto_runtime::net::listen::bind_host(bound_host, port).await;
         listeners.push(bound.map_err(|error| {
             let (what, line) = match which {
                 Port::Quorum => ("quorum", format!("server.{} ({})", server.id, server.place)),
@@ -186,7 +186,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
             Unbound {
                 why: bind::explain_bind_error(what, &host, port, &line, &error),
                 passing: error.kind() == ErrorKind::AddrInUse
-                    && !service_common::port_holder::is_listened(port),
+                    && !proto_runtime::net::port_holder::is_listened(port),
             }
         })?);
     }

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use proto::quorum::{LearnerInfo, QuorumPacket};
-use service_common::limits::Descriptors;
+use proto_runtime::process::limits::Descriptors;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;

@@ -8,8 +8,11 @@ use bytes::Bytes;
 use proto::quorum::payload::{Request, Revalidate};
 use proto::quorum::{PacketType, QuorumPacket};
 use proto::zk::OpCode;
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 
+use super::acks::Acks;
+use super::proposal::Proposal;
+use super::{Leader, Phase};
 use crate::auth::Identity;
 use crate::config::Role;
 use crate::core::io::RemoteRequest;
@@ -20,10 +23,6 @@ use crate::zab::io::Effect;
 use crate::zab::renewal::RENEWAL_SESSION;
 use crate::zab::silence::Due;
 use crate::zab::zxid::{COUNTER, begins_epoch};
-
-use super::acks::Acks;
-use super::proposal::Proposal;
-use super::{Leader, Phase};
 
 impl Leader {
     pub(super) fn propose(

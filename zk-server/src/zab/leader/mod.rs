@@ -18,20 +18,18 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use proto::quorum::QuorumPacket;
-use service_common::metrics::Summary;
+use proto_runtime::metrics::Summary;
 
+use super::handler::{Handler, Handlers, Stage};
+use super::io::Effect;
+use super::settings::{Settings, Start};
+use crate::ids::LinkId;
 use crate::ids::Now;
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::epochs::Epoch;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
-
-use super::handler::{Handler, Handlers, Stage};
-use super::io::Effect;
-use super::settings::{Settings, Start};
-use crate::ids::LinkId;
-
 use proposal::Outstanding;
 use quorum::Views;
 use restore::RestoreStep;

@@ -4,14 +4,12 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use service_common::metrics::Summary;
-
-use crate::config::Role;
-use crate::ids::LinkId;
-
-use crate::zab::handler::Handler;
+use proto_runtime::metrics::Summary;
 
 use super::{Leader, Phase};
+use crate::config::Role;
+use crate::ids::LinkId;
+use crate::zab::handler::Handler;
 
 /// Bytes of the proposals of this leader; -1 before the first (Java: `BufferStats`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

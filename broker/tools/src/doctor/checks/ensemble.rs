@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::shell_word;
-use proto::properties::decode_long;
+use proto::java::properties::decode_long;
 
 use crate::doctor::facts::{ConfigFile, Facts, Kind, LAG_TRANSACTIONS, MAX_BUFFER_OPTION, Machine};
 use crate::doctor::finding::Finding;

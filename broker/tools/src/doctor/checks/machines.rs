@@ -1,7 +1,7 @@
 //! Checks of each machine: disks, memory, power, ports, names, and files that no server starts with.
 
 use proto::escape::{name_or, shell_word};
-use service_common::disk_space::{Shortage, Volume, format_megabytes};
+use proto_runtime::process::disk_space::{Shortage, Volume, format_megabytes};
 
 use super::brokers::is_local;
 use super::format_size;

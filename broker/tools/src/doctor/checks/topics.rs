@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
 use proto::escape::name_or;
-use service_common::history::text::format_count;
+use proto_status::history::text::format_count;
 
 use super::first_few;
 use crate::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};

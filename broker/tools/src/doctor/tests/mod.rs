@@ -5,8 +5,7 @@ mod commands;
 
 use std::collections::BTreeMap;
 
-use broken::{BROKEN, Break};
-use proto::properties::Properties;
+use proto::java::properties::Properties;
 
 use super::checks::{CHECKS, run};
 use super::facts::{
@@ -14,6 +13,7 @@ use super::facts::{
     MAX_BUFFER_OPTION, Machine, Member, Partition, Server, TakenPort, Topic, TopicSettings, Tree,
     Unanswered, Znode,
 };
+use broken::{BROKEN, Break};
 
 const ZOO: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=/opt/zookeeper_data\nclientPort=2181\n\
     autopurge.purgeInterval=24\nadmin.serverAddress=127.0.0.1\n\

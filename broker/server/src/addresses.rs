@@ -1,0 +1,343 @@
+//! Checks of addresses at the start: whether this broker is reached where its listeners are advertised, and whether
+//! zookeeper.connect names a ZooKeeper. Mirrors the checks of kafka.server.KafkaServer.createBrokerInfo.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "resolves names, asks at addresses, waits for ZooKeeper"
+)]
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::clock::now_ms;
+use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
+use broker_common::zk::json::{BrokerInfo, LeaseTerms, Standing};
+use broker_common::zk::{access, paths};
+use proto::kafka::messages::metadata::MetadataRequest;
+use proto::zk::client::ConnectString;
+use proto_client::kafka_client::{Connection, Options, Security};
+use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
+use proto_client::zk_client::ZkClient;
+use proto_runtime::net::names;
+use tokio::net::{TcpStream, UdpSocket};
+use tokio::time::timeout;
+use tracing::warn;
+
+use crate::net::Net;
+use crate::start_error::{StartError, to_start_error};
+
+/// The advertised addresses: this host's name for empty hosts, bound ports for 0.
+fn advertised_end_points(config: &KafkaConfig, net: &Net) -> Result<Vec<EndPoint>, StartError> {
+    let mut end_points = Vec::new();
+    for point in &config.advertised_listeners {
+        let host = if point.host.is_empty() {
+            host_name(config)?
+        } else {
+            point.host.clone()
+        };
+        let port = if point.port == 0 {
+            net.port(&point.name).unwrap_or(0)
+        } else {
+            point.port
+        };
+        end_points.push(EndPoint {
+            host,
+            port,
+            ..point.clone()
+        });
+    }
+    Ok(end_points)
+}
+
+/// The registration of this broker in ZooKeeper.
+pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo, StartError> {
+    Ok(BrokerInfo {
+        end_points: advertised_end_points(config, net)?,
+        jmx_port: -1,
+        rack: config.broker_rack.clone(),
+        timestamp_ms: now_ms(),
+        lease: config.lease_ms().map(|ms| LeaseTerms {
+            ms,
+            standing: Standing::Held,
+        }),
+    })
+}
+
+/// The key that gives the advertised addresses, and its line.
+fn advertised_key(config: &KafkaConfig) -> (&'static str, String) {
+    let key = if config.settings.is_set("advertised.listeners") {
+        "advertised.listeners"
+    } else {
+        "listeners"
+    };
+    (key, config.settings.location_of(key))
+}
+
+fn is_loopback(host: &str) -> bool {
+    let host = host.trim_matches(['[', ']']);
+    let ip = host.parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback())
+}
+
+/// Where ZooKeeper is on other machines, brokers and clients are as well: each of them takes localhost for itself.
+pub(crate) fn localhost_warning(config: &KafkaConfig) -> Option<String> {
+    let connect = ConnectString::parse(&config.zookeeper_connect).ok()?;
+    let own = names::host_name();
+    let is_elsewhere = |host: &str| !is_loopback(host) && host != own;
+    let mut advertised = config.advertised_listeners.iter();
+    let point = advertised.find(|point| is_loopback(&point.host))?;
+    let mut servers = connect.servers.iter();
+    let server = servers.find(|server| is_elsewhere(&server.host))?;
+    let (key, place) = advertised_key(config);
+    Some(format!(
+        "{place}: {key}={point}: brokers and clients on other machines, such as {}, are told to connect to themselves: name \
+         an address of this machine that they reach",
+        server.host
+    ))
+}
+
+/// No other broker may have an address of this one: clients would reach the wrong process
+/// (KafkaServer.createBrokerInfo).
+pub(crate) async fn check_end_points(
+    config: &KafkaConfig,
+    client: &ZkClient,
+    own: (i32, &BrokerInfo),
+) -> Result<(), StartError> {
+    let (id, info) = own;
+    let live = access::children(client, paths::BROKER_IDS, false).await;
+    let others = live.map_err(to_start_error)?.into_iter();
+    for other in others
+        .filter_map(|name| name.parse().ok())
+        .filter(|other| *other != id)
+    {
+        let node = access::get(client, &paths::broker_id(other), false).await;
+        let Some((data, _)) = node.map_err(to_start_error)? else {
+            continue;
+        };
+        // the controller warns about a registration that cannot be read
+        let Ok(theirs) = BrokerInfo::decode(&data) else {
+            continue;
+        };
+        let common = common_end_points(info, &theirs);
+        if !common.is_empty() {
+            let (key, place) = advertised_key(config);
+            return Err(StartError(format!(
+                "{place}: {key}: requirement failed: Configured end points {common} in advertised \
+                 listeners are already registered by broker {other}: give each broker an address \
+                 of its own; if broker {other} is gone, its registration goes with its ZooKeeper \
+                 session"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn common_end_points(own: &BrokerInfo, theirs: &BrokerInfo) -> String {
+    let address = |point: &EndPoint| format!("{}:{}", point.host, point.port);
+    let theirs: Vec<_> = theirs.end_points.iter().map(address).collect();
+    let own = own.end_points.iter().map(address);
+    let common: Vec<_> = own.filter(|point| theirs.contains(point)).collect();
+    common.join(",")
+}
+
+/// Where an address leads, as far as this machine knows without sending anything there.
+#[derive(Debug, PartialEq, Eq)]
+enum Way {
+    /// to a listener of this broker
+    Here,
+    /// to this machine, which refuses connections there
+    Nowhere,
+    /// to another process or another machine, which may forward it
+    Elsewhere,
+}
+
+async fn probe_address(address: SocketAddr, net: &Net) -> Way {
+    if !is_of_this_machine(address.ip()).await {
+        return Way::Elsewhere;
+    }
+    if net.is_bound_to(address) {
+        return Way::Here;
+    }
+    let connected = timeout(Duration::from_secs(1), TcpStream::connect(address)).await;
+    match connected {
+        Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => Way::Nowhere,
+        _ => Way::Elsewhere,
+    }
+}
+
+/// Only an address of this machine can be bound.
+async fn is_of_this_machine(ip: IpAddr) -> bool {
+    UdpSocket::bind((ip, 0)).await.is_ok()
+}
+
+/// The name that brokers connect to, this one included, must resolve, and not to a local address without a listener: Java's
+/// controller could not reach its own broker there. Clients may know a name that is unknown here, or have another route to
+/// the same address, such as a container's port under another number. Returns the endpoints that do not lead straight to a
+/// listener.
+pub(crate) async fn check_advertised(
+    config: &KafkaConfig,
+    net: &Net,
+) -> Result<Vec<EndPoint>, StartError> {
+    let mut doubtful = Vec::new();
+    let (key, place) = advertised_key(config);
+    for point in advertised_end_points(config, net)? {
+        let is_for_brokers = point.name == config.inter_broker_listener;
+        let addresses = match tokio::net::lookup_host((point.host.as_str(), point.port)).await {
+            Ok(addresses) => addresses,
+            Err(error) if is_for_brokers => {
+                return Err(StartError(format!(
+                    "{place}: {key}={point}: {} has no address ({error}), so neither brokers nor clients \
+                     of this network can connect: set advertised.listeners={}://ADDRESS:{} with an \
+                     address of this host",
+                    point.host, point.name, point.port
+                )));
+            }
+            Err(error) => {
+                warn!(
+                    "{place}: {key}={point}: {} has no address here ({error}); clients that do not know it \
+                     otherwise cannot connect",
+                    point.host
+                );
+                continue;
+            }
+        };
+        let mut ways = Vec::new();
+        for address in addresses {
+            ways.push(probe_address(address, net).await);
+        }
+        if ways.contains(&Way::Here) {
+            continue;
+        }
+        if is_for_brokers && ways.iter().all(|way| *way == Way::Nowhere) {
+            let listeners: Vec<_> = config.listeners.iter().map(ToString::to_string).collect();
+            return Err(StartError(format!(
+                "{place}: {key}={point}: this machine has that address and refuses connections there, so \
+                 neither brokers nor clients can connect: name the address and port of listeners={}; where a port \
+                 is forwarded, start first what does that, or give clients a listener of their own",
+                listeners.join(",")
+            )));
+        }
+        doubtful.push(point);
+    }
+    Ok(doubtful)
+}
+
+/// Connects to the advertised addresses, and warns where this broker does not answer.
+pub(crate) async fn dial_advertised(
+    config: Arc<KafkaConfig>,
+    cluster_id: String,
+    points: Vec<EndPoint>,
+) {
+    for point in points {
+        let security = match point.protocol {
+            SecurityProtocol::Plaintext => Security::default(),
+            _ if point.name == config.inter_broker_listener => config.peer_security.clone(),
+            SecurityProtocol::Ssl if config.peer_security.tls.is_some() => Security {
+                login: None,
+                ..config.peer_security.clone()
+            },
+            // this broker has no certificates or no user for it
+            _ => continue,
+        };
+        let Err(why) = check_broker_answers(&point, &cluster_id, security).await else {
+            continue;
+        };
+        let (key, place) = advertised_key(&config);
+        warn!(
+            target: proto_runtime::logging::STARTUP,
+            "{place}: {key}={point}: clients get this address, and when this broker tried to connect: {why}. Unless \
+             they have another way to it, name an address of this host that they reach"
+        );
+    }
+}
+
+/// Whether a broker of this cluster answers there.
+async fn check_broker_answers(
+    point: &EndPoint,
+    cluster_id: &str,
+    security: Security,
+) -> Result<(), String> {
+    const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+    let options = Options {
+        client_id: "advertised.listeners".into(),
+        connect_timeout: LOOKUP_TIMEOUT,
+        request_timeout: LOOKUP_TIMEOUT,
+        security,
+        ..Options::default()
+    };
+    let connected = Connection::connect(&point.host, point.port, options).await;
+    let connection = connected.map_err(|e| e.to_string())?;
+    let answer = connection.call(&MetadataRequest::default()).await;
+    let answer = answer.map_err(|e| e.to_string())?;
+    match answer.cluster_id {
+        Some(id) if *id == *cluster_id => Ok(()),
+        _ => Err("a broker of another cluster answers".into()),
+    }
+}
+
+/// The full name of this host: others need not know the short one.
+fn host_name(config: &KafkaConfig) -> Result<String, StartError> {
+    names::canonical_host_name().map_err(|_| {
+        StartError(format!(
+            "{}: clients would be told to connect to {}, this host's name, which has no address: \
+             add advertised.listeners=PLAINTEXT://ADDRESS:PORT",
+            config.settings.location_of("listeners"),
+            names::host_name()
+        ))
+    })
+}
+
+/// Returns when what zookeeper.connect names is a Kafka broker, this one or another.
+pub(crate) async fn is_no_zookeeper(config: &KafkaConfig, net: &Net) -> StartError {
+    let connect = &config.zookeeper_connect;
+    let place = config.settings.location_of("zookeeper.connect");
+    let servers = ConnectString::parse(connect).map_or_else(|_| Vec::new(), |c| c.servers);
+    for server in servers {
+        let found = tokio::net::lookup_host((server.host.as_str(), server.port)).await;
+        for address in found.into_iter().flatten() {
+            if is_of_this_machine(address.ip()).await && net.is_bound_to(address) {
+                return StartError(format!(
+                    "{place}: zookeeper.connect={connect}: {server} is this broker itself: {ZOOKEEPERS_PORT}"
+                ));
+            }
+        }
+    }
+    // ZooKeeper has answered by then, where it runs
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    match wrong_port::kafka_port_hint(connect).await {
+        Some(why) => StartError(format!("{place}: zookeeper.connect={connect}: {why}")),
+        None => std::future::pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::java::properties::Properties;
+
+    use super::*;
+    use broker_common::config::Settings;
+
+    #[test]
+    fn localhost_is_no_address_for_a_cluster() {
+        let warning = |connect: &str, listener: &str| {
+            let text =
+                format!("zookeeper.connect={connect}\nlisteners=PLAINTEXT://{listener}:9092\n");
+            let file = Properties::parse("f", text.as_bytes()).unwrap();
+            let config = KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap();
+            localhost_warning(&config).unwrap_or_default()
+        };
+        for host in ["localhost", "127.0.1.1", "[::1]"] {
+            let told = warning("127.0.0.1:1,pi-2:2181/kafka", host);
+            let begin =
+                format!("f, line 2: listeners=PLAINTEXT://{host}:9092: brokers and clients on");
+            assert!(
+                told.starts_with(&begin) && told.contains("such as pi-2,"),
+                "{told}"
+            );
+            assert_eq!(warning("localhost:2181,127.0.0.1:2182", host), "");
+        }
+        assert_eq!(warning("pi-2:2181", "pi-1"), "");
+        assert_eq!(warning("pi-2:2181", ""), "");
+    }
+}

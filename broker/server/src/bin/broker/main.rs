@@ -1,0 +1,101 @@
+//! The broker's process: `broker FILE [--override KEY=VALUE]...`, and `broker --check FILE`, which starts nothing.
+//! Everything else is in the library.
+#![allow(clippy::disallowed_methods, reason = "sets the process up")]
+
+mod arguments;
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use broker::start;
+use proto_runtime::logging::{self, Console, LogConfig, Pattern};
+use proto_runtime::net::listen;
+use proto_runtime::process::thread_dump::ThreadDump;
+use proto_runtime::process::{java_options, jps};
+
+use arguments::{USAGE, parse};
+
+fn main() -> ExitCode {
+    proto_security::kerberos::use_config_from_env(&java_options::kafka_variables());
+    if let Some((value, _)) = java_options::kafka_property(listen::IPV4_PROPERTY) {
+        listen::apply_ipv4_property(&value);
+    }
+    let arguments = match parse(proto_runtime::process::console::arguments()) {
+        Ok(arguments) => arguments,
+        Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
+    };
+    let Some(file) = arguments.file.map(PathBuf::from) else {
+        print_error(&format_args!("USAGE: {USAGE}"));
+        return ExitCode::FAILURE;
+    };
+    let overrides = arguments.overrides;
+    if arguments.check {
+        return print_check(&file, &overrides);
+    }
+    proto_runtime::process::allocator::configure_trimming();
+    let dump = ThreadDump::on_quit(concat!("broker ", env!("CARGO_PKG_VERSION")));
+    let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
+    let console = match set_up_logging(&file) {
+        Ok(console) => console,
+        Err(e) => {
+            print_error(&e);
+            return ExitCode::FAILURE;
+        }
+    };
+    match run(&file, &overrides, &dump) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(e) => {
+            tracing::error!(target: logging::STARTUP, "{e}");
+            // any other console has that line already
+            if console == Console::Off {
+                print_error(&e);
+            }
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Errors of standard output are ignored, as its reader may have ended.
+fn print_check(file: &Path, overrides: &[String]) -> ExitCode {
+    let levels = LogConfig::read(&file.with_file_name("logging.yaml"));
+    let checked = start::check(file, overrides).map_err(|error| error.to_string());
+    match levels.and(checked) {
+        Ok(lines) => {
+            let _ = writeln!(std::io::stdout(), "{}", lines.join("\n"));
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            print_error(&error);
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Writes to stderr; an error there is ignored.
+fn print_error(what: &dyn std::fmt::Display) {
+    let _ = writeln!(std::io::stderr(), "{what}");
+}
+
+fn run(file: &Path, overrides: &[String], dump: &ThreadDump) -> anyhow::Result<()> {
+    let config = start::read_config(file, overrides)?;
+    let _ = proto_runtime::process::limits::raise_open_files();
+    Ok(start::serve(config, dump)?)
+}
+
+/// Logs to `server.log` in LOG_DIR if that is set. The levels come from `logging.yaml` next to server.properties.
+fn set_up_logging(file: &Path) -> anyhow::Result<Console> {
+    let yaml = file.with_file_name("logging.yaml");
+    let levels = LogConfig::read(&yaml).map_err(anyhow::Error::msg)?;
+    let log = std::env::var_os("LOG_DIR").map(|dir| PathBuf::from(dir).join("server.log"));
+    let pattern = Pattern::Kafka {
+        logger: broker::loggers::logger_name,
+    };
+    if let Err(error) = logging::init(&levels, log.as_deref(), pattern.clone()) {
+        print_error(&format_args!(
+            "{error}. The broker runs without a log file."
+        ));
+        logging::init(&levels, None, pattern)?;
+    }
+    Ok(levels.console)
+}

@@ -1,0 +1,194 @@
+//! Topics that are being deleted: every replica is stopped and its data removed before the
+//! znodes go; a broker that is away is waited for. Mirrors kafka.controller.TopicDeletionManager.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use proto::kafka::ErrorCode;
+use tracing::warn;
+
+use super::changes::DeletionStep;
+use super::event::{Effect, Write};
+use super::machine::Controller;
+
+/// Partition and broker.
+type Replica = (i32, i32);
+
+/// Progress of one topic's deletion.
+#[derive(Debug, Default)]
+struct Deletion {
+    /// (partition, broker) that were sent StopReplica, and have not answered
+    asked: BTreeSet<Replica>,
+    done: BTreeSet<Replica>,
+    /// brokers that are away, as the log has them
+    awaited: BTreeSet<i32>,
+    /// the znodes are being removed
+    removing: bool,
+}
+
+/// The topics that are being deleted.
+#[derive(Debug, Default)]
+pub(super) struct Deletions {
+    topics: BTreeMap<Arc<str>, Deletion>,
+}
+
+impl Deletions {
+    pub(super) fn contains(&self, topic: &str) -> bool {
+        self.topics.contains_key(topic)
+    }
+
+    pub(super) fn forget(&mut self, topic: &str) {
+        self.topics.remove(topic);
+    }
+
+    /// The znodes could not be removed: the next occasion tries again.
+    pub(super) fn retry_later(&mut self, topic: &str) {
+        if let Some(deletion) = self.topics.get_mut(topic) {
+            deletion.removing = false;
+        }
+    }
+
+    /// Marks the requests to a stopped broker as possibly lost.
+    pub(super) fn on_broker_left(&mut self, broker: i32) {
+        for deletion in self.topics.values_mut() {
+            deletion.asked.retain(|(_, id)| *id != broker);
+        }
+    }
+}
+
+impl Controller {
+    pub(super) fn delete_requested(&mut self, names: Vec<String>, out: &mut Vec<Effect>) {
+        for name in names {
+            let known = self
+                .context
+                .topics
+                .get_key_value(name.as_str())
+                .map(|(key, _)| key.clone());
+            match known {
+                Some(key) if self.rules.delete_topics => {
+                    if self.deletions.contains(&name) {
+                        continue;
+                    }
+                    self.deletions
+                        .topics
+                        .insert(key.clone(), Deletion::default());
+                    self.changes
+                        .record_deletion_step(&name, DeletionStep::Began);
+                    // all brokers forget the topic before its data is deleted
+                    let all = self.partitions_of(&key);
+                    self.batch
+                        .add_update_metadata(self.context.brokers.keys().copied(), all);
+                }
+                known => {
+                    if known.is_some() {
+                        self.changes
+                            .record_deletion_step(&name, DeletionStep::Disabled);
+                    }
+                    out.push(Effect::Write(Write::DeleteRequest(name)));
+                }
+            }
+        }
+        self.resume_deletions(out);
+    }
+
+    /// For each topic that goes, its replicas that are left: whether their brokers are there.
+    pub(super) fn topics_in_deletion(&self) -> impl Iterator<Item = Vec<bool>> {
+        self.deletions.topics.iter().map(|(name, deletion)| {
+            let topic = self.context.topics.get(name);
+            let all = topic.into_iter().flat_map(|topic| &topic.partitions);
+            let all = all.flat_map(|(index, partition)| {
+                let replicas = partition.assignment.replicas.iter();
+                replicas.map(move |broker| (*index, *broker))
+            });
+            all.filter(|replica| !deletion.done.contains(replica))
+                .map(|(_, broker)| self.context.brokers.contains_key(&broker))
+                .collect()
+        })
+    }
+
+    fn partitions_of(&self, topic: &Arc<str>) -> Vec<TopicPartition> {
+        let partitions = self
+            .context
+            .topics
+            .get(topic)
+            .map(|topic| topic.partitions.keys());
+        let all = partitions.into_iter().flatten();
+        all.map(|index| TopicPartition {
+            topic: topic.clone(),
+            partition: *index,
+        })
+        .collect()
+    }
+
+    /// Sends StopReplica to every replica that can be reached and has not got it; removes the znodes of topics whose
+    /// replicas are all gone.
+    pub(super) fn resume_deletions(&mut self, out: &mut Vec<Effect>) {
+        for (name, deletion) in &mut self.deletions.topics {
+            let Some(topic) = self.context.topics.get(name) else {
+                continue;
+            };
+            let (mut left, mut away) = (false, BTreeSet::new());
+            for (index, partition) in &topic.partitions {
+                let leaving = partition.leaving.iter();
+                for broker in partition.assignment.replicas.iter().chain(leaving) {
+                    let replica = (*index, *broker);
+                    if deletion.done.contains(&replica) {
+                        continue;
+                    }
+                    left = true;
+                    if !self.context.brokers.contains_key(broker) {
+                        away.insert(*broker);
+                    } else if deletion.asked.insert(replica) {
+                        let tp = TopicPartition {
+                            topic: name.clone(),
+                            partition: *index,
+                        };
+                        self.batch.add_stop_replica(*broker, &tp, true);
+                    }
+                }
+            }
+            if !away.is_subset(&deletion.awaited) {
+                let ids: Vec<String> = away.iter().map(ToString::to_string).collect();
+                warn!(
+                    "[Controller id={}] deletion of topic {name} waits for broker {}, probably not running: its \
+                     replicas go when it is back",
+                    self.rules.id,
+                    ids.join(", ")
+                );
+            }
+            if !away.is_empty() && away != deletion.awaited {
+                let step = DeletionStep::Waits(away.iter().copied().collect());
+                self.changes.record_deletion_step(name, step);
+            }
+            deletion.awaited = away;
+            if !left && !deletion.removing {
+                deletion.removing = true;
+                out.push(Effect::Write(Write::DeleteTopic(name.to_string())));
+            }
+        }
+    }
+
+    /// A broker has removed replicas, or answers with the error.
+    pub(super) fn on_replicas_stopped(
+        &mut self,
+        broker: i32,
+        results: Vec<(TopicPartition, ErrorCode)>,
+        out: &mut Vec<Effect>,
+    ) {
+        for (tp, error) in results {
+            let Some(deletion) = self.deletions.topics.get_mut(&tp.topic) else {
+                continue;
+            };
+            // one that is unwilling is asked again when it comes back
+            if error == ErrorCode::NONE || error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+                deletion.asked.remove(&(tp.partition, broker));
+                deletion.done.insert((tp.partition, broker));
+            } else {
+                let step = DeletionStep::Refused(broker, error.0);
+                self.changes.record_deletion_step(&tp.topic, step);
+            }
+        }
+        self.resume_deletions(out);
+    }
+}

@@ -1,0 +1,280 @@
+//! A broker takes its replicas on a full disk out of their ISRs, and names the successors of its leaders.
+//!
+//! Java's broker reports such replicas as offline. That cannot be made conditional: three full brokers would leave no
+//! leader, or an unclean one. So this broker writes the partitions' states itself, conditional on their versions, and has
+//! the controller send them. Every controller since Kafka 1.0 does that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use broker_common::names::TopicPartition;
+use broker_common::zk::access::{children, get_all, retry};
+use broker_common::zk::json::{self, IsrBefore, LeaderAndIsr, TopicAssignment};
+use broker_common::zk::paths;
+use broker_storage::partition::Withdrawal;
+use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use proto_runtime::process::pause::pause;
+use tracing::{debug, warn};
+
+use super::event::Write;
+use super::writes::{ops_of, split_into_batches};
+use super::znodes::read_states;
+
+/// Between two checks whether the controller has read the notifications.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Time for the controller's requests to arrive. An earlier offer would ask for them again.
+const DELIVERY_TIME: Duration = Duration::from_millis(250);
+
+/// Result of an offer to leave the ISR.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Decision {
+    Write(LeaderAndIsr),
+    /// the state remains
+    Keep,
+    /// the state has an epoch that this leader has not been sent yet
+    Resend,
+}
+
+/// Decides on the offer of broker `id` for a partition in the state `now`. `live` has the registered brokers.
+pub fn decide(id: i32, offer: &Withdrawal, now: &LeaderAndIsr, live: &[i32]) -> Decision {
+    if now.leader_epoch != offer.epoch() {
+        return match offer {
+            Withdrawal::Leader { epoch, .. } if now.leader_epoch > *epoch => Decision::Resend,
+            _ => Decision::Keep,
+        };
+    }
+    let isr: Vec<i32> = now.isr.iter().copied().filter(|one| *one != id).collect();
+    let may_lead = |one: &i32| isr.contains(one) && live.contains(one);
+    let leader = match offer {
+        Withdrawal::Leader {
+            successors,
+            min_isr,
+            ..
+        } => {
+            let able: Vec<i32> = successors.iter().copied().filter(may_lead).collect();
+            let is_enough = now.leader == id && able.len() >= *min_isr;
+            able.first().copied().filter(|_| is_enough)
+        }
+        Withdrawal::WithoutLog { .. } if now.leader == id => isr.iter().copied().find(may_lead),
+        Withdrawal::Follower { .. } | Withdrawal::WithoutLog { .. } => {
+            Some(now.leader).filter(may_lead)
+        }
+    };
+    let Some(leader) = leader.filter(|_| now.isr.contains(&id)) else {
+        return Decision::Keep;
+    };
+    let leader_epoch = now.leader_epoch + 1;
+    // The last member may have lost power already. This replica then has more (`isr_withdrawal.rs`).
+    let has_log = !matches!(offer, Withdrawal::WithoutLog { .. });
+    let before = (isr.len() == 1 && has_log).then(|| IsrBefore {
+        leader_epoch,
+        isr: vec![id],
+    });
+    Decision::Write(LeaderAndIsr {
+        leader,
+        leader_epoch,
+        isr,
+        before,
+        ..now.clone()
+    })
+}
+
+/// Carries out the offers of broker `id`, one call at a time. Returns the partitions that it continues to lead, with their
+/// epochs: no write of this or an earlier call can replace it any more.
+pub async fn withdraw(
+    client: &ZkClient,
+    id: i32,
+    offers: Vec<(TopicPartition, Withdrawal)>,
+) -> Result<Vec<(TopicPartition, i32)>, Error> {
+    if offers.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut offers: BTreeMap<_, _> = offers.into_iter().collect();
+    // a write whose answer was lost must be seen
+    retry(|| client.sync(paths::TOPICS)).await?;
+    let doomed = children(client, paths::DELETE_TOPICS, false).await?;
+    offers.retain(|tp, _| !doomed.iter().any(|topic| *topic == *tp.topic));
+    let live = children(client, paths::BROKER_IDS, false).await?;
+    let live: Vec<i32> = live.iter().filter_map(|id| id.parse().ok()).collect();
+    let names = offers.keys().map(|tp| (tp.topic.to_string(), tp.partition));
+    let (mut writes, mut kept, mut changed) = (Vec::new(), Vec::new(), Vec::new());
+    for (tp, now, version) in read_states(client, names.collect()).await? {
+        let Some(offer) = offers.get(&tp) else {
+            continue;
+        };
+        match decide(id, offer, &now, &live) {
+            Decision::Write(next) => writes.push(Write::SetState(tp, next, version)),
+            Decision::Keep => kept.push((tp, offer.epoch())),
+            Decision::Resend => changed.push(tp),
+        }
+    }
+    let mut written = Vec::new();
+    for batch in split_into_batches(writes) {
+        written.extend(write_states(client, &batch).await?);
+    }
+    if let Some(first) = written.first() {
+        let partitions = match written.len() {
+            1 => first.to_string(),
+            count => format!("{count} partitions ({first}, ...)"),
+        };
+        warn!(
+            "Broker {id} leaves the ISR of {partitions}, because its disk is full: replicas with room take over. It rejoins \
+             when it has room and has caught up"
+        );
+    }
+    changed.extend(written);
+    if !changed.is_empty() {
+        request_assignments(client, &changed).await?;
+        pause(DELIVERY_TIME).await;
+    }
+    Ok(kept)
+}
+
+/// Writes states in one multi with their notification. Returns the partitions whose states may have been written.
+async fn write_states(client: &ZkClient, writes: &[Write]) -> Result<Vec<TopicPartition>, Error> {
+    let states = writes.iter().filter_map(|write| match write {
+        Write::SetState(tp, state, _) => Some((tp.clone(), state.leader)),
+        _ => None,
+    });
+    let (partitions, leaders): (Vec<_>, BTreeSet<_>) = states.unzip();
+    // Java's controller elects no successor for a leader that is named after its death.
+    let is_registered = |id| Op::Check {
+        path: paths::broker_id(id),
+        version: -1,
+    };
+    let mut ops: Vec<Op> = leaders.into_iter().map(is_registered).collect();
+    ops.extend(writes.iter().flat_map(ops_of));
+    let note = json::encode_partitions(partitions.iter().map(|tp| (&*tp.topic, tp.partition)));
+    ops.push(notification(paths::ISR_CHANGES, "isr_change_", note));
+    let mut may_be_written = false;
+    loop {
+        match client.multi(&ops).await {
+            Ok(_) => return Ok(partitions),
+            Err(Error::Multi { code, .. }) if !may_be_written => {
+                // the next offers are decided on the new states
+                debug!("The states of partitions on a full disk are not written: {code:?}");
+                return Ok(Vec::new());
+            }
+            Err(Error::Multi { .. }) => return Ok(partitions),
+            Err(error) if error.is_connection_loss() => may_be_written = true,
+            Err(error) => return Err(error),
+        }
+        pause(POLL_INTERVAL).await;
+    }
+}
+
+/// Has the controller send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
+/// state. It sends that cache to each broker that an event of log directories names.
+async fn request_assignments(client: &ZkClient, changed: &[TopicPartition]) -> Result<(), Error> {
+    let mut unread = children(client, paths::ISR_CHANGES, false).await?;
+    while !unread.is_empty() {
+        pause(POLL_INTERVAL).await;
+        let left = children(client, paths::ISR_CHANGES, false).await?;
+        unread.retain(|name| left.contains(name));
+    }
+    let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for tp in changed {
+        partitions.entry(&tp.topic).or_default().push(tp.partition);
+    }
+    let topics = partitions.keys().map(|topic| paths::topic(topic));
+    let topics = get_all(client, topics.collect(), false).await?;
+    let mut brokers = BTreeSet::new();
+    for (indexes, node) in partitions.values().zip(topics) {
+        let Some(Ok(topic)) = node.map(|(data, _)| TopicAssignment::decode(&data)) else {
+            continue;
+        };
+        let assigned = indexes.iter().filter_map(|at| topic.partitions.get(at));
+        brokers.extend(assigned.flat_map(|one| one.replicas.iter().copied()));
+    }
+    let events = brokers.into_iter().map(|broker| {
+        let event = json::encode_log_dir_event(broker);
+        notification(paths::LOG_DIR_EVENTS, "log_dir_event_", event)
+    });
+    let events: Vec<Op> = events.collect();
+    // one more than is needed does no harm
+    retry(|| client.multi(&events)).await.map(drop)
+}
+
+fn notification(parent: &str, prefix: &str, data: Vec<u8>) -> Op {
+    Op::Create {
+        path: format!("{parent}/{prefix}"),
+        data: Some(data.into()),
+        acl: vec![OwnedAcl::OPEN],
+        mode: CreateMode::PersistentSequential,
+        ttl: -1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIVE: [i32; 3] = [1, 2, 3];
+
+    fn state(leader: i32, isr: &[i32]) -> LeaderAndIsr {
+        LeaderAndIsr {
+            leader,
+            leader_epoch: 4,
+            isr: isr.to_vec(),
+            controller_epoch: 7,
+            recovery: 0,
+            before: None,
+        }
+    }
+
+    fn leader(epoch: i32, successors: &[i32], min_isr: usize) -> Withdrawal {
+        Withdrawal::Leader {
+            epoch,
+            successors: successors.to_vec(),
+            min_isr,
+        }
+    }
+
+    fn written(offer: &Withdrawal, now: &LeaderAndIsr, live: &[i32]) -> Option<(i32, Vec<i32>)> {
+        let Decision::Write(next) = decide(1, offer, now, live) else {
+            return None;
+        };
+        assert_eq!((next.leader_epoch, next.controller_epoch), (5, 7));
+        Some((next.leader, next.isr))
+    }
+
+    #[test]
+    fn leader_hands_over_only_to_enough_live_isr_members() {
+        let (offer, all) = (leader(4, &[3, 2], 2), state(1, &LIVE));
+        assert_eq!(written(&offer, &all, &LIVE), Some((3, vec![2, 3])));
+        assert_eq!(written(&offer, &all, &[1, 2]), None);
+        assert_eq!(written(&offer, &state(1, &[1, 2]), &LIVE), None);
+        let offer = leader(4, &[3, 2], 1);
+        assert_eq!(written(&offer, &all, &[1, 2]), Some((2, vec![2, 3])));
+        assert_eq!(written(&offer, &state(1, &[1]), &LIVE), None);
+    }
+
+    #[test]
+    fn leader_resumes_only_if_zookeeper_has_its_epoch() {
+        let now = state(1, &LIVE);
+        assert_eq!(decide(1, &leader(4, &[], 1), &now, &LIVE), Decision::Keep);
+        assert_eq!(decide(1, &leader(3, &[], 1), &now, &LIVE), Decision::Resend);
+    }
+
+    #[test]
+    fn follower_leaves_only_a_live_leader_of_its_epoch() {
+        let offer = Withdrawal::Follower { epoch: 4 };
+        let all = state(2, &LIVE);
+        assert_eq!(written(&offer, &all, &LIVE), Some((2, vec![2, 3])));
+        assert_eq!(written(&offer, &all, &[1, 3]), None);
+        assert_eq!(written(&offer, &state(2, &[2, 3]), &LIVE), None);
+        assert_eq!(written(&offer, &state(-1, &[1, 2]), &LIVE), None);
+        assert_eq!(written(&offer, &state(1, &LIVE), &LIVE), None);
+        let late = Withdrawal::Follower { epoch: 3 };
+        assert_eq!(written(&late, &all, &LIVE), None);
+    }
+
+    #[test]
+    fn replica_without_log_leaves_unless_it_is_the_last() {
+        let offer = Withdrawal::WithoutLog { epoch: 4 };
+        let next = written(&offer, &state(1, &LIVE), &[1, 3]);
+        assert_eq!(next, Some((3, vec![2, 3])));
+        assert_eq!(written(&offer, &state(1, &[1]), &LIVE), None);
+    }
+}

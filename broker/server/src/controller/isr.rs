@@ -1,0 +1,144 @@
+//! Validation of the ISR changes that leaders request. Mirrors KafkaController.processAlterPartition.
+
+use broker_common::names::TopicPartition;
+use broker_common::zk::json::LeaderAndIsr;
+use broker_storage::mutants::{self, Mutant};
+use proto::kafka::ErrorCode;
+use tracing::info;
+
+use super::context::Leadership;
+use super::election::RECOVERING;
+use super::event::{Effect, SubmittedIsrChange, Write};
+use super::machine::Controller;
+
+/// Whether a proposal is refused before anything is written.
+pub(super) type IsrPrecheck = Result<(), ErrorCode>;
+
+/// Decision on a proposed ISR change.
+enum Verdict<'a> {
+    /// nothing: it is so already
+    Holds(&'a Leadership),
+    Due(Write),
+}
+
+impl Controller {
+    /// Writes what may be written; the answer to the leader is known when that is done.
+    pub(super) fn on_isr_proposed(
+        &mut self,
+        leader: i32,
+        proposals: &[SubmittedIsrChange],
+        out: &mut Vec<Effect>,
+    ) -> Vec<IsrPrecheck> {
+        let mut judged = Vec::new();
+        for proposal in proposals {
+            let tp = &proposal.tp;
+            let verdict = self
+                .validate_isr_change(leader, proposal)
+                .map(|verdict| match verdict {
+                    Verdict::Due(write) => Some(write),
+                    Verdict::Holds(_) => None,
+                });
+            match &verdict {
+                Ok(write) => self.write_state(tp, write.clone(), out),
+                Err(code) => info!(
+                    "ISR {:?} of {tp} is refused to broker {leader}: {code:?}",
+                    proposal.isr
+                ),
+            }
+            judged.push(match verdict {
+                Err(ErrorCode::INELIGIBLE_REPLICA) if proposal.keeps_refused => {
+                    self.raise_leader_epoch(tp, out);
+                    Err(ErrorCode::FENCED_LEADER_EPOCH)
+                }
+                verdict => verdict.map(drop),
+            });
+        }
+        self.end_event(out);
+        judged
+    }
+
+    /// Makes the leader drop its pending change. Until then its high watermark waits for the refused replica. The
+    /// controllers of Kafka 2.7 and 2.8 refuse no replica, so their leaders have no other way out.
+    fn raise_leader_epoch(&mut self, tp: &TopicPartition, out: &mut Vec<Effect>) {
+        if let Some(partition) = self.context.partition_mut(tp) {
+            (partition.unsent, partition.skips_stopping) = (true, true);
+        }
+        self.reconcile_partition(tp, out);
+    }
+
+    /// The answer to the leader once the writes are done: the state that holds now, with its version.
+    pub(super) fn isr_answer(
+        &self,
+        leader: i32,
+        proposal: &SubmittedIsrChange,
+        judged: IsrPrecheck,
+    ) -> Result<(LeaderAndIsr, i32), ErrorCode> {
+        judged?;
+        match self.validate_isr_change(leader, proposal) {
+            Ok(Verdict::Holds(now)) => Ok((now.state.clone(), now.version)),
+            // ZooKeeper has refused it
+            Ok(Verdict::Due(_)) => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
+            // done, and what followed from it as well: the end of a reassignment
+            Err(ErrorCode::FENCED_LEADER_EPOCH) => Err(ErrorCode::NEW_LEADER_ELECTED),
+            Err(code) => Err(code),
+        }
+    }
+
+    fn validate_isr_change(
+        &self,
+        leader: i32,
+        proposal: &SubmittedIsrChange,
+    ) -> Result<Verdict<'_>, ErrorCode> {
+        let known = self.context.partition(&proposal.tp);
+        let known = known.and_then(|known| Some((known, known.leadership.as_ref()?)));
+        let (partition, now) = known.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let epoch = now.state.leader_epoch;
+        if proposal.version > now.version || proposal.leader_epoch > epoch {
+            // the leader knows more than this controller: there is a newer one
+            return Err(ErrorCode::NOT_CONTROLLER);
+        }
+        if proposal.leader_epoch < epoch {
+            return Err(ErrorCode::FENCED_LEADER_EPOCH);
+        }
+        let state = LeaderAndIsr {
+            leader,
+            leader_epoch: epoch,
+            isr: proposal.isr.clone(),
+            controller_epoch: self.rules.epoch,
+            recovery: proposal.recovery,
+            before: None,
+        };
+        let holds = (leader, &state.isr, state.recovery)
+            == (now.state.leader, &now.state.isr, now.state.recovery);
+        if holds {
+            return Ok(Verdict::Holds(now));
+        }
+        if proposal.version < now.version {
+            return Err(ErrorCode::INVALID_UPDATE_VERSION);
+        }
+        let recovers = state.recovery == RECOVERING;
+        let replicas = &partition.assignment.replicas;
+        // the last two are the checks of the controller that came after ZooKeeper (ReplicationControlManager)
+        if (recovers && (state.isr.len() > 1 || now.state.recovery != RECOVERING))
+            || leader != now.state.leader
+            || !(state.isr.contains(&leader) && state.isr.iter().all(|id| replicas.contains(id)))
+        {
+            return Err(ErrorCode::INVALID_REQUEST);
+        }
+        // A leader that is shutting down lets followers in all the same, for one of them is to take over (Java refuses
+        // it, and the shutdown ends without a successor).
+        let may_join = |id: &i32| *id == leader || self.context.is_online(*id, partition);
+        // one that was away in between may lack what it had (KIP-903)
+        let is_current = |(id, epoch): (&i32, &i64)| {
+            let broker = self.context.brokers.get(id);
+            *epoch < 0 || broker.is_some_and(|broker| broker.epoch == *epoch)
+        };
+        let mut with_epochs = state.isr.iter().zip(&proposal.isr_epochs);
+        let stopping = mutants::is_active(Mutant::LetStoppingJoin);
+        if !(stopping || state.isr.iter().all(may_join)) || !with_epochs.all(is_current) {
+            return Err(ErrorCode::INELIGIBLE_REPLICA);
+        }
+        let write = Write::SetState(proposal.tp.clone(), state, now.version);
+        Ok(Verdict::Due(write))
+    }
+}

@@ -1,0 +1,300 @@
+//! The way to another broker: requests in order, each repeated until the broker has answered or is gone, in the version
+//! that both sides speak. Mirrors kafka.controller.RequestSendThread.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a driver: it times the tries to connect"
+)]
+
+use std::time::{Duration, Instant};
+
+use broker_common::zk::json::BrokerInfo;
+use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
+use proto::kafka::messages::stop_replica::{
+    StopReplicaPartitionV0, StopReplicaRequest, StopReplicaTopicV1,
+};
+use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::{ErrorCode, Request};
+use proto_client::kafka_client::{CallError, Connection, Options, Security};
+use tokio::sync::mpsc;
+use tracing::{info, warn};
+
+use super::channel::{Item, Timeouts, deletion_results, leader_and_isr_results};
+use super::{ControlRequest, Event};
+
+/// Wait before a request is repeated.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// A connection that ends sooner is not made again at once.
+const MIN_CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
+/// Silence of a machine after which the connection is made again. After a long cut the system's retransmissions are rare.
+const RECONNECT_AFTER_SILENCE: Duration = Duration::from_secs(5);
+
+/// Where a broker listens, and how tries to connect there have gone.
+pub(super) struct Dialer {
+    host: String,
+    port: u16,
+    timeouts: Timeouts,
+    security: Security,
+    /// tries since the last that went well
+    failed: u32,
+    /// when it was last connected to
+    connected: Option<Instant>,
+}
+
+impl Dialer {
+    /// `None`: the broker does not listen there.
+    pub(super) fn new(
+        broker: &BrokerInfo,
+        listener: &str,
+        timeouts: Timeouts,
+        security: Security,
+    ) -> Option<Self> {
+        let mut points = broker.end_points.iter();
+        let point = points.find(|point| point.name == listener)?;
+        Some(Self {
+            host: point.host.clone(),
+            port: point.port,
+            timeouts,
+            security,
+            failed: 0,
+            connected: None,
+        })
+    }
+
+    /// One try, after a moment's rest if the previous one has failed.
+    async fn connect(&mut self) -> Result<Connection, CallError> {
+        // a port forwarder accepts the connection for an absent broker, and then closes it
+        let is_early = self
+            .connected
+            .is_some_and(|at| at.elapsed() < MIN_CONNECTION_LIFETIME);
+        if is_early || self.failed > 0 {
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+        let options = Options {
+            client_id: "controller".into(),
+            connect_timeout: self.timeouts.connect_timeout_after(self.failed),
+            request_timeout: self.timeouts.answer,
+            silence: Some(RECONNECT_AFTER_SILENCE),
+            security: self.security.clone(),
+            ..Options::default()
+        };
+        let connected = Connection::connect(&self.host, self.port, options).await;
+        match &connected {
+            Ok(_) => (self.connected, self.failed) = (Some(Instant::now()), 0),
+            Err(_) => self.failed = self.failed.saturating_add(1),
+        }
+        connected
+    }
+}
+
+/// One broker, as the channel's task has it.
+pub(super) struct Remote {
+    pub(super) id: i32,
+    pub(super) dialer: Dialer,
+}
+
+impl Remote {
+    /// Always connected, so that no election waits for a handshake.
+    pub(super) async fn run(
+        mut self,
+        mut queue: mpsc::Receiver<Item>,
+        events: mpsc::Sender<Event>,
+    ) {
+        let mut unanswered = None;
+        // once for each trouble, which may last
+        let mut warned = false;
+        loop {
+            let is_needed = unanswered.is_some() || !queue.is_empty();
+            let connection = self.connect(is_needed).await;
+            loop {
+                let request = match unanswered.take() {
+                    Some(request) => request,
+                    None => tokio::select! {
+                        item = queue.recv() => match item {
+                            Some(Item::Request(request)) => request,
+                            Some(Item::Mark(reached)) => {
+                                let _ = reached.send(());
+                                continue;
+                            }
+                            None => return,
+                        },
+                        () = connection.wait_until_closed() => break,
+                    },
+                };
+                match self.send(&connection, &request).await {
+                    Ok(event) => {
+                        warned = false;
+                        if let Some(event) = event {
+                            let _ = events.send(event).await;
+                        }
+                    }
+                    Err(error) => {
+                        if !matches!(error, CallError::Closed(_)) {
+                            if !std::mem::replace(&mut warned, true) {
+                                let id = self.id;
+                                warn!("controller cannot reach broker {id}: {error}; retrying");
+                            }
+                            tokio::time::sleep(RETRY_BACKOFF).await;
+                        }
+                        unanswered = Some(request);
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Tries until it is there.
+    async fn connect(&mut self, is_needed: bool) -> Connection {
+        let id = self.id;
+        let mut warned = false;
+        loop {
+            match self.dialer.connect().await {
+                Ok(connection) => {
+                    if warned {
+                        info!("controller reaches broker {id} again");
+                    }
+                    return connection;
+                }
+                Err(error) if is_needed && !warned => {
+                    warn!("controller cannot reach broker {id}: {error}; retrying");
+                    warned = true;
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Sends in the version that both sides speak; the answer that matters becomes an event.
+    async fn send(
+        &self,
+        connection: &Connection,
+        request: &ControlRequest,
+    ) -> Result<Option<Event>, CallError> {
+        let id = self.id;
+        match request {
+            ControlRequest::LeaderAndIsr(request) => {
+                let version = connection.version_of::<LeaderAndIsrRequest>()?;
+                let answer = connection
+                    .call_with_version(version, &leader_and_isr_in(version, request))
+                    .await?;
+                warn_of_refusal::<LeaderAndIsrRequest>(id, answer.error_code);
+                let results = leader_and_isr_results(request, answer);
+                Ok(Some(Event::Assigned {
+                    broker: id,
+                    results,
+                }))
+            }
+            ControlRequest::UpdateMetadata(request) => {
+                let version = connection.version_of::<UpdateMetadataRequest>()?;
+                let answer = connection
+                    .call_with_version(version, &update_metadata_in(version, request))
+                    .await?;
+                warn_of_refusal::<UpdateMetadataRequest>(id, answer.error_code);
+                Ok(None)
+            }
+            ControlRequest::StopReplica(request) => {
+                let version = connection.version_of::<StopReplicaRequest>()?;
+                let mut results = Vec::new();
+                for part in stop_replica_in(version, request) {
+                    let answer = connection.call_with_version(version, &part).await?;
+                    warn_of_refusal::<StopReplicaRequest>(id, answer.error_code);
+                    results.extend(deletion_results(&part, answer));
+                }
+                Ok(Some(Event::Stopped {
+                    broker: id,
+                    results,
+                }))
+            }
+        }
+    }
+}
+
+fn warn_of_refusal<R: Request>(broker: i32, error: ErrorCode) {
+    if error != ErrorCode::NONE {
+        warn!("broker {broker} refuses {}: {error:?}", R::KEY);
+    }
+}
+
+/// Before version 2 partitions are not grouped by topic.
+fn leader_and_isr_in(version: i16, request: &LeaderAndIsrRequest) -> LeaderAndIsrRequest {
+    let mut request = request.clone();
+    if version < 6 {
+        // a broker that does not know of recovery leads as after any other election
+        let states = request.topic_states.iter_mut();
+        let partitions = states.flat_map(|topic| &mut topic.partition_states);
+        partitions.for_each(|state| state.leader_recovery_state = 0);
+    }
+    if version < 2 {
+        let topics = std::mem::take(&mut request.topic_states);
+        request.ungrouped_partition_states = topics
+            .into_iter()
+            .flat_map(|topic| topic.partition_states)
+            .collect();
+    }
+    request
+}
+
+/// Before version 5 partitions are not grouped by topic; version 0 knows one address a broker.
+fn update_metadata_in(version: i16, request: &UpdateMetadataRequest) -> UpdateMetadataRequest {
+    let mut request = request.clone();
+    if version < 5 {
+        let topics = std::mem::take(&mut request.topic_states);
+        request.ungrouped_partition_states = topics
+            .into_iter()
+            .flat_map(|topic| topic.partition_states)
+            .collect();
+    }
+    if version == 0 {
+        for broker in &mut request.live_brokers {
+            if let Some(point) = broker
+                .endpoints
+                .iter()
+                .find(|point| point.security_protocol == 0)
+            {
+                broker.v0_host = point.host.clone();
+                broker.v0_port = point.port;
+            }
+        }
+    }
+    request
+}
+
+/// Before version 3 one flag for deletion holds for all partitions, so a mixed request becomes two.
+fn stop_replica_in(version: i16, request: &StopReplicaRequest) -> Vec<StopReplicaRequest> {
+    if version >= 3 {
+        return vec![request.clone()];
+    }
+    let mut parts = Vec::new();
+    for delete in [false, true] {
+        let mut part = StopReplicaRequest {
+            delete_partitions: delete,
+            topic_states: Vec::new(),
+            ..request.clone()
+        };
+        for topic in &request.topic_states {
+            let wanted = topic
+                .partition_states
+                .iter()
+                .filter(|state| state.delete_partition == delete);
+            let indexes: Vec<i32> = wanted.map(|state| state.partition_index).collect();
+            if version == 0 {
+                part.ungrouped_partitions
+                    .extend(indexes.iter().map(|index| StopReplicaPartitionV0 {
+                        topic_name: topic.topic_name.clone(),
+                        partition_index: *index,
+                        ..Default::default()
+                    }));
+            } else if !indexes.is_empty() {
+                part.topics.push(StopReplicaTopicV1 {
+                    name: topic.topic_name.clone(),
+                    partition_indexes: indexes,
+                    ..Default::default()
+                });
+            }
+        }
+        if !part.topics.is_empty() || !part.ungrouped_partitions.is_empty() {
+            parts.push(part);
+        }
+    }
+    parts
+}

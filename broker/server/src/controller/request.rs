@@ -1,0 +1,82 @@
+//! Requests to the membership task, and its answers. The module has only types, so a caller depends on neither the
+//! membership nor the controller.
+
+use std::collections::HashMap;
+
+use broker_common::names::TopicPartition;
+use broker_common::zk::json::{Assignment, LeaderAndIsr};
+use proto::kafka::{ErrorCode, Str, Uuid};
+use tokio::sync::oneshot;
+
+use super::{Election, Refusal, SubmittedIsrChange};
+use crate::txn::Block;
+
+/// Requests that concern this broker's part in the cluster. Where it is not the controller, the answer's channel
+/// is dropped.
+pub(crate) enum ControllerRequest {
+    /// a broker wants to stop
+    ControlledShutdown {
+        broker: i32,
+        broker_epoch: i64,
+        answer: oneshot::Sender<ShutdownAnswer>,
+    },
+    /// a leader wants other replicas in sync
+    ChangeIsr {
+        leader: i32,
+        broker_epoch: i64,
+        proposals: Vec<SubmittedIsrChange>,
+        answer: oneshot::Sender<IsrAnswer>,
+    },
+    /// what topics with these ids are called
+    TopicNames {
+        ids: Vec<Uuid>,
+        answer: oneshot::Sender<Result<HashMap<Uuid, Str>, ErrorCode>>,
+    },
+    /// replicas are to move; no list: they stay where they were
+    Reassign {
+        requests: Vec<(TopicPartition, Option<Vec<i32>>)>,
+        answer: oneshot::Sender<EachAnswer<()>>,
+    },
+    /// which replicas move; of these partitions alone, where they are named
+    Reassignments {
+        wanted: Option<Vec<TopicPartition>>,
+        answer: oneshot::Sender<Result<Vec<(TopicPartition, Assignment)>, ErrorCode>>,
+    },
+    /// partitions are to have other leaders
+    Elect {
+        partitions: Vec<TopicPartition>,
+        kind: Election,
+        answer: oneshot::Sender<EachAnswer<i32>>,
+    },
+    /// a broker wants a block of producer ids
+    ProducerIds {
+        broker: i32,
+        broker_epoch: i64,
+        answer: oneshot::Sender<Result<Block, ErrorCode>>,
+    },
+    /// metrics of the controller; zeros where this is not it
+    Figures { answer: oneshot::Sender<Figures> },
+}
+
+/// An answer for each partition, in the order of the question.
+pub(crate) type EachAnswer<T> = Result<Vec<Result<T, Refusal>>, ErrorCode>;
+
+/// The answer to a controlled shutdown.
+pub(crate) type ShutdownAnswer = Result<Vec<TopicPartition>, ErrorCode>;
+
+/// The answer to a leader, proposal by proposal: the partition's state as it is now, with its version.
+pub(crate) type IsrAnswer = Result<Vec<Result<(LeaderAndIsr, i32), ErrorCode>>, ErrorCode>;
+
+/// Metrics of a controller at one moment.
+#[derive(Debug, Default)]
+pub(crate) struct Figures {
+    pub(crate) topics_to_delete: usize,
+    /// those with a replica whose broker is away
+    pub(crate) topics_ineligible: usize,
+    pub(crate) replicas_to_delete: usize,
+    pub(crate) replicas_ineligible: usize,
+    /// events that wait
+    pub(crate) events: usize,
+    /// requests that wait, by broker
+    pub(crate) channels: Vec<(i32, usize)>,
+}

@@ -1,0 +1,325 @@
+//! Carries out the controller's writes to ZooKeeper: each multi begins with a check of /controller_epoch's version, and
+//! those of one event are on their way together. Mirrors the writing half of kafka.zk.KafkaZkClient.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use broker_common::join_bounded::try_join_bounded;
+use broker_common::names::TopicPartition;
+use broker_common::zk::access::{children, create_all, get, retry};
+use broker_common::zk::json::LeaderAndIsr;
+use broker_common::zk::paths;
+use broker_storage::mutants::{self, Mutant};
+use proto::zk::ErrorCode as ZkCode;
+use proto_client::zk_client::{Error, Op, ZkClient};
+use proto_runtime::process::pause::pause;
+use tracing::{info, warn};
+
+use super::driver::ControlLoss;
+use super::writes::{MOST_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
+use super::znodes::read_topic;
+use super::{Write, WriteResult};
+
+/// Writes the controller's changes to ZooKeeper.
+pub(super) struct Writer {
+    pub(super) client: ZkClient,
+    /// of this broker
+    pub(super) id: i32,
+    /// of the leadership
+    pub(super) epoch: i32,
+    /// version of /controller_epoch by which every write is fenced
+    pub(super) epoch_version: i32,
+}
+
+impl Writer {
+    /// The result of each write. States of partitions go first and together, since a successor continues from them,
+    /// then topics; the znodes of requests are removed last.
+    pub(super) async fn write(
+        &self,
+        writes: Vec<Write>,
+    ) -> Result<Vec<(Write, WriteResult)>, ControlLoss> {
+        let is_state =
+            |write: &Write| matches!(write, Write::CreateState(..) | Write::SetState(..));
+        let (states, others): (Vec<_>, Vec<_>) = writes.into_iter().partition(is_state);
+        self.create_parents(&states).await?;
+        let writes = split_into_batches(states).into_iter();
+        let writes = writes.map(|batch| self.write_states(batch));
+        let written = try_join_bounded(writes.collect()).await?;
+        let mut written: Vec<_> = written.into_iter().flatten().collect();
+        let is_topic = |write: &Write| matches!(write, Write::SetTopic(..) | Write::DeleteTopic(_));
+        let (topics, others): (Vec<_>, Vec<_>) = others.into_iter().partition(is_topic);
+        let writes = topics.iter().map(|write| self.write_one(write));
+        let outcomes = try_join_bounded(writes.collect()).await?;
+        written.extend(topics.into_iter().zip(outcomes));
+        for write in others {
+            let outcome = self.write_one(&write).await?;
+            written.push((write, outcome));
+        }
+        Ok(written)
+    }
+
+    /// Creates the parent znodes of new partitions.
+    async fn create_parents(&self, states: &[Write]) -> Result<(), ControlLoss> {
+        let new = states.iter().filter_map(|write| match write {
+            Write::CreateState(tp, _) => Some(&*tp.topic),
+            _ => None,
+        });
+        let topics: BTreeSet<&str> = new.collect();
+        let parents: Vec<String> = topics.into_iter().map(paths::partitions).collect();
+        let create = parents.iter().map(|path| self.create_all(path));
+        try_join_bounded(create.collect()).await?;
+        Ok(())
+    }
+
+    /// Creates each znode. A refused one concerns its topic alone, and shows when its state is
+    /// written.
+    async fn create_all(&self, path: &str) -> Result<(), ControlLoss> {
+        split_refusal(create_all(&self.client, path, None).await).map(drop)
+    }
+
+    /// One multi; where one state is in the way, each for itself.
+    async fn write_states(
+        &self,
+        writes: Vec<Write>,
+    ) -> Result<Vec<(Write, WriteResult)>, ControlLoss> {
+        if self
+            .run_fenced_multi(writes.iter().flat_map(ops_of).collect())
+            .await?
+            .is_ok()
+        {
+            let done = |write| {
+                let version = version_after(&write);
+                (write, WriteResult::Done(version))
+            };
+            return Ok(writes.into_iter().map(done).collect());
+        }
+        let each = writes.iter().map(|write| self.write_state(write));
+        let outcomes = try_join_bounded(each.collect()).await?;
+        Ok(writes.into_iter().zip(outcomes).collect())
+    }
+
+    async fn write_state(&self, write: &Write) -> Result<WriteResult, ControlLoss> {
+        let (Write::CreateState(tp, state) | Write::SetState(tp, state, _)) = write else {
+            return Ok(WriteResult::Failed("not a state".into()));
+        };
+        let mut ops = ops_of(write);
+        if matches!(write, Write::CreateState(..)) {
+            let above = paths::partition(&tp.topic, tp.partition);
+            self.create_all(&above).await?;
+            ops.drain(..ops.len() - 1);
+        }
+        let outcome = match self.run_fenced_multi(ops).await? {
+            Ok(()) => WriteResult::Done(version_after(write)),
+            Err(code) if is_refusal(code) => WriteResult::Failed(format!("{code:?}")),
+            Err(code) => self.read_state(tp, state, code).await?,
+        };
+        if let WriteResult::Failed(why) = &outcome {
+            warn!(
+                "[Controller id={}] state of {tp} is not written: {why}",
+                self.id
+            );
+        }
+        Ok(outcome)
+    }
+
+    /// Reads the state that prevented a write: what was wanted, if the answer to the first try was lost.
+    async fn read_state(
+        &self,
+        tp: &TopicPartition,
+        wanted: &LeaderAndIsr,
+        code: ZkCode,
+    ) -> Result<WriteResult, ControlLoss> {
+        let path = paths::partition_state(&tp.topic, tp.partition);
+        let node = match split_refusal(get(&self.client, &path, false).await)? {
+            Ok(node) => node,
+            Err(code) => return Ok(WriteResult::Failed(format!("{code:?}"))),
+        };
+        match node.map(|(data, stat)| (LeaderAndIsr::decode(&data), stat.version)) {
+            Some((Ok(state), _)) if state.controller_epoch > self.epoch => Err(ControlLoss::Fenced),
+            Some((Ok(state), version)) if state == *wanted => Ok(WriteResult::Done(version)),
+            Some((Ok(state), version)) => Ok(WriteResult::State(state, version)),
+            Some((Err(e), _)) => Ok(WriteResult::Failed(e.to_string())),
+            None => Ok(WriteResult::Failed(format!("{tp}: {code:?}"))),
+        }
+    }
+
+    async fn write_one(&self, write: &Write) -> Result<WriteResult, ControlLoss> {
+        if let Write::DeleteTopic(name) = write {
+            return self.delete_topic(name).await;
+        }
+        match (self.run_fenced_multi(ops_of(write)).await?, write) {
+            (Ok(()), _) => Ok(WriteResult::Done(version_after(write))),
+            (Err(ZkCode::ConnectionLoss), _) => {
+                let ops = ops_of(write);
+                let path = ops.first().map_or("a znode", |op| path_of(op));
+                warn!(
+                    "[Controller id={}] {path} is not written: it would be longer than ZooKeeper takes \
+                     (jute.maxbuffer); move fewer partitions of a topic at once",
+                    self.id
+                );
+                Ok(WriteResult::Failed("too long".into()))
+            }
+            (Err(code), Write::SetTopic(name, ..)) if is_refusal(code) => {
+                warn!(
+                    "[Controller id={}] topic {name} is not written: {code:?}",
+                    self.id
+                );
+                Ok(WriteResult::Failed(format!("{code:?}")))
+            }
+            (Err(_), Write::SetTopic(name, ..)) => {
+                Ok(WriteResult::Topic(read_topic(&self.client, name).await?))
+            }
+            (Err(ZkCode::NoNode), _) => Ok(WriteResult::Done(0)),
+            (Err(code), _) => Ok(WriteResult::Failed(format!("{code:?}"))),
+        }
+    }
+
+    pub(super) async fn delete(&self, path: String) -> Result<WriteResult, ControlLoss> {
+        match self.run_fenced_multi(vec![delete_op(path)]).await? {
+            Ok(()) | Err(ZkCode::NoNode) => Ok(WriteResult::Done(0)),
+            Err(code) => Ok(WriteResult::Failed(format!("{code:?}"))),
+        }
+    }
+
+    /// From the leaves up; the request to delete goes last, so that a successor continues with it. Without that request
+    /// nothing is deleted: an operator has cancelled it, or a client has created the topic again.
+    async fn delete_topic(&self, name: &str) -> Result<WriteResult, ControlLoss> {
+        let mark = paths::delete_topic(name);
+        let is_marked = || Op::Check {
+            path: mark.clone(),
+            version: -1,
+        };
+        let below = match split_refusal(self.list_topic_znodes(name).await)? {
+            Ok(below) => below,
+            Err(code) => return Ok(self.report_failed_delete(&paths::partitions(name), code)),
+        };
+        for chunk in below.chunks(MOST_OPS) {
+            let deletions = chunk.iter().cloned().map(delete_op);
+            let ops = std::iter::once(is_marked()).chain(deletions);
+            if self.run_fenced_multi(ops.collect()).await?.is_ok() {
+                continue;
+            }
+            for path in chunk {
+                let ops = vec![is_marked(), delete_op(path.clone())];
+                match self.run_fenced_multi(ops).await? {
+                    Ok(()) | Err(ZkCode::NoNode) => {}
+                    Err(code) => return Ok(self.report_failed_delete(path, code)),
+                }
+            }
+        }
+        // in one transaction, because a client may create the topic again as soon as it is gone
+        while self.exists(&mark).await? {
+            let mut last = vec![delete_op(mark.clone())];
+            for path in [paths::topic(name), paths::topic_config(name)] {
+                if self.exists(&path).await? {
+                    last.push(delete_op(path));
+                }
+            }
+            match self.run_fenced_multi(last).await? {
+                Ok(()) => {
+                    info!(
+                        "[Controller id={}] deletion of topic {name} successfully completed",
+                        self.id
+                    );
+                    return Ok(WriteResult::Done(0));
+                }
+                // another client has deleted or created one of them
+                Err(ZkCode::NoNode) => {}
+                Err(code) => return Ok(self.report_failed_delete(&paths::topic(name), code)),
+            }
+        }
+        Ok(WriteResult::Topic(read_topic(&self.client, name).await?))
+    }
+
+    async fn exists(&self, path: &str) -> Result<bool, ControlLoss> {
+        let stat = retry(|| self.client.exists(path, false)).await?;
+        Ok(stat.is_some())
+    }
+
+    fn report_failed_delete(&self, path: &str, code: ZkCode) -> WriteResult {
+        warn!(
+            "[Controller id={}] {path} is not deleted: {code:?}",
+            self.id
+        );
+        WriteResult::Failed(format!("{code:?}"))
+    }
+
+    /// The znodes below a topic's, from the leaves up.
+    async fn list_topic_znodes(&self, name: &str) -> Result<Vec<String>, Error> {
+        let above = paths::partitions(name);
+        let partitions = children(&self.client, &above, false).await?;
+        let below = partitions.iter().map(|partition| {
+            let path = format!("{above}/{partition}");
+            async move {
+                let names = children(&self.client, &path, false).await?;
+                let mut doomed: Vec<String> =
+                    names.iter().map(|name| format!("{path}/{name}")).collect();
+                doomed.push(path);
+                Ok::<_, Error>(doomed)
+            }
+        });
+        let mut doomed = try_join_bounded(below.collect()).await?.concat();
+        doomed.push(above);
+        Ok(doomed)
+    }
+
+    /// All of `ops` or none, and only while this is the controller.
+    async fn run_fenced_multi(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, ControlLoss> {
+        let fence = Op::Check {
+            path: paths::CONTROLLER_EPOCH.into(),
+            version: match mutants::is_active(Mutant::WriteUnfenced) {
+                true => -1,
+                false => self.epoch_version,
+            },
+        };
+        ops.insert(0, fence);
+        // a server hangs up on what is too long for it
+        let mut may_be_too_long = is_long(&ops).then_some(3);
+        loop {
+            return match self.client.multi(&ops).await {
+                Ok(_) => Ok(Ok(())),
+                Err(Error::Multi { index: 0, .. }) => Err(ControlLoss::Fenced),
+                Err(Error::Multi { code, .. }) => Ok(Err(code)),
+                Err(e) if e.is_connection_loss() => {
+                    may_be_too_long = may_be_too_long.map(|tries| tries - 1);
+                    if may_be_too_long == Some(0) {
+                        return Ok(Err(ZkCode::ConnectionLoss));
+                    }
+                    // whether it was done shows when it is tried again
+                    pause(Duration::from_millis(100)).await;
+                    continue;
+                }
+                Err(e) => Err(e.into()),
+            };
+        }
+    }
+}
+
+/// Separates refusals that concern one topic from errors that end the leadership.
+fn split_refusal<T>(result: Result<T, Error>) -> Result<Result<T, ZkCode>, ControlLoss> {
+    match result {
+        Ok(done) => Ok(Ok(done)),
+        Err(error) => match error.code() {
+            Some(code @ (ZkCode::NoAuth | ZkCode::QuotaExceeded)) => Ok(Err(code)),
+            _ => Err(error.into()),
+        },
+    }
+}
+
+/// Errors that come again however often it is tried: rights and limits. All other errors mean that another writer was first.
+fn is_refusal(code: ZkCode) -> bool {
+    !matches!(
+        code,
+        ZkCode::BadVersion | ZkCode::NodeExists | ZkCode::NoNode
+    )
+}
+
+/// The znode's version once the write is done.
+fn version_after(write: &Write) -> i32 {
+    match write {
+        Write::SetState(_, _, version)
+        | Write::SetTopic(_, _, version)
+        | Write::SetReassignment(_, version) => version + 1,
+        _ => 0,
+    }
+}

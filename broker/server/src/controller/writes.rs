@@ -1,0 +1,150 @@
+//! Which writes go to ZooKeeper in one multi: pure, from what the controller wants written to operations within the
+//! limits of ZooKeeper's servers. Mirrors the encoding half of kafka.zk.KafkaZkClient.
+
+use broker_common::zk::access::{MOST_AT_ONCE, create_op};
+use broker_common::zk::json::encode_reassignment;
+use broker_common::zk::paths;
+use proto_client::zk_client::Op;
+
+use super::event::Write;
+
+/// Operations in one multi: a server applies it whole, and others wait meanwhile.
+pub(super) const MOST_OPS: usize = 200;
+
+/// Bytes in one multi: well below any server's jute.maxbuffer.
+const MOST_BYTES: usize = MOST_AT_ONCE / 4;
+
+/// Bytes of an operation without its path and data: type, rights, version.
+const OPERATION_OVERHEAD_BYTES: usize = 64;
+
+/// The operations of a write that is nothing but operations; none for those that have to read first.
+pub(super) fn ops_of(write: &Write) -> Vec<Op> {
+    match write {
+        Write::CreateState(tp, state) => {
+            let above = Op::Create {
+                path: paths::partition(&tp.topic, tp.partition),
+                data: None,
+                acl: vec![proto_client::zk_client::OwnedAcl::OPEN],
+                mode: proto_client::zk_client::CreateMode::Persistent,
+                ttl: -1,
+            };
+            let path = paths::partition_state(&tp.topic, tp.partition);
+            vec![above, create_op(path, state.encode())]
+        }
+        Write::SetState(tp, state, version) => {
+            let path = paths::partition_state(&tp.topic, tp.partition);
+            vec![set_op(path, state.encode(), *version)]
+        }
+        Write::SetTopic(name, assignment, version) => {
+            vec![set_op(paths::topic(name), assignment.encode(), *version)]
+        }
+        Write::DeleteRequest(name) => vec![delete_op(paths::delete_topic(name))],
+        Write::SetReassignment(left, version) if left.is_empty() => vec![Op::Delete {
+            path: paths::REASSIGN_PARTITIONS.into(),
+            version: *version,
+        }],
+        Write::SetReassignment(left, version) => {
+            let path = paths::REASSIGN_PARTITIONS.into();
+            vec![set_op(path, encode_reassignment(left), *version)]
+        }
+        Write::DeletePreferredElection => vec![delete_op(paths::PREFERRED_ELECTION.into())],
+        Write::DeleteTopic(_) => Vec::new(),
+    }
+}
+
+/// Writes of partition states, as many together as a multi may have.
+pub(super) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
+    let mut batches: Vec<Vec<Write>> = Vec::new();
+    let (mut ops, mut bytes) = (MOST_OPS, 0);
+    for write in writes {
+        let own = ops_of(&write);
+        let length: usize = own.iter().map(length_of).sum();
+        match batches.last_mut() {
+            Some(last) if ops + own.len() <= MOST_OPS && bytes + length <= MOST_BYTES => {
+                last.push(write);
+                (ops, bytes) = (ops + own.len(), bytes + length);
+            }
+            _ => {
+                batches.push(vec![write]);
+                (ops, bytes) = (own.len(), length);
+            }
+        }
+    }
+    batches
+}
+
+/// Whether a server with the usual jute.maxbuffer refuses them.
+pub(super) fn is_long(ops: &[Op]) -> bool {
+    ops.iter().map(length_of).sum::<usize>() > MOST_AT_ONCE - OPERATION_OVERHEAD_BYTES
+}
+
+pub(super) fn path_of(op: &Op) -> &str {
+    match op {
+        Op::Create { path, .. }
+        | Op::SetData { path, .. }
+        | Op::Delete { path, .. }
+        | Op::Check { path, .. }
+        | Op::GetData { path }
+        | Op::GetChildren { path } => path,
+    }
+}
+
+fn length_of(op: &Op) -> usize {
+    let data = match op {
+        Op::Create { data, .. } | Op::SetData { data, .. } => data.as_ref(),
+        _ => None,
+    };
+    OPERATION_OVERHEAD_BYTES + path_of(op).len() + data.map_or(0, |data| data.len())
+}
+
+pub(super) fn delete_op(path: String) -> Op {
+    Op::Delete { path, version: -1 }
+}
+
+fn set_op(path: String, data: Vec<u8>, version: i32) -> Op {
+    Op::SetData {
+        path,
+        data: Some(data.into()),
+        version,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use broker_common::names::TopicPartition;
+    use broker_common::zk::json::LeaderAndIsr;
+
+    fn set_state(topic: &str, partition: i32, isr: usize) -> Write {
+        let state = LeaderAndIsr {
+            leader: 1,
+            leader_epoch: 2,
+            isr: vec![1_000_000; isr],
+            controller_epoch: 3,
+            recovery: 0,
+            before: None,
+        };
+        Write::SetState(TopicPartition::new(topic, partition), state, 4)
+    }
+
+    #[test]
+    fn ten_thousand_states_are_fifty_multis_in_their_order() {
+        let writes: Vec<Write> = (0..10_000).map(|n| set_state("t", n, 3)).collect();
+        let batches = split_into_batches(writes.clone());
+        assert_eq!(batches.len(), 10_000 / MOST_OPS);
+        assert_eq!(batches.concat(), writes);
+    }
+
+    #[test]
+    fn no_multi_is_longer_than_a_server_takes() {
+        let topic = "x".repeat(249);
+        let writes: Vec<Write> = (0..100).map(|n| set_state(&topic, n, 1000)).collect();
+        let batches = split_into_batches(writes.clone());
+        for batch in &batches {
+            let length: usize = batch.iter().flat_map(ops_of).map(|op| length_of(&op)).sum();
+            assert!(length <= MOST_BYTES, "{length}");
+        }
+        assert!(batches.len() > 1);
+        assert_eq!(batches.concat(), writes);
+    }
+}

@@ -1,0 +1,346 @@
+//! The driver around a coordinator: clock, log, and the requests that wait for an answer.
+//!
+//! A coordinator's work is microseconds a request, so requests call it where they arrive, under one lock; only an append
+//! to its topic takes another way.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reads the clock and starts the timer's task"
+)]
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use proto::kafka::ErrorCode;
+use proto::records::Compression;
+use tokio::sync::{Notify, oneshot};
+
+use super::batches;
+use super::machine::{AppendId, Content, Effect, Machine, Now, Token};
+
+/// Called when an append is committed at a log offset, or has failed.
+pub type Done = Box<dyn FnOnce(Result<i64, ErrorCode>) + Send>;
+
+/// A partition of a coordinator's topic, in the epoch in which the coordinator has read it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LedPartition {
+    pub partition: i32,
+    pub epoch: i32,
+}
+
+/// Appends to partitions of a coordinator's topic that this broker leads.
+pub trait CoordinatorLog: Send + Sync {
+    /// Appends one v2 batch, unless another broker has led the partition since that epoch. `done` is called without
+    /// the caller's locks held, from any thread.
+    fn append(&self, led: LedPartition, batch: Bytes, done: Done);
+}
+
+/// Carries out a machine's effects other than replies and appends. Called under the machine's lock.
+pub type EffectHandler<M> = Box<dyn Fn(<M as Machine>::Other) + Send + Sync>;
+
+/// The coordinator of one broker.
+pub struct Coordinator<M: Machine> {
+    state: Mutex<State<M>>,
+    log: Box<dyn CoordinatorLog>,
+    others: EffectHandler<M>,
+    compression: Compression,
+    started: Instant,
+    /// the earliest deadline may have changed
+    changed: Notify,
+}
+
+struct State<M: Machine> {
+    machine: M,
+    waiting: HashMap<Token, oneshot::Sender<M::Reply>>,
+    next_token: u64,
+    /// when the timer's task wakes; `u64::MAX` while it is awake
+    wakes_at_ms: u64,
+    /// for the log, in the order in which the machine has decided
+    appends: VecDeque<(AppendId, LedPartition, Content<M::Record>)>,
+    /// a task is submitting the appends
+    is_appending: bool,
+}
+
+impl<M: Machine> std::fmt::Debug for Coordinator<M> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Coordinator({})", M::TOPIC)
+    }
+}
+
+impl<M: Machine> Coordinator<M> {
+    /// Must be called within a tokio runtime, which runs the machine's timers from then on.
+    pub fn start(
+        machine: impl FnOnce(Now) -> M,
+        compression: Compression,
+        log: Box<dyn CoordinatorLog>,
+        others: EffectHandler<M>,
+    ) -> Arc<Self> {
+        let started = Instant::now();
+        let state = State {
+            machine: machine(now_since(started)),
+            waiting: HashMap::new(),
+            next_token: 0,
+            wakes_at_ms: u64::MAX,
+            appends: VecDeque::new(),
+            is_appending: false,
+        };
+        let coordinator = Arc::new(Self {
+            state: Mutex::new(state),
+            log,
+            others,
+            compression,
+            started,
+            changed: Notify::new(),
+        });
+        tokio::spawn(run_timers(Arc::downgrade(&coordinator)));
+        coordinator
+    }
+
+    pub fn now(&self) -> Now {
+        now_since(self.started)
+    }
+
+    /// A request that is answered at once.
+    pub fn with_machine<T>(self: &Arc<Self>, ask: impl FnOnce(&mut M, Now) -> T) -> T {
+        let now = self.now();
+        let mut state = self.lock();
+        let answer = ask(&mut state.machine, now);
+        self.apply_effects(state);
+        answer
+    }
+
+    /// A request that may have to wait; the reply may be there already.
+    pub fn submit_request(
+        self: &Arc<Self>,
+        call: impl FnOnce(&mut M, Now, Token),
+    ) -> oneshot::Receiver<M::Reply> {
+        let (sender, receiver) = oneshot::channel();
+        let now = self.now();
+        let mut state = self.lock();
+        state.next_token += 1;
+        let token = Token(state.next_token);
+        state.waiting.insert(token, sender);
+        call(&mut state.machine, now, token);
+        self.apply_effects(state);
+        receiver
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State<M>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Carries out what the machine asked for.
+    fn apply_effects(self: &Arc<Self>, mut state: MutexGuard<'_, State<M>>) {
+        let effects = state.machine.effects();
+        for effect in effects {
+            match effect {
+                Effect::Reply { token, reply } => {
+                    if let Some(waiting) = state.waiting.remove(&token) {
+                        // The connection may be gone.
+                        let _ = waiting.send(reply);
+                    }
+                }
+                Effect::Append {
+                    id,
+                    partition,
+                    content,
+                } => {
+                    // none where it was given up in the same moment: the log refuses it
+                    let epoch = state.machine.epoch_of(partition).unwrap_or(-1);
+                    let led = LedPartition { partition, epoch };
+                    state.appends.push_back((id, led, content));
+                }
+                Effect::Other(other) => (self.others)(other),
+            }
+        }
+        let earlier = state
+            .machine
+            .next_deadline_ms()
+            .is_some_and(|due| due < state.wakes_at_ms);
+        let begins = !state.appends.is_empty() && !state.is_appending;
+        state.is_appending |= begins;
+        drop(state);
+        if earlier {
+            self.changed.notify_one();
+        }
+        if begins {
+            self.append_all();
+        }
+    }
+
+    /// Hands appends to the log, those of others too that come meanwhile: two at a time could get
+    /// there in another order, and a restart would know another offset than was committed last.
+    fn append_all(self: &Arc<Self>) {
+        loop {
+            let mut state = self.lock();
+            let Some((id, led, content)) = state.appends.pop_front() else {
+                state.is_appending = false;
+                return;
+            };
+            drop(state);
+            let coordinator = self.clone();
+            let done: Done = Box::new(move |result| {
+                coordinator.with_machine(|machine, now| machine.appended(now, id, result));
+            });
+            match batches::encode::<M>(&content, self.now().wall_ms, self.compression) {
+                Ok(batch) => self.log.append(led, batch, done),
+                Err(error) => done(Err(error)),
+            }
+        }
+    }
+}
+
+fn now_since(started: Instant) -> Now {
+    let wall = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    Now {
+        mono_ms: started.elapsed().as_millis() as u64,
+        wall_ms: wall.as_millis() as i64,
+    }
+}
+
+/// Ticks the machine when a deadline is due, until the last handle is gone.
+async fn run_timers<M: Machine>(coordinator: Weak<Coordinator<M>>) {
+    /// The longest sleep between two looks whether the broker still lives.
+    const MAX_SLEEP: Duration = Duration::from_secs(5);
+    loop {
+        let Some(strong) = coordinator.upgrade() else {
+            return;
+        };
+        let now = strong.now();
+        let wait = {
+            let mut state = strong.lock();
+            state.wakes_at_ms = state.machine.next_deadline_ms().unwrap_or(u64::MAX);
+            Duration::from_millis(state.wakes_at_ms.saturating_sub(now.mono_ms))
+        };
+        if wait.is_zero() {
+            strong.with_machine(|machine, now| machine.tick(now));
+            continue;
+        }
+        tokio::select! {
+            () = tokio::time::sleep(wait.min(MAX_SLEEP)) => {}
+            () = strong.changed.notified() => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+    use crate::group::coordinator::GroupCoordinator;
+    use crate::group::effect::{CommitRequest, CommittedOffset, Config, Identity, Record, Reply};
+    use broker_common::names::TopicPartition;
+
+    /// A log that sends each append to the test, and takes its time for the first.
+    struct Slow {
+        batches: mpsc::Sender<Bytes>,
+        first: Mutex<Option<mpsc::Receiver<()>>>,
+    }
+
+    impl CoordinatorLog for Slow {
+        fn append(&self, _led: LedPartition, batch: Bytes, done: Done) {
+            self.batches.send(batch).unwrap();
+            let first = self.first.lock().unwrap().take();
+            if let Some(release) = first {
+                release.recv().unwrap();
+            }
+            done(Ok(0));
+        }
+    }
+
+    /// The topic of the one offset in a batch.
+    fn topic(batch: &Bytes) -> String {
+        let batch = proto::records::Batch::first(batch).unwrap().unwrap();
+        let mut scratch = Vec::new();
+        let record = batch.records(&mut scratch, 1000).unwrap().next().unwrap();
+        let (key, value) = record.map(|r| (r.key.unwrap(), r.value)).unwrap();
+        let value = value.map(Bytes::copy_from_slice);
+        match GroupCoordinator::decode(&Bytes::copy_from_slice(key), value.as_ref()) {
+            Ok(Some(Record::Offset { at, .. })) => at.topic.to_string(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    struct Never;
+
+    impl CoordinatorLog for Never {
+        fn append(&self, _led: LedPartition, batch: Bytes, _done: Done) {
+            panic!("{} bytes for the log", batch.len());
+        }
+    }
+
+    fn groups(log: Box<dyn CoordinatorLog>) -> Arc<Coordinator<GroupCoordinator>> {
+        let random = Box::new(|| "id".to_owned());
+        let machine = |now| GroupCoordinator::new(Config::default(), now, random);
+        Coordinator::start(machine, Compression::None, log, Box::new(|_| {}))
+    }
+
+    #[tokio::test]
+    async fn a_small_request_makes_no_huge_batch() {
+        let groups = groups(Box::new(Never));
+        let reply = groups.submit_request(|coordinator, now, token| {
+            coordinator.set_partition_count(1);
+            coordinator.begin_load(0, 0);
+            coordinator.finish_load(now, 0, 0);
+            let offset = |n| (TopicPartition::new("t", n), CommittedOffset::from_offset(1));
+            let request = CommitRequest {
+                group_id: "g".repeat(30_000),
+                generation: -1,
+                member: Identity::default(),
+                producer: None,
+                offsets: (0..3000).map(offset).collect(),
+            };
+            coordinator.commit(now, token, request);
+        });
+        let refused = vec![ErrorCode::INVALID_COMMIT_OFFSET_SIZE; 3000];
+        assert_eq!(reply.await, Ok(Reply::Commit(refused)));
+    }
+
+    #[tokio::test]
+    async fn appends_get_to_the_log_in_the_order_of_the_decisions() {
+        let (batches, appended) = mpsc::channel();
+        let (release, first) = mpsc::channel();
+        let first = Mutex::new(Some(first));
+        let log = Box::new(Slow { batches, first });
+        let groups = groups(log);
+        groups.with_machine(|coordinator, now| {
+            coordinator.set_partition_count(1);
+            coordinator.begin_load(0, 0);
+            coordinator.finish_load(now, 0, 0);
+        });
+        let commit = |coordinator: &mut GroupCoordinator, now, token, topic| {
+            let request = CommitRequest {
+                group_id: "g".into(),
+                generation: -1,
+                member: Identity::default(),
+                producer: None,
+                offsets: vec![(
+                    TopicPartition::new(topic, 0),
+                    CommittedOffset::from_offset(1),
+                )],
+            };
+            coordinator.commit(now, token, request);
+        };
+        // two decisions in one go, and one that comes while the log takes the first
+        let both = groups.clone();
+        let both = std::thread::spawn(move || {
+            both.submit_request(|coordinator, now, token| {
+                commit(coordinator, now, Token(u64::MAX), "a");
+                commit(coordinator, now, token, "b");
+            })
+        });
+        let mut order = vec![topic(&appended.recv().unwrap())];
+        let last =
+            groups.submit_request(|coordinator, now, token| commit(coordinator, now, token, "c"));
+        release.send(()).unwrap();
+        for reply in [both.join().unwrap(), last] {
+            assert!(matches!(reply.await, Ok(Reply::Commit(_))));
+        }
+        order.extend(appended.try_iter().map(|batch| topic(&batch)));
+        assert_eq!(order, ["a", "b", "c"]);
+    }
+}

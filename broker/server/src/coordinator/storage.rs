@@ -1,0 +1,307 @@
+//! Where a coordinator meets the logs: its records go to the shards of its topic, and come back when this broker begins
+//! to lead a partition of it. Mirrors the I/O of `GroupMetadataManager` and `TransactionStateManager`.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "starts tasks, reads regions of log files"
+)]
+
+use std::collections::VecDeque;
+use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use broker_common::names::TopicPartition;
+use broker_storage::log::{Isolation, LogError};
+use broker_storage::metadata::MetadataCache;
+use broker_storage::shard::{Appended, CoordinatorAppend, ReadItem, ReadWait, Shards};
+use bytes::Bytes;
+use proto::kafka::ErrorCode;
+use tokio::runtime::Handle;
+use tracing::{error, info, warn};
+
+use super::batches::{self, warn_of_damage};
+use super::machine::Machine;
+use super::runtime::{Coordinator, CoordinatorLog, Done, LedPartition};
+use crate::replication::replica_manager::LeadershipListener;
+
+/// Reads a coordinator's partitions when this broker begins to lead them.
+pub struct Loader<M: Machine> {
+    pub coordinator: Arc<Coordinator<M>>,
+    pub shards: Shards,
+    /// the controller's request may come on a thread that is given up
+    pub runtime: Handle,
+    /// bytes that are read at once ([`Machine::LOAD_BUFFER`])
+    pub buffer: usize,
+}
+
+impl<M: Machine> LeadershipListener for Loader<M> {
+    fn leads(&self, topic: &str, partition: i32, leader_epoch: i32) {
+        if topic == M::TOPIC {
+            self.spawn_load(partition, leader_epoch);
+        }
+    }
+
+    fn leadership_lost(&self, topic: &str, partition: i32, _leader_epoch: i32) {
+        if topic == M::TOPIC {
+            self.coordinator
+                .with_machine(|machine, _| machine.unload(partition));
+        }
+    }
+}
+
+impl<M: Machine> Loader<M> {
+    fn spawn_load(&self, partition: i32, epoch: i32) {
+        self.coordinator
+            .with_machine(|machine, _| machine.begin_load(partition, epoch));
+        let (coordinator, shards) = (self.coordinator.clone(), self.shards.clone());
+        let buffer = self.buffer;
+        self.runtime.spawn(async move {
+            match load(&coordinator, &shards, partition, epoch, buffer).await {
+                Ok(()) => {
+                    coordinator.with_machine(|machine, now| machine.finish_load(now, partition, epoch));
+                    info!(
+                        "Finished loading {} from {}-{partition} for epoch {epoch}",
+                        M::CONTENT,
+                        M::TOPIC
+                    );
+                }
+                Err(e) => {
+                    let was_wanted = coordinator.with_machine(|machine, _| {
+                        let is_wanted = machine.epoch_of(partition) == Some(epoch);
+                        if is_wanted {
+                            machine.unload(partition);
+                        }
+                        is_wanted
+                    });
+                    if was_wanted {
+                        error!(
+                            "Error loading {} from {}-{partition}: {e}; what belongs there has no coordinator",
+                            M::CONTENT,
+                            M::TOPIC
+                        );
+                    }
+                }
+            }
+        });
+    }
+}
+
+/// Names are spread over the partitions that the topic really has, whatever the configuration has: follows the
+/// metadata as long as the broker runs.
+pub async fn follow_partition_count<M: Machine>(
+    coordinator: Arc<Coordinator<M>>,
+    metadata: &MetadataCache,
+) {
+    let mut current = 0;
+    loop {
+        let mut found = current;
+        let differs = |image: &broker_storage::metadata::ClusterImage| {
+            if let Some(topic) = image.topic(M::TOPIC) {
+                found = i32::try_from(topic.partitions.len()).unwrap_or(0);
+            }
+            found != current
+        };
+        metadata.wait_for(differs).await;
+        if found == current {
+            return; // the broker is gone
+        }
+        current = found;
+        coordinator.with_machine(|machine, _| machine.set_partition_count(current));
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum LoadError {
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error("the broker is shutting down")]
+    Gone,
+}
+
+async fn load<M: Machine>(
+    coordinator: &Arc<Coordinator<M>>,
+    shards: &Shards,
+    partition: i32,
+    epoch: i32,
+    buffer: usize,
+) -> Result<(), LoadError> {
+    let name = TopicPartition::new(M::TOPIC, partition);
+    let offsets = shards.run_on(name.clone(), |hosted| Ok(hosted.log.offsets()));
+    let offsets = offsets.await.map_err(|_| LoadError::Gone)??;
+    let (mut next, mut largest) = (offsets.log_start, buffer);
+    // the offset after one whose batch has no known end: one warning for each damage, where it begins
+    let mut unreadable = -1;
+    while next < offsets.log_end {
+        let item = read_item(&name, next, buffer, Isolation::LogEnd);
+        let read = shards.read(vec![item], None).await;
+        let mut plans = read.map_err(|_| LoadError::Gone)?;
+        let plan = match plans.pop().ok_or(LoadError::Gone)? {
+            Err(LogError::Records(e)) => {
+                if next != unreadable {
+                    warn_of_damage(M::TOPIC, partition, next, &e);
+                }
+                next += 1;
+                unreadable = next;
+                continue;
+            }
+            plan => plan?,
+        };
+        let Some(file) = plan.file else {
+            break; // nothing but what compaction took away
+        };
+        let (position, len) = (plan.position, plan.len);
+        if len > largest {
+            warn!(
+                "{name} has a batch of {len} bytes, more than {}={buffer}",
+                M::LOAD_BUFFER
+            );
+            largest = len;
+        }
+        let read = tokio::task::spawn_blocking(move || {
+            let mut bytes = vec![0; len];
+            file.read_exact_at(&mut bytes, position)?;
+            let offsets = next..offsets.log_end;
+            Ok::<_, std::io::Error>(batches::decode::<M>(&bytes, partition, offsets))
+        });
+        let (stored, end) = read.await.map_err(|_| LoadError::Gone)??;
+        next = end.max(next + 1);
+        if !coordinator.with_machine(|machine, _| machine.load(partition, epoch, stored)) {
+            return Ok(()); // a later epoch loads for itself
+        }
+    }
+    if M::ACTS_ON_RECORDS {
+        wait_until_replicated(shards, &name, offsets.log_end).await?;
+    }
+    Ok(())
+}
+
+/// All that are in sync have the log up to `end`. What only this broker has may be lost with it: a transaction that was
+/// being committed would be ended twice, by the next coordinator as aborted.
+///
+/// Different from Java on purpose, whose coordinator writes markers at once.
+async fn wait_until_replicated(
+    shards: &Shards,
+    partition: &TopicPartition,
+    end: i64,
+) -> Result<(), LoadError> {
+    loop {
+        let ends = shards.run_on(partition.clone(), |hosted| {
+            Ok((hosted.replicated_end(), hosted.log.high_watermark()))
+        });
+        let (replicated, committed) = ends.await.map_err(|_| LoadError::Gone)??;
+        if replicated >= end {
+            return Ok(());
+        }
+        // answered when there is more
+        let wait = ReadWait {
+            min_bytes: 1,
+            max_wait: Duration::from_secs(1),
+        };
+        let next = read_item(partition, committed, 1, Isolation::HighWatermark);
+        let read = shards.read(vec![next], Some(wait)).await;
+        read.map_err(|_| LoadError::Gone)?
+            .pop()
+            .ok_or(LoadError::Gone)??;
+    }
+}
+
+fn read_item(
+    partition: &TopicPartition,
+    offset: i64,
+    max_bytes: usize,
+    isolation: Isolation,
+) -> ReadItem {
+    ReadItem {
+        partition: partition.clone(),
+        offset,
+        max_bytes,
+        isolation,
+        leader_epoch: None,
+        last_fetched_epoch: None,
+        follower: None,
+        any_replica: false,
+        near: None,
+        min_one_batch: true,
+    }
+}
+
+/// Appends for which a shard's queue had no room, in the order of their coming. The first is away while it waits
+/// there.
+type Line = Arc<Mutex<VecDeque<Option<CoordinatorAppend>>>>;
+
+/// Appends through the shards, which answer once a batch is committed.
+pub struct ShardLog {
+    topic: &'static str,
+    shards: Shards,
+    runtime: Handle,
+    /// longest wait for the replicas that are in sync
+    limit: Duration,
+    /// later appends queue up here while an earlier one waits
+    line: Line,
+}
+
+impl ShardLog {
+    /// Within a tokio runtime, which it keeps using.
+    pub fn new(topic: &'static str, shards: Shards, limit: Duration) -> Self {
+        Self {
+            topic,
+            shards,
+            runtime: Handle::current(),
+            limit,
+            line: Arc::default(),
+        }
+    }
+}
+
+impl CoordinatorLog for ShardLog {
+    fn append(&self, led: LedPartition, batch: Bytes, done: Done) {
+        let partition = TopicPartition::new(self.topic, led.partition);
+        let name = partition.clone();
+        let done = Box::new(move |appended| done(end_of(&name, appended)));
+        let append = CoordinatorAppend::new(partition, led.epoch, batch, self.limit, done);
+        let mut line = lock(&self.line);
+        if !line.is_empty() {
+            line.push_back(Some(append));
+            return;
+        }
+        if let Err(full) = self.shards.try_append(append) {
+            line.push_back(Some(full));
+            let (shards, line) = (self.shards.clone(), self.line.clone());
+            self.runtime.spawn(async move {
+                while let Some(append) = take_first_append(&line) {
+                    shards.append_for_coordinator(append).await;
+                    // only now, so that no later append overtakes this one
+                    lock(&line).pop_front();
+                }
+            });
+        }
+    }
+}
+
+fn lock(line: &Line) -> MutexGuard<'_, VecDeque<Option<CoordinatorAppend>>> {
+    line.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The first in line, whose place stays taken.
+fn take_first_append(line: &Line) -> Option<CoordinatorAppend> {
+    lock(line).front_mut()?.take()
+}
+
+/// Where the batch is, if all that are in sync have it.
+fn end_of(partition: &TopicPartition, mut appended: Vec<Appended>) -> Result<i64, ErrorCode> {
+    // without an answer the broker is shutting down, and another one leads next: clients and Java's coordinators retry
+    let appended = appended.pop().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+    match (appended.result, appended.uncommitted) {
+        (Ok(info), None) => Ok(info.first_offset),
+        (Ok(_), Some(why)) => Err(why),
+        (Err(e), _) => {
+            // that replicas are missing is logged by the partition
+            if !matches!(e, LogError::NotEnoughReplicas { .. }) {
+                warn!("[{partition}] append failed: {e}");
+            }
+            Err(e.code())
+        }
+    }
+}

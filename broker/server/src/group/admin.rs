@@ -1,0 +1,180 @@
+//! Administrative requests about groups: what there is, which offsets, and taking them away. Part of
+//! the coordinator's machine. Mirrors the handlers of DescribeGroups, ListGroups, OffsetFetch,
+//! DeleteGroups and OffsetDelete in Java's GroupCoordinator.
+
+use std::collections::HashSet;
+
+use broker_common::names::TopicPartition;
+use proto::kafka::error::ErrorCode;
+
+use super::context::Appended;
+use super::coordinator::GroupCoordinator;
+use super::effect::{FetchedOffset, GroupDescription, GroupListing, Now, Record, Reply, Token};
+use super::state::{Group, GroupState};
+
+impl GroupCoordinator {
+    pub fn delete_group(&mut self, now: Now, token: Token, group_id: &str) {
+        self.ctx.now = now;
+        if let Err(error) = self.check_group(group_id, true) {
+            return self.ctx.reply(token, Reply::Deleted(error));
+        }
+        let Some(group) = self.groups.get_mut(group_id) else {
+            return self
+                .ctx
+                .reply(token, Reply::Deleted(ErrorCode::GROUP_ID_NOT_FOUND));
+        };
+        if group.state != GroupState::Empty {
+            return self
+                .ctx
+                .reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
+        }
+        let all: Vec<TopicPartition> = group.offsets.committed.keys().cloned().collect();
+        let mut records = group.remove_offsets(&all, &mut self.ctx);
+        if group.state != GroupState::Dead && group.generation > 0 {
+            records.push(Record::Group {
+                group: group.id.clone(),
+                value: None,
+            });
+        }
+        let partition = group.partition;
+        if let Some(mut group) = self.groups.remove(group_id) {
+            group.on_unloaded(&mut self.ctx);
+        }
+        self.write_tombstones(partition, records, token);
+    }
+
+    /// `OffsetDelete`: deletes offsets of topics that no member of the group subscribes to.
+    pub fn delete_offsets(
+        &mut self,
+        now: Now,
+        token: Token,
+        group_id: &str,
+        partitions: &[TopicPartition],
+    ) -> Vec<ErrorCode> {
+        self.ctx.now = now;
+        let error = match self.check_group(group_id, false) {
+            Err(error) => error,
+            Ok(_) => match self.groups.get_mut(group_id) {
+                None => ErrorCode::GROUP_ID_NOT_FOUND,
+                Some(g) if g.state == GroupState::Dead => ErrorCode::GROUP_ID_NOT_FOUND,
+                Some(g)
+                    if g.state != GroupState::Empty
+                        && g.protocol_type.as_deref() != Some("consumer") =>
+                {
+                    ErrorCode::NON_EMPTY_GROUP
+                }
+                Some(group) => {
+                    let subscribed = |at: &TopicPartition| {
+                        group.state != GroupState::Empty
+                            && group
+                                .subscribed_topics
+                                .as_ref()
+                                .is_none_or(|topics| topics.contains(&*at.topic))
+                    };
+                    let results: Vec<ErrorCode> = partitions
+                        .iter()
+                        .map(|at| match subscribed(at) {
+                            true => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+                            false => ErrorCode::NONE,
+                        })
+                        .collect();
+                    let free: Vec<TopicPartition> = partitions
+                        .iter()
+                        .filter(|at| !subscribed(at))
+                        .cloned()
+                        .collect();
+                    let records = group.remove_offsets(&free, &mut self.ctx);
+                    let partition = group.partition;
+                    if group.state == GroupState::Dead {
+                        self.groups.remove(group_id);
+                    }
+                    self.write_tombstones(partition, records, token);
+                    return results;
+                }
+            },
+        };
+        self.ctx.reply(token, Reply::Deleted(error));
+        Vec::new()
+    }
+
+    /// Removes the offsets of deleted partitions, so that new partitions with the same names start without any.
+    pub fn on_partitions_deleted(&mut self, now: Now, gone: &HashSet<TopicPartition>) {
+        self.ctx.now = now;
+        self.forget_offsets(|group, _| group.offsets.committed_among(gone));
+    }
+
+    fn write_tombstones(&mut self, partition: i32, records: Vec<Record>, token: Token) {
+        if records.is_empty() {
+            self.ctx.reply(token, Reply::Deleted(ErrorCode::NONE));
+        } else {
+            self.ctx
+                .append(partition, records, Appended::Deletion(token));
+        }
+    }
+
+    // ---- requests that are answered at once ----
+
+    pub fn fetch_offsets(
+        &self,
+        group_id: &str,
+        partitions: Option<&[TopicPartition]>,
+        require_stable: bool,
+    ) -> Result<Vec<FetchedOffset>, ErrorCode> {
+        self.check_group(group_id, true)?;
+        Ok(match self.groups.get(group_id) {
+            Some(group) if group.state != GroupState::Dead => {
+                group.fetch(partitions, require_stable)
+            }
+            _ => partitions
+                .unwrap_or_default()
+                .iter()
+                .map(|at| FetchedOffset {
+                    at: at.clone(),
+                    offset: None,
+                    error: ErrorCode::NONE,
+                })
+                .collect(),
+        })
+    }
+
+    pub fn describe(&self, group_id: &str) -> GroupDescription {
+        let nothing = |error, state| GroupDescription {
+            error,
+            state,
+            protocol_type: "".into(),
+            protocol: "".into(),
+            members: Vec::new(),
+        };
+        match self.check_group(group_id, true) {
+            Err(error) => nothing(error, ""),
+            Ok(_) => match self.groups.get(group_id) {
+                None => nothing(ErrorCode::NONE, GroupState::Dead.name()),
+                Some(group) => group.describe(),
+            },
+        }
+    }
+
+    /// The groups of this broker, sorted; an error besides when some are still being loaded.
+    pub fn list(&self, states: &[String]) -> (ErrorCode, Vec<GroupListing>) {
+        let error = if self.partitions.is_loading() {
+            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+        } else {
+            ErrorCode::NONE
+        };
+        let states: HashSet<String> = states.iter().map(|s| s.to_lowercase()).collect();
+        let mut groups: Vec<GroupListing> = self
+            .groups
+            .values()
+            .map(Group::listing)
+            .filter(|g| states.is_empty() || states.contains(&g.state.to_lowercase()))
+            .collect();
+        groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+        (error, groups)
+    }
+
+    /// Offsets that are committed in all groups.
+    pub fn offset_count(&self) -> usize {
+        let groups = self.groups.values();
+        groups.map(|group| group.offsets.committed.len()).sum()
+    }
+}

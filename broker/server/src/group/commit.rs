@@ -1,0 +1,272 @@
+//! Commits, reads and deletions of a group's offsets: commits, answers, and lets go of them (Java:
+//! `GroupMetadataManager`).
+
+use broker_common::names::TopicPartition;
+use broker_storage::mutants::{self, Mutant};
+use indexmap::IndexMap;
+use proto::kafka::error::ErrorCode;
+
+use super::context::{Appended, GroupContext};
+use super::effect::{
+    AppendId, CommitRequest, CommittedOffset, Committer, Content, FetchedOffset, Record, Reply,
+    Token,
+};
+use super::offsets::{Entry, PendingCommit};
+use super::state::{Group, GroupState};
+
+impl Group {
+    pub(super) fn commit(&mut self, token: Token, request: CommitRequest, ctx: &mut GroupContext) {
+        let count = request.offsets.len();
+        let refuse =
+            |error, ctx: &mut GroupContext| ctx.reply(token, Reply::Commit(vec![error; count]));
+        if let Err(error) = self.check_commit(&request) {
+            return refuse(error, ctx);
+        }
+        match self.state {
+            // a producer answers for its consumer, whose generation is checked
+            _ if request.producer.is_some() => {}
+            GroupState::Empty => {}
+            GroupState::Stable | GroupState::PreparingRebalance => {
+                self.renew_session(&request.member.member_id, ctx)
+            }
+            GroupState::CompletingRebalance => {
+                return refuse(ErrorCode::REBALANCE_IN_PROGRESS, ctx);
+            }
+            GroupState::Dead => return refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE, ctx),
+        }
+        let limit = ctx.config.offset_metadata_max_bytes;
+        let results: Vec<ErrorCode> = request
+            .offsets
+            .iter()
+            .map(|(_, o)| match o.metadata.encode_utf16().count() > limit {
+                true => ErrorCode::OFFSET_METADATA_TOO_LARGE,
+                false => ErrorCode::NONE,
+            })
+            .collect();
+        // of a partition that is named again the last one counts, and is the only one that is stored
+        let offsets: IndexMap<_, _> = request
+            .offsets
+            .into_iter()
+            .zip(&results)
+            .filter(|(_, error)| **error == ErrorCode::NONE)
+            .map(|(offset, _)| offset)
+            .collect();
+        if offsets.is_empty() {
+            return ctx.reply(token, Reply::Commit(results));
+        }
+        let records = offsets
+            .iter()
+            .map(|(at, value)| Record::Offset {
+                group: self.id.clone(),
+                at: at.clone(),
+                value: Some(value.clone()),
+            })
+            .collect();
+        if mutants::is_active(Mutant::CommitAtOnce) {
+            ctx.reply(token, Reply::Commit(results.clone()));
+        }
+        let group = self.id.clone();
+        let (content, then) = match request.producer {
+            None => (Content::Records(records), Appended::Group(group)),
+            Some(Committer { producer, .. }) => {
+                let producer_id = producer.id;
+                let then = Appended::InTransaction { group, producer_id };
+                (Content::InTransaction(producer, records), then)
+            }
+        };
+        let append = ctx.out.append(self.partition, content, then);
+        self.offsets.pending.insert(
+            append,
+            PendingCommit {
+                token,
+                results,
+                offsets,
+                producer_id: request.producer.map(|by| by.producer.id),
+            },
+        );
+    }
+
+    fn check_commit(&self, request: &CommitRequest) -> Result<(), ErrorCode> {
+        let member = &request.member;
+        if self.state == GroupState::Dead {
+            return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        }
+        if request.generation < 0 && self.state == GroupState::Empty {
+            return Ok(());
+        }
+        let is_member = request.generation >= 0
+            || !member.member_id.is_empty()
+            || member.group_instance_id.is_some();
+        if is_member {
+            self.check_member(&member.member_id, member.group_instance_id.as_deref())?;
+            if request.generation != self.generation {
+                return Err(ErrorCode::ILLEGAL_GENERATION);
+            }
+            return Ok(());
+        }
+        // older versions of TxnOffsetCommit name no member
+        if self.state == GroupState::Empty || request.producer.is_some() {
+            Ok(())
+        } else {
+            Err(ErrorCode::UNKNOWN_MEMBER_ID)
+        }
+    }
+
+    /// Whether the append was a commit of this group.
+    pub(super) fn commit_stored(
+        &mut self,
+        append: AppendId,
+        result: Result<i64, ErrorCode>,
+        ctx: &mut GroupContext,
+    ) -> bool {
+        let Some(commit) = self.offsets.pending.remove(&append) else {
+            return false;
+        };
+        let mut results = commit.results;
+        match result {
+            Ok(log_offset) => match commit.producer_id {
+                None => {
+                    for (at, value) in commit.offsets {
+                        self.offsets.store(at, value, log_offset);
+                    }
+                }
+                Some(id) => {
+                    let entries = commit.offsets.into_iter();
+                    let entries = entries.map(|(at, value)| (at, Entry { value, log_offset }));
+                    let open = self.offsets.transactional.entry(id).or_default();
+                    open.extend(entries);
+                }
+            },
+            Err(error) => {
+                let error = commit_error(error);
+                results
+                    .iter_mut()
+                    .filter(|r| **r == ErrorCode::NONE)
+                    .for_each(|r| *r = error);
+            }
+        }
+        ctx.reply(commit.token, Reply::Commit(results));
+        true
+    }
+
+    /// The coordinator moves away: the results of these appends will not come here.
+    pub(super) fn fail_commits(&mut self, ctx: &mut GroupContext) {
+        for (_, commit) in self.offsets.pending.drain() {
+            let results = vec![ErrorCode::NOT_COORDINATOR; commit.results.len()];
+            ctx.reply(commit.token, Reply::Commit(results));
+        }
+    }
+
+    /// Offsets of the given partitions, or of all that have one.
+    pub(super) fn fetch(
+        &self,
+        partitions: Option<&[TopicPartition]>,
+        require_stable: bool,
+    ) -> Vec<FetchedOffset> {
+        let one = |at: &TopicPartition| {
+            if require_stable && self.offsets.is_unstable(at) {
+                let error = ErrorCode::UNSTABLE_OFFSET_COMMIT;
+                return FetchedOffset {
+                    at: at.clone(),
+                    offset: None,
+                    error,
+                };
+            }
+            FetchedOffset {
+                at: at.clone(),
+                offset: self.offsets.committed.get(at).map(|e| e.value.clone()),
+                error: ErrorCode::NONE,
+            }
+        };
+        match partitions {
+            Some(partitions) => partitions.iter().map(one).collect(),
+            None => {
+                let mut all: Vec<&TopicPartition> = self.offsets.committed.keys().collect();
+                all.sort();
+                all.into_iter().map(one).collect()
+            }
+        }
+    }
+
+    /// Partitions whose offsets have outlived their retention (KIP-211).
+    pub(super) fn expired_offsets(&self, ctx: &GroupContext) -> Vec<TopicPartition> {
+        let consumer = self.protocol_type.as_deref() == Some("consumer");
+        let (since_empty, keep) = match (&self.protocol_type, self.state) {
+            (Some(_), GroupState::Empty) => (self.state_since_ms, None),
+            (Some(_), GroupState::Stable) if consumer && self.subscribed_topics.is_some() => {
+                (None, self.subscribed_topics.as_ref())
+            }
+            (None, _) => (None, None),
+            _ => return Vec::new(),
+        };
+        let (now, retention) = (ctx.now.wall_ms, ctx.config.offsets_retention_ms);
+        let expired = |value: &CommittedOffset| match value.expire_timestamp {
+            Some(at) => now >= at,
+            None => now - since_empty.unwrap_or(value.commit_timestamp) >= retention,
+        };
+        self.offsets
+            .committed
+            .iter()
+            .filter(|(at, e)| {
+                !keep.is_some_and(|topics| topics.contains(&*at.topic))
+                    && expired(&e.value)
+                    // it is about to get a new one, which would go with it
+                    && !self.offsets.is_unstable(at)
+            })
+            .map(|(at, _)| at.clone())
+            .collect()
+    }
+
+    /// Forgets offsets and, when nothing is left of an empty group, the group; gives the records that delete them in
+    /// the log.
+    pub(super) fn remove_offsets(
+        &mut self,
+        partitions: &[TopicPartition],
+        ctx: &mut GroupContext,
+    ) -> Vec<Record> {
+        let mut records = Vec::new();
+        for at in partitions {
+            for transaction in self.offsets.transactional.values_mut() {
+                transaction.remove(at);
+            }
+            if self.offsets.committed.remove(at).is_some() {
+                let group = self.id.clone();
+                records.push(Record::Offset {
+                    group,
+                    at: at.clone(),
+                    value: None,
+                });
+            }
+        }
+        if self.state == GroupState::Empty && self.offsets.is_empty() && self.pending.is_empty() {
+            self.transition(GroupState::Dead, ctx);
+            // A group of generation 0 never wrote a record of itself.
+            if self.generation > 0 {
+                records.push(Record::Group {
+                    group: self.id.clone(),
+                    value: None,
+                });
+            }
+        }
+        records
+    }
+}
+
+/// Error of a commit whose append has failed (Java:
+/// `GroupMetadataManager.maybeConvertOffsetCommitError`).
+pub(crate) fn commit_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::NETWORK_EXCEPTION => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        | ErrorCode::NOT_ENOUGH_REPLICAS
+        | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        | ErrorCode::REQUEST_TIMED_OUT => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR => {
+            ErrorCode::NOT_COORDINATOR
+        }
+        ErrorCode::MESSAGE_TOO_LARGE
+        | ErrorCode::RECORD_LIST_TOO_LARGE
+        | ErrorCode::INVALID_FETCH_SIZE => ErrorCode::INVALID_COMMIT_OFFSET_SIZE,
+        other => other,
+    }
+}

@@ -1,0 +1,102 @@
+//! Parts of the coordinator that a group needs while it handles an input: the time, timers, and where
+//! effects go.
+
+use std::sync::Arc;
+
+use proto::kafka::error::ErrorCode;
+use proto_status::history::text;
+
+use super::coordinator::GroupCoordinator;
+use super::effect::{AppendId, Config, Content, JoinReply, Notice, Now, Record, Reply, Token};
+use super::timers::Timer;
+use crate::coordinator::{Outbox, Timers};
+
+/// Makes the random part of a member id.
+pub(super) type RandomId = Box<dyn FnMut() -> String + Send>;
+
+pub(super) struct GroupContext {
+    pub(super) now: Now,
+    pub(super) config: Config,
+    pub(super) timers: Timers<Timer>,
+    pub(super) out: Outbox<GroupCoordinator, Appended>,
+    random_id: RandomId,
+}
+
+/// Purpose of an append.
+pub(super) enum Appended {
+    Group(Arc<str>),
+    /// Offsets that a producer has committed for a group.
+    InTransaction {
+        group: Arc<str>,
+        producer_id: i64,
+    },
+    /// Tombstones that a `DeleteGroups` or `OffsetDelete` waits for.
+    Deletion(Token),
+    /// The end of a transaction that offsets were committed in.
+    TransactionEnd {
+        token: Token,
+        partition: i32,
+        producer_id: i64,
+        commit: bool,
+    },
+    /// Tombstones of offsets that expired or whose partitions are gone. No client waits for this write.
+    Tombstones,
+}
+
+impl GroupContext {
+    pub(super) fn new(config: Config, now: Now, random_id: RandomId) -> Self {
+        let mut timers = Timers::default();
+        timers.set(
+            now.mono_ms + config.offsets_retention_check_interval_ms,
+            Timer::Retention,
+        );
+        Self {
+            now,
+            config,
+            timers,
+            out: Outbox::default(),
+            random_id,
+        }
+    }
+
+    pub(super) fn reply(&mut self, token: Token, reply: Reply) {
+        self.out.reply(token, reply);
+    }
+
+    pub(super) fn reply_join(&mut self, token: Token, member_id: &str, error: ErrorCode) {
+        self.reply(token, Reply::Join(JoinReply::error(member_id, error)));
+    }
+
+    pub(super) fn append(
+        &mut self,
+        partition: i32,
+        records: Vec<Record>,
+        then: Appended,
+    ) -> AppendId {
+        self.out.append(partition, Content::Records(records), then)
+    }
+
+    pub(super) fn log(&mut self, group: &Arc<str>, message: String) {
+        let group = group.clone();
+        self.out.push_effect(Notice {
+            group,
+            message,
+            sentence: None,
+        });
+    }
+
+    /// Logs a step of a rebalance, and adds it to the history. `what` follows the group's name there.
+    pub(super) fn log_step(&mut self, group: &Arc<str>, message: String, what: &str) {
+        let sentence = Some(format!("Group {} {what}.", text::format_name(group)));
+        let group = group.clone();
+        self.out.push_effect(Notice {
+            group,
+            message,
+            sentence,
+        });
+    }
+
+    pub(super) fn new_member_id(&mut self, prefix: &str) -> String {
+        format!("{prefix}-{}", (self.random_id)())
+    }
+}

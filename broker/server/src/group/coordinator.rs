@@ -1,0 +1,580 @@
+//! The door of the group coordinator: which groups are ours, and each request's way in.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use broker_storage::metadata::OFFSETS_TOPIC;
+use bytes::Bytes;
+use proto::kafka::encode::EncodeError;
+use proto::kafka::error::ErrorCode;
+use proto::kafka::internal::StoredError;
+use proto::records::EndTxnMarker;
+
+use super::context::{Appended, GroupContext, RandomId};
+use super::effect::{
+    AppendId, CommitRequest, Committer, Config, Content, Effect, Identity, JoinReply, JoinRequest,
+    Notice, Now, Producer, Record, Reply, SyncReply, SyncRequest, Token,
+};
+use super::ended_txns::Ends;
+use super::load::Loading;
+use super::records;
+use super::state::{Group, GroupAppend, GroupState};
+use super::timers::Timer;
+use crate::coordinator::{KeyValue, Machine, Partitions, Stored};
+
+/// Bytes that all members together may bring along.
+const MEMBERS_MAX: usize = 256 << 20;
+
+/// Every group of the partitions of `__consumer_offsets` that this broker leads.
+pub struct GroupCoordinator {
+    pub(super) ctx: GroupContext,
+    pub(super) partitions: Partitions<Loading>,
+    pub(super) groups: HashMap<Arc<str>, Group>,
+    /// groups that may have offsets of a producer's open transaction
+    pub(super) in_transactions: HashMap<i64, HashSet<Arc<str>>>,
+    /// partitions and the ids of producers whose transactions are open there
+    open: HashSet<(i32, i64)>,
+    ends: Ends,
+    /// upper bound of the bytes that members hold: members that left are not subtracted
+    held: usize,
+}
+
+impl std::fmt::Debug for GroupCoordinator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "GroupCoordinator({} groups)", self.groups.len())
+    }
+}
+
+impl GroupCoordinator {
+    pub fn new(config: Config, now: Now, random_id: RandomId) -> Self {
+        Self {
+            ctx: GroupContext::new(config, now, random_id),
+            partitions: Partitions::default(),
+            groups: HashMap::new(),
+            in_transactions: HashMap::new(),
+            open: HashSet::new(),
+            ends: Ends::default(),
+            held: 0,
+        }
+    }
+
+    /// The partition of `__consumer_offsets` that holds the group, once the topic exists.
+    pub fn partition_for(&self, group_id: &str) -> Option<i32> {
+        self.partitions.partition_for(group_id)
+    }
+
+    pub(super) fn check_group(&self, group_id: &str, may_be_empty: bool) -> Result<i32, ErrorCode> {
+        if group_id.is_empty() && !may_be_empty {
+            return Err(ErrorCode::INVALID_GROUP_ID);
+        }
+        self.partitions.owned_partition_for(group_id)
+    }
+
+    // ---- requests that may wait ----
+
+    pub fn join(&mut self, now: Now, token: Token, mut request: JoinRequest) {
+        self.ctx.now = now;
+        let mut names = HashSet::new();
+        request
+            .protocols
+            .retain(|(name, _)| names.insert(name.clone()));
+        let partition = match self.check_group(&request.group_id, false) {
+            Ok(partition) => partition,
+            Err(error) => return self.ctx.reply_join(token, &request.member_id, error),
+        };
+        let limits = &self.ctx.config;
+        let allowed = limits.group_min_session_timeout_ms..=limits.group_max_session_timeout_ms;
+        if !allowed.contains(&request.session_timeout_ms) {
+            let error = ErrorCode::INVALID_SESSION_TIMEOUT;
+            return self.ctx.reply_join(token, &request.member_id, error);
+        }
+        if !self.has_room_for(&request) {
+            let error = ErrorCode::GROUP_MAX_SIZE_REACHED;
+            return self.ctx.reply_join(token, &request.member_id, error);
+        }
+        let id: Arc<str> = request.group_id.as_str().into();
+        if !self.groups.contains_key(&id) {
+            if !request.member_id.is_empty() {
+                let error = ErrorCode::UNKNOWN_MEMBER_ID;
+                return self.ctx.reply_join(token, &request.member_id, error);
+            }
+            self.groups
+                .insert(id.clone(), Group::new(id.clone(), partition, now.wall_ms));
+        }
+        if let Some(group) = self.groups.get_mut(&id) {
+            group.join(token, request, &mut self.ctx);
+        }
+        self.run_due();
+    }
+
+    /// Whether there is memory for a new member, which may keep megabytes here for as long as its
+    /// session lasts.
+    fn has_room_for(&mut self, request: &JoinRequest) -> bool {
+        let size = super::member::size(&request.client_id, &request.protocols);
+        let group = self.groups.get(request.group_id.as_str());
+        let known = group.and_then(|group| group.members.get(request.member_id.as_str()));
+        let size = match known {
+            Some(member) if size <= member.held_bytes() => return true,
+            Some(member) => size - member.held_bytes(),
+            None => size + request.group_id.len(),
+        };
+        if self.held + size > MEMBERS_MAX {
+            self.held = self.groups.values().map(Group::held_bytes).sum();
+        }
+        let has_room = self.held + size <= MEMBERS_MAX;
+        self.held += if has_room { size } else { 0 };
+        has_room
+    }
+
+    pub fn sync(&mut self, now: Now, token: Token, request: SyncRequest) {
+        self.ctx.now = now;
+        let error = match self.check_group(&request.group_id, false) {
+            Ok(_) => match self.groups.get_mut(request.group_id.as_str()) {
+                Some(group) => return group.sync(token, request, &mut self.ctx),
+                None => ErrorCode::UNKNOWN_MEMBER_ID,
+            },
+            // The coordinator lost its memory of the wait: the member joins again.
+            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) => ErrorCode::REBALANCE_IN_PROGRESS,
+            Err(error) => error,
+        };
+        self.ctx.reply(token, Reply::Sync(SyncReply::error(error)));
+    }
+
+    pub fn commit(&mut self, now: Now, token: Token, request: CommitRequest) {
+        self.ctx.now = now;
+        let count = request.offsets.len();
+        let error = match self.check_group(&request.group_id, true) {
+            Ok(partition) if !self.is_txn_open(partition, request.producer) => {
+                ErrorCode::INVALID_TXN_STATE
+            }
+            Ok(partition) => {
+                let id: Arc<str> = request.group_id.as_str().into();
+                let is_new = request.generation < 0 && !self.groups.contains_key(&id);
+                if is_new {
+                    let group = Group::new(id.clone(), partition, now.wall_ms);
+                    self.groups.insert(id.clone(), group);
+                }
+                match self.groups.get_mut(&id) {
+                    Some(group) => {
+                        group.commit(token, request, &mut self.ctx);
+                        // a group that exists only for a commit that was refused
+                        if is_new && group.offsets.is_empty() {
+                            self.groups.remove(&id);
+                        }
+                        return;
+                    }
+                    None if request.producer.is_some() => ErrorCode::UNKNOWN_MEMBER_ID,
+                    None => ErrorCode::ILLEGAL_GENERATION,
+                }
+            }
+            Err(error) => error,
+        };
+        self.ctx.reply(token, Reply::Commit(vec![error; count]));
+    }
+
+    /// Whether a producer's transaction is open in the partition of this group, and the moment of the answer. Where it is
+    /// not, the transaction's coordinator has to say that it may begin there.
+    pub fn txn_status(&self, group_id: &str, producer_id: i64) -> Result<(bool, u64), ErrorCode> {
+        let partition = self.check_group(group_id, true)?;
+        let is_open = self.open.contains(&(partition, producer_id));
+        Ok((is_open, self.ends.count()))
+    }
+
+    /// Whether the producer's transaction is still open. A commit after its end would belong to a transaction that never
+    /// ends.
+    fn is_txn_open(&mut self, partition: i32, committer: Option<Committer>) -> bool {
+        let Some((id, moment)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
+        else {
+            return true;
+        };
+        let is_open = !self.ends.has_after(moment, partition, id);
+        if is_open {
+            self.open.insert((partition, id));
+        }
+        is_open
+    }
+
+    /// Ends a producer's transaction in a partition of `__consumer_offsets`. What it has committed there counts once that
+    /// is in the log, or is forgotten.
+    pub fn end_transaction(
+        &mut self,
+        now: Now,
+        token: Token,
+        partition: i32,
+        producer: Producer,
+        marker: EndTxnMarker,
+    ) {
+        self.ctx.now = now;
+        if self.partitions.check(partition).is_err() {
+            // what the transaction's coordinator expects of a partition that moves
+            let reply = Reply::Ended(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            return self.ctx.reply(token, reply);
+        }
+        // what is decided from now on comes behind it
+        self.open.remove(&(partition, producer.id));
+        self.ends.add(partition, producer.id);
+        let then = Appended::TransactionEnd {
+            token,
+            partition,
+            producer_id: producer.id,
+            commit: marker.commit,
+        };
+        let content = Content::Marker(producer, marker);
+        self.ctx.out.append(partition, content, then);
+    }
+
+    fn on_transaction_ended(&mut self, partition: i32, producer_id: i64, commit: bool) {
+        let Some(names) = self.in_transactions.get_mut(&producer_id) else {
+            return;
+        };
+        names.retain(|name| match self.groups.get_mut(name) {
+            Some(group) if group.partition == partition => {
+                group.offsets.end_transaction(producer_id, commit);
+                false
+            }
+            other => other.is_some(),
+        });
+        if names.is_empty() {
+            self.in_transactions.remove(&producer_id);
+        }
+    }
+
+    pub fn heartbeat(
+        &mut self,
+        now: Now,
+        group_id: &str,
+        member: &Identity,
+        generation: i32,
+    ) -> ErrorCode {
+        self.ctx.now = now;
+        match self.check_group(group_id, false) {
+            // The member's session is not lost while its group is being read.
+            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) => ErrorCode::NONE,
+            Err(error) => error,
+            Ok(_) => match self.groups.get_mut(group_id) {
+                None => ErrorCode::UNKNOWN_MEMBER_ID,
+                Some(group) => group.heartbeat(
+                    &member.member_id,
+                    member.group_instance_id.as_deref(),
+                    generation,
+                    &mut self.ctx,
+                ),
+            },
+        }
+    }
+
+    /// One code for the request, or one for each member.
+    pub fn leave(
+        &mut self,
+        now: Now,
+        group_id: &str,
+        members: &[(Identity, Option<String>)],
+    ) -> Result<Vec<ErrorCode>, ErrorCode> {
+        self.ctx.now = now;
+        self.check_group(group_id, false)?;
+        let Some(group) = self.groups.get_mut(group_id) else {
+            return Ok(vec![ErrorCode::UNKNOWN_MEMBER_ID; members.len()]);
+        };
+        if group.state == GroupState::Dead {
+            return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        }
+        let ctx = &mut self.ctx;
+        Ok(members
+            .iter()
+            .map(|(who, reason)| remove_member(group, who, reason.as_deref(), ctx))
+            .collect())
+    }
+
+    #[cfg(test)]
+    pub(super) fn timer_count(&self) -> usize {
+        self.ctx.timers.len()
+    }
+
+    fn run_due(&mut self) {
+        while let Some(timer) = self.ctx.timers.pop_due(self.ctx.now.mono_ms) {
+            let ctx = &mut self.ctx;
+            match timer {
+                Timer::Member { group, member } => {
+                    if let Some(group) = self.groups.get_mut(&group) {
+                        group.on_member_timer(&member, ctx);
+                    }
+                }
+                Timer::Pending { group, member } => {
+                    if let Some(group) = self.groups.get_mut(&group) {
+                        group.remove_pending(&member, ctx);
+                    }
+                }
+                Timer::Join { group } => {
+                    if let Some(group) = self.groups.get_mut(&group) {
+                        group.on_join_timeout(ctx);
+                    }
+                }
+                Timer::Sync { group, generation } => {
+                    if let Some(group) = self.groups.get_mut(&group) {
+                        group.on_sync_timeout(generation, ctx);
+                    }
+                }
+                Timer::Retention => self.expire_offsets(),
+            }
+        }
+    }
+
+    fn expire_offsets(&mut self) {
+        let interval = self.ctx.config.offsets_retention_check_interval_ms.max(1);
+        self.ctx
+            .timers
+            .set(self.ctx.now.mono_ms + interval, Timer::Retention);
+        self.forget_offsets(|group, ctx| {
+            let expired = group.expired_offsets(ctx);
+            for at in &expired {
+                let message = format!("the offset of {}-{} expired", at.topic, at.partition);
+                ctx.log(&group.id, message);
+            }
+            expired
+        });
+    }
+
+    /// Takes offsets away from every group; one that has nothing left goes too.
+    pub(super) fn forget_offsets(
+        &mut self,
+        which: impl Fn(&Group, &mut GroupContext) -> Vec<TopicPartition>,
+    ) {
+        let ctx = &mut self.ctx;
+        self.groups.retain(|_, group| {
+            let gone = which(group, ctx);
+            let records = group.remove_offsets(&gone, ctx);
+            if !records.is_empty() {
+                ctx.append(group.partition, records, Appended::Tombstones);
+            }
+            group.state != GroupState::Dead
+        });
+    }
+}
+
+impl Machine for GroupCoordinator {
+    type Record = Record;
+    type Reply = Reply;
+    type Other = Notice;
+
+    const TOPIC: &'static str = OFFSETS_TOPIC;
+    const CONTENT: &'static str = "offsets and group metadata";
+    const LOAD_BUFFER: &'static str = "offsets.load.buffer.size";
+    const ACTS_ON_RECORDS: bool = false;
+
+    fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
+        records::encode(record)
+    }
+
+    fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, StoredError> {
+        records::decode(key, value)
+    }
+
+    fn effects(&mut self) -> Vec<Effect> {
+        self.ctx.out.take_effects()
+    }
+
+    fn next_deadline_ms(&self) -> Option<u64> {
+        self.ctx.timers.next_deadline()
+    }
+
+    fn tick(&mut self, now: Now) {
+        self.ctx.now = now;
+        self.run_due();
+    }
+
+    fn appended(&mut self, now: Now, id: AppendId, result: Result<i64, ErrorCode>) {
+        self.ctx.now = now;
+        match self.ctx.out.finish_append(id) {
+            None | Some(Appended::Tombstones) => {}
+            Some(Appended::Deletion(token)) => {
+                let error = result.err().map_or(ErrorCode::NONE, group_error);
+                self.ctx.reply(token, Reply::Deleted(error));
+            }
+            Some(Appended::TransactionEnd {
+                token,
+                partition,
+                producer_id,
+                commit,
+            }) => {
+                if result.is_ok() {
+                    self.on_transaction_ended(partition, producer_id, commit);
+                }
+                let code = result.err().unwrap_or(ErrorCode::NONE);
+                self.ctx.reply(token, Reply::Ended(code));
+            }
+            Some(Appended::InTransaction { group, producer_id }) => {
+                if let Some(known) = self.groups.get_mut(&group) {
+                    if result.is_ok() {
+                        let groups = self.in_transactions.entry(producer_id).or_default();
+                        groups.insert(group);
+                    }
+                    known.commit_stored(id, result, &mut self.ctx);
+                }
+            }
+            Some(Appended::Group(group_id)) => {
+                let Some(group) = self.groups.get_mut(&group_id) else {
+                    return;
+                };
+                if !group.commit_stored(id, result, &mut self.ctx) {
+                    group.on_metadata_stored(
+                        id,
+                        result.map(drop).map_err(group_error),
+                        &mut self.ctx,
+                    );
+                }
+            }
+        }
+        self.run_due();
+    }
+
+    fn set_partition_count(&mut self, count: i32) {
+        self.partitions.set_count(count);
+    }
+
+    fn begin_load(&mut self, partition: i32, epoch: i32) {
+        self.unload(partition);
+        self.partitions.begin_load(partition, epoch);
+    }
+
+    fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Record>>) -> bool {
+        let loading = self.partitions.load_in_progress(partition, epoch);
+        let is_wanted = loading.is_some();
+        if let Some(loading) = loading {
+            stored
+                .into_iter()
+                .for_each(|stored| loading.apply_stored(stored));
+        }
+        is_wanted
+    }
+
+    fn finish_load(&mut self, now: Now, partition: i32, epoch: i32) {
+        self.ctx.now = now;
+        let Some(loading) = self.partitions.finish_load(partition, epoch) else {
+            return;
+        };
+        for mut group in loading.into_groups(partition, now.wall_ms) {
+            group.on_loaded(&mut self.ctx);
+            for producer_id in group.offsets.transactional.keys() {
+                self.open.insert((partition, *producer_id));
+                let groups = self.in_transactions.entry(*producer_id).or_default();
+                groups.insert(group.id.clone());
+            }
+            self.groups.insert(group.id.clone(), group);
+        }
+    }
+
+    fn unload(&mut self, partition: i32) {
+        self.partitions.remove(partition);
+        self.open.retain(|(of, _)| *of != partition);
+        let ctx = &mut self.ctx;
+        self.groups.retain(|_, group| {
+            if group.partition != partition {
+                return true;
+            }
+            group.on_unloaded(ctx);
+            false
+        });
+        self.in_transactions.retain(|_, names| {
+            names.retain(|name| self.groups.contains_key(name));
+            !names.is_empty()
+        });
+    }
+
+    fn epoch_of(&self, partition: i32) -> Option<i32> {
+        self.partitions.epoch_of(partition)
+    }
+}
+
+fn remove_member(
+    group: &mut Group,
+    who: &Identity,
+    reason: Option<&str>,
+    ctx: &mut GroupContext,
+) -> ErrorCode {
+    let instance = who.group_instance_id.as_deref();
+    let id: Arc<str> = if who.member_id.is_empty() {
+        match instance.and_then(|i| group.static_members.get(i)) {
+            Some(id) => id.clone(),
+            None => return ErrorCode::UNKNOWN_MEMBER_ID,
+        }
+    } else if group.pending.contains(who.member_id.as_str()) {
+        group.remove_pending(&who.member_id, ctx);
+        return ErrorCode::NONE;
+    } else {
+        if let Err(error) = group.check_member(&who.member_id, instance) {
+            return error;
+        }
+        who.member_id.as_str().into()
+    };
+    let why = group.rebalance_reason(&id, "left", reason);
+    group.remove_and_rebalance(&id, &why, ctx);
+    ErrorCode::NONE
+}
+
+impl Group {
+    fn on_metadata_stored(
+        &mut self,
+        id: AppendId,
+        result: Result<(), ErrorCode>,
+        ctx: &mut GroupContext,
+    ) {
+        match self.appends.remove(&id) {
+            None | Some(GroupAppend::Empty) => {}
+            Some(GroupAppend::Assignment {
+                generation,
+                assignments,
+            }) => {
+                self.on_assignment_stored(generation, assignments, result, ctx);
+            }
+            Some(GroupAppend::StaticMember {
+                old_member_id,
+                new_member_id,
+                old_leader,
+                skip_assignment,
+            }) => {
+                let then = (old_member_id, new_member_id, old_leader, skip_assignment);
+                self.on_static_member_stored(then, result, ctx);
+            }
+        }
+    }
+
+    fn on_loaded(&mut self, ctx: &mut GroupContext) {
+        self.refresh_subscribed_topics();
+        let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
+        for id in &ids {
+            self.renew_session(id, ctx);
+        }
+        if ids.len() > ctx.config.group_max_size {
+            self.prepare_rebalance("the group is larger than group.max.size allows", ctx);
+        }
+    }
+
+    pub(super) fn on_unloaded(&mut self, ctx: &mut GroupContext) {
+        self.transition(GroupState::Dead, ctx);
+        let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
+        for id in ids {
+            let reply = JoinReply::error(&id, ErrorCode::NOT_COORDINATOR);
+            self.answer_join(&id, reply, ctx);
+            self.answer_sync(&id, SyncReply::error(ErrorCode::NOT_COORDINATOR), ctx);
+        }
+        self.fail_commits(ctx);
+    }
+}
+
+/// Error of a member whose append has failed (Java: `GroupMetadataManager.storeGroup`).
+fn group_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        | ErrorCode::NOT_ENOUGH_REPLICAS
+        | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR => {
+            ErrorCode::NOT_COORDINATOR
+        }
+        ErrorCode::REQUEST_TIMED_OUT => ErrorCode::REBALANCE_IN_PROGRESS,
+        ErrorCode::MESSAGE_TOO_LARGE
+        | ErrorCode::RECORD_LIST_TOO_LARGE
+        | ErrorCode::INVALID_FETCH_SIZE => ErrorCode::UNKNOWN_SERVER_ERROR,
+        other => other,
+    }
+}

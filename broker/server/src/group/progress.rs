@@ -1,0 +1,42 @@
+//! Members and committed offsets of all groups at one moment, for metrics. Part of the coordinator's machine.
+
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+
+use super::coordinator::GroupCoordinator;
+use super::state::GroupState;
+
+/// One group, and the offsets that it has committed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Progress {
+    pub(crate) group_id: Arc<str>,
+    pub(crate) members: usize,
+    pub(crate) committed: Vec<(TopicPartition, i64)>,
+}
+
+impl GroupCoordinator {
+    /// All groups by name. The offsets of a group come whole, or not at all where `max_offsets` are exceeded.
+    pub(crate) fn progress(&self, max_offsets: usize) -> Vec<Progress> {
+        let groups = self.groups.values();
+        let mut groups: Vec<_> = groups
+            .filter(|group| group.state != GroupState::Dead)
+            .collect();
+        groups.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        let mut room = max_offsets;
+        let one = |group: &super::state::Group| {
+            let offsets = &group.offsets.committed;
+            let fits = offsets.len() <= room;
+            room -= if fits { offsets.len() } else { 0 };
+            let committed = offsets.iter().filter(|_| fits);
+            Progress {
+                group_id: group.id.clone(),
+                members: group.members.len(),
+                committed: committed
+                    .map(|(at, entry)| (at.clone(), entry.value.offset))
+                    .collect(),
+            }
+        };
+        groups.into_iter().map(one).collect()
+    }
+}

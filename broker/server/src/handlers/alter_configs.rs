@@ -1,0 +1,678 @@
+//! AlterConfigs and IncrementalAlterConfigs of topics and brokers: checked here, written to
+//! /config, and in force when the notification comes round. Mirrors ZkAdminManager.alterConfigs
+//! and incrementalAlterConfigs.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use broker_common::config::def::{Key, Kind, Status, Update, Value};
+use broker_common::config::{
+    KafkaConfig, Settings, TopicConfig, TopicRefusal, keys, stored, strip_listener_prefix,
+};
+use broker_common::security;
+use broker_common::zk::paths::DEFAULT_ENTITY;
+use indexmap::IndexMap;
+use proto::kafka::messages::{alter_configs as whole, incremental_alter_configs as steps};
+use proto::kafka::{ErrorCode, Str};
+
+use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
+use super::topics::{self, Refused};
+use super::{Call, Handled};
+use crate::loggers;
+
+type Configs = BTreeMap<String, String>;
+
+/// The change that is wanted of one resource.
+struct Change<'a> {
+    kind: i8,
+    name: &'a str,
+    steps: Vec<Step<'a>>,
+    /// the steps are all that is to be left
+    replaces: bool,
+    validate_only: bool,
+}
+
+struct Step<'a> {
+    name: &'a str,
+    operation: Operation,
+    value: Option<&'a str>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Operation {
+    Set,
+    Delete,
+    Append,
+    Subtract,
+    Unknown(i8),
+}
+
+impl Operation {
+    fn from_code(number: i8) -> Self {
+        match number {
+            0 => Self::Set,
+            1 => Self::Delete,
+            2 => Self::Append,
+            3 => Self::Subtract,
+            other => Self::Unknown(other),
+        }
+    }
+}
+
+pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled {
+    Handled::pending(async move {
+        let resources = request.resources.iter();
+        let changes = resources.map(|resource| parse_full_change(resource, request.validate_only));
+        let done = alter_all(&call, changes.collect()).await;
+        let mut response = whole::AlterConfigsResponse::default();
+        for (resource, done) in request.resources.iter().zip(done) {
+            let (error_code, error_message) = code_and_message(done);
+            response
+                .responses
+                .push(whole::AlterConfigsResourceResponse {
+                    error_code,
+                    error_message,
+                    resource_type: resource.resource_type,
+                    resource_name: resource.resource_name.clone(),
+                    ..Default::default()
+                });
+        }
+        call.answer(&response)
+    })
+}
+
+/// The last value of a repeated name wins, as in Kafka 2.7: clients send the result of DescribeConfigs, followed by their
+/// changes. (Kafka 3.9 refuses that.)
+fn parse_full_change(resource: &whole::AlterConfigsResource, validate_only: bool) -> Change<'_> {
+    let mut steps = IndexMap::with_capacity(resource.configs.len());
+    for config in &resource.configs {
+        let step = Step {
+            name: &config.name,
+            operation: Operation::Set,
+            value: config.value.as_deref(),
+        };
+        steps.insert(step.name, step);
+    }
+    Change {
+        kind: resource.resource_type,
+        name: &resource.resource_name,
+        steps: steps.into_values().collect(),
+        replaces: true,
+        validate_only,
+    }
+}
+
+pub(super) fn handle_incremental(
+    call: Call,
+    request: steps::IncrementalAlterConfigsRequest,
+) -> Handled {
+    Handled::pending(async move {
+        let resources = request.resources.iter();
+        let changes =
+            resources.map(|resource| parse_incremental_change(resource, request.validate_only));
+        let done = alter_all(&call, changes.collect()).await;
+        let mut response = steps::IncrementalAlterConfigsResponse::default();
+        for (resource, done) in request.resources.iter().zip(done) {
+            let (error_code, error_message) = code_and_message(done);
+            response
+                .responses
+                .push(steps::AlterConfigsResourceResponse {
+                    error_code,
+                    error_message,
+                    resource_type: resource.resource_type,
+                    resource_name: resource.resource_name.clone(),
+                    ..Default::default()
+                });
+        }
+        call.answer(&response)
+    })
+}
+
+fn parse_incremental_change(
+    resource: &steps::AlterConfigsResource,
+    validate_only: bool,
+) -> Change<'_> {
+    let mut steps = Vec::with_capacity(resource.configs.len());
+    for config in &resource.configs {
+        steps.push(Step {
+            name: &config.name,
+            operation: Operation::from_code(config.config_operation),
+            value: config.value.as_deref(),
+        });
+    }
+    Change {
+        kind: resource.resource_type,
+        name: &resource.resource_name,
+        steps,
+        replaces: false,
+        validate_only,
+    }
+}
+
+fn code_and_message(done: Result<(), Refused>) -> (ErrorCode, Option<Str>) {
+    match done {
+        Ok(()) => (ErrorCode::NONE, None),
+        Err((code, why)) => (code, (!why.is_empty()).then(|| why.as_str().into())),
+    }
+}
+
+fn invalid_request(why: impl Into<String>) -> Refused {
+    (ErrorCode::INVALID_REQUEST, why.into())
+}
+
+/// Each resource by itself; those that are named twice are refused.
+async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refused>> {
+    let mut count: HashMap<(i8, &str), usize> = HashMap::new();
+    for change in &changes {
+        *count.entry((change.kind, change.name)).or_default() += 1;
+    }
+    let mut done = Vec::with_capacity(changes.len());
+    let mut time_left = topics::TimeLeft::new(topics::TimeLeft::DEFAULT_MS);
+    for change in &changes {
+        done.push(match count.get(&(change.kind, change.name)) {
+            Some(1) => time_left.run_within(alter(call, change)).await,
+            _ => Err(invalid_request("Each resource must appear at most once.")),
+        });
+    }
+    done
+}
+
+async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+    let mut names = HashSet::new();
+    if !change.steps.iter().all(|step| names.insert(step.name)) {
+        return Err(invalid_request("Error due to duplicate config keys"));
+    }
+    let needs = |step: &&Step| step.operation != Operation::Delete && step.value.is_none();
+    let null: Vec<&str> = change.steps.iter().filter(needs).map(|s| s.name).collect();
+    if !null.is_empty() {
+        let why = format!("Null value not supported for : {}", null.join(", "));
+        return Err(invalid_request(why));
+    }
+    let operation = security::Operation::AlterConfigs;
+    check_allowed(call, operation, (change.kind, change.name))
+        .map_err(|code| (code, String::new()))?;
+    let (entity, configs) = match change.kind {
+        TOPIC => new_topic_config(call, change).await?,
+        BROKER => new_broker_config(call, change).await?,
+        BROKER_LOGGER => return change_loggers(call, change),
+        other => return Err(invalid_request(format!("Unknown resource type {other}"))),
+    };
+    if change.validate_only {
+        return Ok(());
+    }
+    let set = call.broker.zk.set_config(&entity, &configs).await;
+    set.map_err(|e| topics::zk_refusal(&e))
+}
+
+/// Returns the path below /config, and the configuration to store there.
+async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
+    if change.name.is_empty() {
+        return Err(invalid_request("Default topic resources are not allowed."));
+    }
+    let known = call.broker.metadata.load().topic(change.name).is_some();
+    let entity = format!("topics/{}", change.name);
+    let mut configs = Configs::new();
+    if known && !change.replaces {
+        configs = read_stored_config(call, &entity).await?;
+    }
+    let key = |name: &str| keys::topic_key(name).map(|topic| &topic.key);
+    apply(&change.steps, &mut configs, key)?;
+    if !known {
+        let why = format!("The topic '{}' does not exist.", change.name);
+        return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
+    }
+    TopicConfig::validate(&configs).map_err(|refusal| {
+        let why = match refusal {
+            TopicRefusal::Whole(why) => why,
+            TopicRefusal::Value(why) => format!(
+                "Invalid config value for resource ConfigResource(type=TOPIC, name='{}'): {why}",
+                change.name
+            ),
+        };
+        (ErrorCode::INVALID_CONFIG, why)
+    })?;
+    Ok((entity, configs))
+}
+
+async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, Configs), Refused> {
+    let entity = match change.name {
+        "" => DEFAULT_ENTITY,
+        name => {
+            check_node(call, name)?;
+            name
+        }
+    };
+    let entity = format!("brokers/{entity}");
+    let mut configs = Configs::new();
+    if !change.replaces {
+        configs = read_stored_config(call, &entity).await?;
+        configs.retain(|name, _| !stored::is_ignored(name));
+    }
+    apply(&change.steps, &mut configs, keys::broker_key)?;
+    check_dynamic(call, change.name.is_empty(), &configs)?;
+    reload_stores(call, change).await?;
+    let config = call.broker.config();
+    for step in change.steps.iter().filter(|s| stored::is_password(s.name)) {
+        if let Some(text) = configs.get_mut(step.name) {
+            let encrypted = config.settings.encrypt(step.name, text);
+            *text = encrypted.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        }
+    }
+    Ok((entity, configs))
+}
+
+/// Reads the stores of each listener whose store the request names. Scripts send the location that is in force, and take
+/// the answer as proof that the new files count.
+async fn reload_stores(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+    let listeners = change.steps.iter().filter_map(|step| {
+        let (listener, key) = step.name.strip_prefix("listener.name.")?.split_once('.')?;
+        let is_store = ["ssl.keystore.location", "ssl.truststore.location"].contains(&key);
+        is_store.then(|| listener.to_owned())
+    });
+    for listener in listeners.collect::<BTreeSet<String>>() {
+        let broker = call.broker.clone();
+        let read = tokio::task::spawn_blocking(move || broker.reload_stores(&listener)).await;
+        read.unwrap_or_else(|error| Err(error.to_string())).map_err(|why| {
+            invalid_request(format!(
+                "Invalid config value for resource ConfigResource(type=BROKER, name='{}'): {why}",
+                change.name
+            ))
+        })?;
+    }
+    Ok(())
+}
+
+/// Levels of loggers (KIP-412), which last until the broker ends. All steps or none.
+fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refused> {
+    if change.replaces {
+        return Err(invalid_request(
+            "Unknown resource type 8. AlterConfigs does not change loggers: use IncrementalAlterConfigs.",
+        ));
+    }
+    check_node(call, change.name).map_err(|refused| match change.name.parse::<i32>() {
+        // Apache's text has the id of this broker twice.
+        Ok(asked) => invalid_request(format!(
+            "Unexpected node id. Expected {0}, but received {0}. The request names broker {asked}.",
+            call.broker.id
+        )),
+        Err(_) => refused,
+    })?;
+    let known = loggers::logger_levels(&proto_runtime::logging::levels());
+    let not_allowed = |what: &str| {
+        Err(invalid_request(format!(
+            "{what} is not allowed for the BROKER_LOGGER resource. A logger has one level: use SET or DELETE."
+        )))
+    };
+    let mut levels = Vec::with_capacity(change.steps.len());
+    for step in &change.steps {
+        let (name, value) = (step.name, step.value.unwrap_or_default());
+        let wrong = |why: String| Err((ErrorCode::INVALID_CONFIG, why));
+        if matches!(step.operation, Operation::Set | Operation::Delete) && !known.contains_key(name)
+        {
+            return wrong(format!("Logger {name} does not exist!"));
+        }
+        levels.push(match step.operation {
+            Operation::Set => match loggers::parse_level(value) {
+                Some(level) => Some(level),
+                None => {
+                    return wrong(format!(
+                        "Cannot set the log level of {name} to {value} as it is not a supported log level. \
+                         Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN"
+                    ));
+                }
+            },
+            Operation::Delete if name == loggers::ROOT => {
+                return Err(invalid_request("Removing the log level of the root logger is not allowed"));
+            }
+            Operation::Delete => None,
+            Operation::Append => return not_allowed("APPEND operation"),
+            Operation::Subtract => return not_allowed("SUBTRACT operation"),
+            Operation::Unknown(number) => return not_allowed(&format!("Unknown operation type {number}")),
+        });
+    }
+    if !change.validate_only {
+        for (step, level) in change.steps.iter().zip(levels) {
+            loggers::set(step.name, level);
+        }
+    }
+    Ok(())
+}
+
+async fn read_stored_config(call: &Call, entity: &str) -> Result<Configs, Refused> {
+    let read = call.broker.zk.read_config(entity).await;
+    read.map_err(|e| topics::zk_refusal(&e))
+}
+
+/// Only a broker itself knows what it can change.
+fn check_node(call: &Call, name: &str) -> Result<(), Refused> {
+    match name.parse::<i32>() {
+        Ok(id) if id == call.broker.id => Ok(()),
+        Ok(_) => Err(invalid_request(format!(
+            "Unexpected broker id, expected {}, but received {name}",
+            call.broker.id
+        ))),
+        Err(_) => Err(invalid_request(format!(
+            "Node id must be an integer, but it is: {name}"
+        ))),
+    }
+}
+
+fn apply(
+    steps: &[Step],
+    configs: &mut Configs,
+    key: impl Fn(&str) -> Option<&'static Key>,
+) -> Result<(), Refused> {
+    for step in steps {
+        let value = step.value.unwrap_or_default();
+        match step.operation {
+            Operation::Set => {
+                configs.insert(step.name.to_owned(), value.to_owned());
+            }
+            Operation::Delete => {
+                configs.remove(step.name);
+            }
+            Operation::Append | Operation::Subtract => {
+                let list =
+                    apply_list_operation(step, value, configs.get(step.name), key(step.name))?;
+                configs.insert(step.name.to_owned(), list);
+            }
+            Operation::Unknown(number) => {
+                return Err(invalid_request(format!("Unknown operations type {number}")));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A list with more or fewer elements; the stored one, or the key's default.
+fn apply_list_operation(
+    step: &Step,
+    value: &str,
+    now: Option<&String>,
+    key: Option<&Key>,
+) -> Result<String, Refused> {
+    let adds = step.operation == Operation::Append;
+    let Some(key) = key else {
+        let why = format!("Unknown config name: {}", step.name);
+        return Err((ErrorCode::INVALID_CONFIG, why));
+    };
+    if key.kind != Kind::List {
+        let what = if adds { "append" } else { "subtract" };
+        let name = step.name;
+        let why = format!("Config value {what} is not allowed for config key: {name}");
+        return Err((ErrorCode::INVALID_CONFIG, why));
+    }
+    let now = now.map(String::as_str).or(key.default).unwrap_or_default();
+    let mut list: Vec<&str> = now.split(',').filter(|item| !item.is_empty()).collect();
+    let items: Vec<&str> = value.split(',').collect();
+    if adds {
+        let had = list.clone();
+        list.extend(items.iter().filter(|item| !had.contains(item)));
+    } else {
+        for item in items {
+            if let Some(at) = list.iter().position(|one| *one == item) {
+                list.remove(at);
+            }
+        }
+    }
+    Ok(list.join(","))
+}
+
+/// Refuses keys that cannot change while a broker runs, and values that contradict others.
+fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Refused> {
+    let config = call.broker.config();
+    let settings = &config.settings;
+    let names = |wrong: &dyn Fn(&Key) -> bool| {
+        let names = configs.keys();
+        let names = names.filter(|name| keys::broker_key(name).is_some_and(wrong));
+        names.map(String::as_str).collect::<Vec<_>>().join(", ")
+    };
+    // as Scala prints what it found
+    let set = |names: String| match names.is_empty() {
+        true => names,
+        false => format!("Set({names})"),
+    };
+    let refuse = |why: &str, names: String| match names.is_empty() {
+        true => Ok(()),
+        false => Err(invalid_request(format!("{why}: {names}"))),
+    };
+    let fixed = |key: &Key| matches!(key.update, Update::ReadOnly | Update::Topic);
+    refuse(
+        "Cannot update these configs dynamically",
+        set(names(&fixed)),
+    )?;
+    let of_listeners = |key: &Key| stored::needs_listener(key.name);
+    refuse(
+        "These security configs can be dynamically updated only per-listener using the listener prefix",
+        set(names(&of_listeners)).replace("Set(", "HashSet("),
+    )?;
+    for (name, text) in configs {
+        let bare = base_key(name);
+        if let Some(why) = keys::broker_key(bare).and_then(|key| key.invalid_value_message(text)) {
+            return Err(invalid_request(if bare == name {
+                why
+            } else {
+                // Java finds out when it tries the configuration as a whole.
+                format!(
+                    "Invalid value org.apache.kafka.common.config.ConfigException: {why} for configuration \
+                     Invalid dynamic configuration"
+                )
+            }));
+        }
+    }
+    if default {
+        let of_one_broker = |name: &&String| match base_key(name) {
+            bare if bare == name.as_str() => {
+                keys::broker_key(bare).is_some_and(|key| key.update == Update::PerBroker)
+            }
+            bare => !OF_ALL_BROKERS.contains(&bare),
+        };
+        let names: Vec<&str> = configs
+            .keys()
+            .filter(of_one_broker)
+            .map(String::as_str)
+            .collect();
+        refuse(
+            "Cannot update these configs at default cluster level, broker id must be specified",
+            set(names.join(", ")),
+        )?;
+    }
+    check_served(settings, default, configs)?;
+    let next = if default {
+        settings.with_dynamic(configs.clone(), settings.dynamic_broker().clone())
+    } else {
+        settings.with_dynamic(settings.dynamic_default().clone(), configs.clone())
+    };
+    check_pools(settings, &next)?;
+    let next = KafkaConfig::new(next).map_err(|e| invalid_request(e.to_string()))?;
+    for point in &config.listeners {
+        let mut same = next.listeners.iter().filter(|new| new.name == point.name);
+        if same.any(|new| new.protocol != point.protocol) {
+            return Err(invalid_request(format!(
+                "Security protocol cannot be updated for existing listener {}",
+                point.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Keys that `listener.name.NAME.` may precede at the level of all brokers.
+const OF_ALL_BROKERS: [&str; 3] = [
+    "max.connections",
+    "max.connection.creation.rate",
+    "num.network.threads",
+];
+
+/// The key without the listener that it is for.
+fn base_key(name: &str) -> &str {
+    strip_listener_prefix(name).unwrap_or(name)
+}
+
+/// Refuses values that ask for a protection which this broker does not have.
+fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result<(), Refused> {
+    let before = match default {
+        true => settings.dynamic_default(),
+        false => settings.dynamic_broker(),
+    };
+    let in_force = settings.stored_names().into_iter();
+    let in_force = in_force.filter(|name| stored::is_protection(name));
+    for name in in_force.filter(|name| !default && before.contains_key(*name)) {
+        if !configs.contains_key(name) {
+            let deleted = settings.check_protection_change(name, None);
+            deleted.map_err(invalid_request)?;
+        }
+    }
+    for (name, value) in configs {
+        // what a Java broker has left there may stay
+        if before.get(name) == Some(value) {
+            continue;
+        }
+        let key = keys::broker_key(base_key(name));
+        if stored::is_password(name)
+            || key.is_some_and(|key| key.status == Status::Protection && !is_numeric(key))
+        {
+            // Java reads changed files when it gets the values that it has
+            let changed = settings.check_protection_change(name, Some(value));
+            changed.map_err(invalid_request)?;
+        }
+        let Some(key) = key else {
+            continue;
+        };
+        if LISTENERS.contains(&key.name)
+            && listener_names(value) != listener_names(&text_of(settings, key))
+        {
+            return Err(invalid_request(format!(
+                "{name} cannot get or lose a listener while this broker runs: write it to server.properties and \
+                 start the broker again"
+            )));
+        }
+        if key.default == Some(value.as_str()) || value.is_empty() || is_numeric(key) {
+            continue;
+        }
+        if let (Status::JavaClass, Some(note)) = (key.status, key.status.no_effect_reason()) {
+            return Err(invalid_request(format!("{name} cannot be set: it {note}")));
+        }
+    }
+    Ok(())
+}
+
+/// A number keeps nothing safe, except for the lifetime of a session.
+fn is_numeric(key: &Key) -> bool {
+    key.name != "connections.max.reauth.ms"
+        && matches!(
+            key.kind,
+            Kind::Short | Kind::Int | Kind::Long | Kind::Double
+        )
+}
+
+/// Where listeners are listed by name. Another address for a name counts from the next start on.
+const LISTENERS: [&str; 2] = ["listeners", "advertised.listeners"];
+
+fn text_of(settings: &Settings, key: &Key) -> String {
+    let text = settings.text(key.name).map(|(text, _)| text.to_owned());
+    // unset, they are those of listeners
+    text.or_else(|| Some(settings.text("listeners")?.0.to_owned()))
+        .or_else(|| key.default.map(str::to_owned))
+        .unwrap_or_default()
+}
+
+/// `A` and `B` of `A://host:1,B://host:2`.
+fn listener_names(listeners: &str) -> BTreeSet<String> {
+    let each = listeners
+        .split(',')
+        .map(|one| one.trim().split("://").next());
+    each.flatten().map(str::to_uppercase).collect()
+}
+
+/// The pools of threads that change by half at most, and to the double at most
+/// (DynamicThreadPool.validateReconfiguration, LogCleaner.validateReconfiguration).
+fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refused> {
+    const POOLS: [&str; 5] = [
+        "num.io.threads",
+        "num.network.threads",
+        "num.replica.fetchers",
+        "num.recovery.threads.per.data.dir",
+        "background.threads",
+    ];
+    const CLEANER: &str = "log.cleaner.threads";
+    for name in POOLS.into_iter().chain([CLEANER]) {
+        let number = |settings: &Settings| {
+            let value = settings.value(keys::broker_key(name)?).ok()??;
+            match value {
+                Value::Number(number) => Some(number),
+                _ => None,
+            }
+        };
+        let (Some(old), Some(new)) = (number(now), number(next)) else {
+            continue;
+        };
+        let problem = match name {
+            CLEANER if new < old / 2 => format!(
+                "Log cleaner threads cannot be reduced to less than half the current value {old}"
+            ),
+            CLEANER if new > old.saturating_mul(2) => format!(
+                "Log cleaner threads cannot be increased to more than double the current value {old}"
+            ),
+            CLEANER => continue,
+            _ => {
+                let bound = if new < old / 2 {
+                    "be at least half"
+                } else if new > old.saturating_mul(2) {
+                    "not be greater than double"
+                } else {
+                    continue;
+                };
+                format!(
+                    "Dynamic thread count update validation failed for {name}={new}, value should {bound} the current value {old}"
+                )
+            }
+        };
+        // as Java, which puts its own text in the place of the key, and the cause in that of the value
+        return Err(invalid_request(format!(
+            "Invalid value org.apache.kafka.common.config.ConfigException: {problem} for configuration Invalid dynamic configuration"
+        )));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::java::properties::Properties;
+
+    use super::*;
+
+    #[test]
+    fn the_last_value_of_a_whole_configuration_counts() {
+        let config = |name: &str, value: &str| whole::AlterableConfig {
+            name: name.into(),
+            value: Some(value.into()),
+            ..Default::default()
+        };
+        let resource = whole::AlterConfigsResource {
+            configs: vec![config("a", "1"), config("b", "2"), config("a", "3")],
+            ..Default::default()
+        };
+        let change = parse_full_change(&resource, false);
+        let steps: Vec<_> = change.steps.iter().map(|s| (s.name, s.value)).collect();
+        assert_eq!(steps, [("a", Some("3")), ("b", Some("2"))]);
+    }
+
+    #[test]
+    fn unsupported_safety_keys_are_refused_and_limits_accepted() {
+        let file = Properties::parse("server.properties", b"zookeeper.connect=a").unwrap();
+        let settings = Settings::new(file, &[]).unwrap();
+        let set = |name: &str, value: &str| {
+            let configs = Configs::from([(name.to_owned(), value.to_owned())]);
+            check_served(&settings, false, &configs).map_err(|(code, _)| code)
+        };
+        assert_eq!(
+            set("sasl.kerberos.min.time.before.relogin", "58000"),
+            Ok(())
+        );
+        assert_eq!(set("ssl.client.auth", "none"), Ok(()));
+        assert_eq!(
+            set("ssl.client.auth", "required"),
+            Err(ErrorCode::INVALID_REQUEST)
+        );
+    }
+}

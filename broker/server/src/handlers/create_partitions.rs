@@ -1,0 +1,229 @@
+//! CreatePartitions: writes a longer assignment; the controller does the rest. Mirrors
+//! ZkAdminManager.createPartitions.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use broker_common::java_errors::join;
+use broker_common::join_bounded::join_bounded;
+use broker_common::security::{Operation, ResourceType};
+use broker_common::zk::json::Assignment;
+use broker_storage::metadata::ClusterImage;
+use proto::kafka::messages::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
+    CreatePartitionsTopicResult,
+};
+use proto::kafka::{ErrorCode, Str};
+use proto::zk::ErrorCode as ZkCode;
+
+use super::topics::{self, Refused};
+use super::{Call, Handled, create_topics};
+
+/// The first version in which more partitions than a quota allows are refused.
+const FIRST_STRICT_QUOTA_VERSION: i16 = 3;
+
+pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
+    Handled::pending(async move {
+        let mut count: HashMap<&Str, usize> = HashMap::new();
+        for topic in &request.topics {
+            *count.entry(&topic.name).or_default() += 1;
+        }
+        let is_controller = call.broker.is_controller();
+        let names = request.topics.iter().map(|topic| &topic.name);
+        let names = names.filter(|name| is_controller && count[*name] == 1);
+        let denied = call.denied_names(Operation::Alter, ResourceType::Topic, names);
+        let mut grown = Vec::new();
+        let mut time_left = topics::TimeLeft::new(request.timeout_ms);
+        for topic in &request.topics {
+            // of a name that is there more than once nothing is done, and it gets one answer
+            let Some(times) = count.remove(&topic.name) else {
+                continue;
+            };
+            let done = if !is_controller {
+                Err((ErrorCode::NOT_CONTROLLER, String::new()))
+            } else if times > 1 {
+                Err((
+                    ErrorCode::INVALID_REQUEST,
+                    "Duplicate topic in request.".to_owned(),
+                ))
+            } else if denied.contains(&topic.name) {
+                let why = "The topic authorization is failed.".to_owned();
+                Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
+            } else {
+                let grow = add_partitions(&call, topic, request.validate_only);
+                time_left.run_within(grow).await
+            };
+            grown.push((&topic.name, done));
+        }
+        let mut results = Vec::with_capacity(grown.len());
+        let deadline = topics::deadline(request.timeout_ms);
+        let led = grown.iter().map(|(name, done)| async {
+            match done {
+                Ok(count) if !request.validate_only => {
+                    topics::wait_for_leaders(&call.broker, name, *count, deadline).await
+                }
+                _ => true,
+            }
+        });
+        let led = join_bounded(led.collect()).await;
+        for ((name, done), led) in grown.into_iter().zip(led) {
+            let (error_code, why) = match done {
+                Ok(_) if led => (ErrorCode::NONE, String::new()),
+                Ok(_) => (ErrorCode::REQUEST_TIMED_OUT, String::new()),
+                Err(refused) => refused,
+            };
+            results.push(CreatePartitionsTopicResult {
+                name: name.clone(),
+                error_code,
+                error_message: (!why.is_empty()).then(|| Str::from(why.as_str())),
+                ..CreatePartitionsTopicResult::default()
+            });
+        }
+        call.answer(&CreatePartitionsResponse {
+            results,
+            ..CreatePartitionsResponse::default()
+        })
+    })
+}
+
+/// Checks the replicas of `count` new partitions. Unlike a new topic, they need brokers that live (Java:
+/// `AdminZkClient.validateReplicaAssignment`).
+fn check_assignment(
+    given: &BTreeMap<i32, Vec<i32>>,
+    count: usize,
+    factor: usize,
+    image: &ClusterImage,
+) -> Result<(), Refused> {
+    let refuse = |why: String| Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
+    let brokers = given.values().flatten();
+    let unknown: BTreeSet<_> = brokers.filter(|id| !image.nodes.contains_key(id)).collect();
+    if !unknown.is_empty() {
+        let (unknown, live) = (join(unknown), join(image.nodes.keys()));
+        return refuse(format!(
+            "Unknown broker(s) in replica assignment: {unknown}. Available brokers: {live}."
+        ));
+    }
+    if given.len() != count {
+        return refuse(format!(
+            "Increasing the number of partitions by {count} but {} assignments provided.",
+            given.len()
+        ));
+    }
+    for (index, replicas) in given {
+        if replicas.is_empty() {
+            return refuse(format!(
+                "Cannot have replication factor of 0 for partition id {index}."
+            ));
+        }
+        if create_topics::has_duplicates(replicas) {
+            return refuse(format!(
+                "Duplicate brokers not allowed in replica assignment: {} for partition id {index}.",
+                join(replicas)
+            ));
+        }
+    }
+    let others = given
+        .iter()
+        .filter(|(_, replicas)| replicas.len() != factor);
+    let (indexes, factors): (Vec<i32>, Vec<usize>) = others
+        .map(|(index, replicas)| (*index, replicas.len()))
+        .unzip();
+    if indexes.is_empty() {
+        return Ok(());
+    }
+    refuse(format!(
+        "Inconsistent replication factor between partitions, partition 0 has {factor} while partitions [{}] have \
+         replication factors [{}], respectively.",
+        join(indexes),
+        join(factors)
+    ))
+}
+
+/// Adds partitions, and returns the new number.
+async fn add_partitions(
+    call: &Call,
+    topic: &CreatePartitionsTopic,
+    validate_only: bool,
+) -> Result<usize, Refused> {
+    let broker = &call.broker;
+    let image = broker.metadata.load_full();
+    let read = broker
+        .zk
+        .read_topic(&topic.name)
+        .await
+        .map_err(|e| topics::zk_refusal(&e))?;
+    let Some((mut assignment, version)) = read else {
+        let why = format!("The topic '{}' does not exist.", &*topic.name);
+        return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
+    };
+    let marked = broker.zk.is_marked_for_deletion(&topic.name).await;
+    if marked.map_err(|e| topics::zk_refusal(&e))? {
+        let why = "The topic is queued for deletion.".to_owned();
+        return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
+    }
+    // between its steps a reassignment would overwrite what is written here
+    let mut partitions = assignment.partitions.values();
+    if partitions.any(Assignment::is_being_reassigned) {
+        let why = format!(
+            "A partition reassignment is in progress for the topic '{}'.",
+            &*topic.name
+        );
+        return Err((ErrorCode::REASSIGNMENT_IN_PROGRESS, why));
+    }
+    let old = assignment.partitions.len();
+    let wanted = usize::try_from(topic.count).unwrap_or(0);
+    if wanted <= old {
+        let why = if wanted == old {
+            format!("Topic already has {old} partitions.")
+        } else {
+            format!(
+                "Topic currently has {old} partitions, which is higher than the requested {}.",
+                topic.count
+            )
+        };
+        return Err((ErrorCode::INVALID_PARTITIONS, why));
+    }
+    let first = assignment
+        .partitions
+        .values()
+        .next()
+        .map(|p| p.replicas.clone())
+        .unwrap_or_default();
+    let new = match &topic.assignments {
+        None => topics::assign_replicas(
+            &image,
+            wanted - old,
+            first.len(),
+            old,
+            first.first().copied(),
+        )?,
+        Some(given) => {
+            let start = i32::try_from(old).unwrap_or(i32::MAX);
+            let given: BTreeMap<i32, Vec<i32>> = (start..)
+                .zip(given.iter().map(|assignment| assignment.broker_ids.clone()))
+                .collect();
+            check_assignment(&given, wanted - old, first.len(), &image)?;
+            given
+        }
+    };
+    if validate_only {
+        return Ok(wanted);
+    }
+    call.charge_mutations(new.len(), FIRST_STRICT_QUOTA_VERSION)?;
+    for (index, replicas) in new {
+        assignment.partitions.insert(
+            index,
+            Assignment {
+                replicas,
+                ..Assignment::default()
+            },
+        );
+    }
+    match broker.zk.set_topic(&topic.name, &assignment, version).await {
+        Ok(()) => Ok(wanted),
+        Err(e) if e.has_code(ZkCode::BadVersion) => Err((
+            ErrorCode::REASSIGNMENT_IN_PROGRESS,
+            "The topic is being changed by somebody else.".to_owned(),
+        )),
+        Err(e) => Err(topics::zk_refusal(&e)),
+    }
+}

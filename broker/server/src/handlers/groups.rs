@@ -1,0 +1,62 @@
+//! Common parts of the handlers of the group APIs: finding the coordinator, waiting for its reply.
+
+use std::sync::Arc;
+
+use broker_storage::metadata::OFFSETS_TOPIC;
+use proto::kafka::{Message, Str};
+use tokio::sync::oneshot;
+
+use super::{Call, Handled};
+use crate::group::Groups;
+use crate::group::effect::Identity;
+
+/// The coordinator; `None` while the broker starts or stops, or may have been replaced.
+pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
+    let groups = call.broker.groups.get();
+    groups
+        .filter(|_| call.broker.may_coordinate(OFFSETS_TOPIC))
+        .cloned()
+}
+
+/// Waits for a reply of the coordinator of `topic`. Returns `None` if the broker stops, or may have been replaced meanwhile.
+pub(super) async fn await_reply<R>(
+    call: &Call,
+    topic: &str,
+    reply: oneshot::Receiver<R>,
+) -> Option<R> {
+    let reply = reply.await.ok();
+    reply.filter(|_| call.broker.may_coordinate(topic))
+}
+
+/// Answers with what `respond` makes of the reply: at once when it is there already, and otherwise
+/// after [`await_reply`].
+pub(super) fn answer_when_ready<R: Send + 'static, M: Message + Send + 'static>(
+    call: Call,
+    topic: &'static str,
+    mut reply: oneshot::Receiver<R>,
+    respond: impl FnOnce(&Call, Option<R>) -> M + Send + 'static,
+) -> Handled {
+    match reply.try_recv() {
+        Ok(reply) => {
+            let body = respond(&call, Some(reply));
+            call.answer_now(&body)
+        }
+        Err(_) => Handled::pending(async move {
+            let reply = await_reply(&call, topic, reply).await;
+            let body = respond(&call, reply);
+            call.answer(&body)
+        }),
+    }
+}
+
+pub(super) fn identity(member_id: &Str, group_instance_id: Option<&Str>) -> Identity {
+    Identity {
+        member_id: member_id.to_string(),
+        group_instance_id: group_instance_id.map(|id| id.to_string()),
+    }
+}
+
+/// Text of the coordinator for a response.
+pub(super) fn to_wire_str(text: &str) -> Str {
+    Str::from(text)
+}

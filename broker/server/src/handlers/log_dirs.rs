@@ -1,0 +1,165 @@
+//! DescribeLogDirs and AlterReplicaLogDirs: what lies in this broker's log directories, and moves from one to another.
+//! Mirrors KafkaApis.handleDescribeLogDirsRequest and handleAlterReplicaLogDirsRequest.
+
+use std::collections::{BTreeMap, HashSet};
+
+use broker_common::names::TopicPartition;
+use broker_storage::metadata::ClusterImage;
+use broker_storage::shard::{LogDir, LogInDir, MoveRefused};
+use proto::kafka::messages::alter_replica_log_dirs::{
+    AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirsResponse,
+};
+use proto::kafka::messages::describe_log_dirs::{
+    DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
+    DescribeLogDirsResult, DescribeLogDirsTopic,
+};
+use proto::kafka::{ErrorCode, Str};
+use tracing::warn;
+
+use super::{Call, Handled};
+
+/// Longest name that a file system takes.
+const MAX_FILE_NAME_BYTES: usize = 255;
+/// Length of a copy's suffix behind its partition's name: a dot, 32 digits and `-future`.
+const COPY_SUFFIX_BYTES: usize = 40;
+
+pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
+    Handled::pending(async move {
+        let wanted = request.topics.map(|topics| {
+            let each = topics.iter().flat_map(|topic| {
+                let partitions = topic.partitions.iter();
+                partitions.map(|index| TopicPartition::new(&topic.topic, *index))
+            });
+            each.collect::<HashSet<_>>()
+        });
+        let dirs = call.broker.replicas.describe_log_dirs().await;
+        let results = dirs.into_iter().map(|dir| dir_result(dir, wanted.as_ref()));
+        call.answer(&DescribeLogDirsResponse {
+            results: results.collect(),
+            ..DescribeLogDirsResponse::default()
+        })
+    })
+}
+
+fn dir_result(dir: LogDir, wanted: Option<&HashSet<TopicPartition>>) -> DescribeLogDirsResult {
+    let log_dir = Str::from(dir.name.display().to_string().as_str());
+    if dir.has_failed {
+        return DescribeLogDirsResult {
+            error_code: ErrorCode::KAFKA_STORAGE_ERROR,
+            log_dir,
+            ..DescribeLogDirsResult::default()
+        };
+    }
+    let is_wanted = |log: &LogInDir| wanted.is_none_or(|all| all.contains(&log.partition));
+    let mut topics: BTreeMap<_, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
+    for log in dir.logs.into_iter().filter(is_wanted) {
+        let partition = DescribeLogDirsPartition {
+            partition_index: log.partition.partition,
+            partition_size: saturating_i64(log.size),
+            offset_lag: log.lag,
+            is_future_key: log.is_future,
+            ..DescribeLogDirsPartition::default()
+        };
+        topics
+            .entry(log.partition.topic)
+            .or_default()
+            .push(partition);
+    }
+    let topics = topics.into_iter().map(|(name, mut partitions)| {
+        partitions.sort_by_key(|partition| partition.partition_index);
+        DescribeLogDirsTopic {
+            name: Str::from(&*name),
+            partitions,
+            ..DescribeLogDirsTopic::default()
+        }
+    });
+    let (total, usable) = dir.space.unzip();
+    let mut result = DescribeLogDirsResult {
+        log_dir,
+        topics: topics.collect(),
+        total_bytes: total.map_or(-1, saturating_i64),
+        usable_bytes: usable.map_or(-1, saturating_i64),
+        ..DescribeLogDirsResult::default()
+    };
+    if let Some(shortage) = dir.shortage {
+        shortage.add_to(&mut result);
+    }
+    result
+}
+
+fn saturating_i64(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
+}
+
+pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled {
+    Handled::pending(async move {
+        // of a partition that is named twice the last directory counts
+        let mut wanted: BTreeMap<TopicPartition, Str> = BTreeMap::new();
+        for dir in &request.dirs {
+            for topic in &dir.topics {
+                let partitions = topic.partitions.iter();
+                wanted.extend(partitions.map(|index| {
+                    let partition = TopicPartition::new(&topic.name, *index);
+                    (partition, dir.path.clone())
+                }));
+            }
+        }
+        let mut results: Vec<AlterReplicaLogDirTopicResult> = Vec::new();
+        for (partition, dir) in &wanted {
+            let done = AlterReplicaLogDirPartitionResult {
+                partition_index: partition.partition,
+                error_code: move_to(&call, partition, dir).await,
+                ..AlterReplicaLogDirPartitionResult::default()
+            };
+            match results.last_mut() {
+                Some(topic) if *topic.topic_name == *partition.topic => topic.partitions.push(done),
+                _ => results.push(AlterReplicaLogDirTopicResult {
+                    topic_name: Str::from(&*partition.topic),
+                    partitions: vec![done],
+                    ..AlterReplicaLogDirTopicResult::default()
+                }),
+            }
+        }
+        call.broker.replicas.sync_moves().await;
+        call.answer(&AlterReplicaLogDirsResponse {
+            results,
+            ..AlterReplicaLogDirsResponse::default()
+        })
+    })
+}
+
+async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCode {
+    if !partition.is_valid_folder_name()
+        || partition.to_string().len() + COPY_SUFFIX_BYTES > MAX_FILE_NAME_BYTES
+    {
+        return ErrorCode::INVALID_TOPIC_EXCEPTION;
+    }
+    let known = |image: &ClusterImage| {
+        let (topic, index) = (&partition.topic, partition.partition);
+        image.partition(topic, index).is_some()
+    };
+    let exists = known(&call.broker.metadata.load());
+    let moved = call.broker.replicas.move_log(partition, dir, exists).await;
+    let refused = match moved {
+        Ok(()) => return ErrorCode::NONE,
+        Err(refused) => refused,
+    };
+    let (code, why) = match refused {
+        MoveRefused::NoDir => (
+            ErrorCode::LOG_DIR_NOT_FOUND,
+            "it is not one of this broker's log.dirs",
+        ),
+        MoveRefused::Failed => (ErrorCode::KAFKA_STORAGE_ERROR, "a log directory has failed"),
+        MoveRefused::NoLog if exists => (
+            ErrorCode::REPLICA_NOT_AVAILABLE,
+            "it has no replica here, and will begin there if it gets one",
+        ),
+        MoveRefused::NoLog => (
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            "there is no such one",
+        ),
+    };
+    warn!("Unable to alter log dirs for {partition} to {dir}: {why}");
+    code
+}

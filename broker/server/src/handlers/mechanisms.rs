@@ -1,0 +1,249 @@
+//! The server's side of each SASL mechanism, with the users that this broker knows. Mirrors Kafka's `SaslServer` classes and
+//! their callback handlers.
+
+use broker_common::clock::now_ms;
+use broker_common::config::SaslSettings;
+use broker_common::security::Principal;
+use proto::sasl::oauthbearer::{Bearer, TokenRefusal};
+use proto::sasl::scram::{self, ClientFirst, ScramCredential, ScramServer};
+use proto::sasl::{Mechanism, SaslError, nonce, plain};
+use proto_security::kerberos::{KerberosError, ServerExchange, ServerStep};
+use proto_security::oauth::Rejection;
+
+use crate::service::Broker;
+
+const NO_ZOOKEEPER: &str =
+    "user or password is unknown, and may be new: there is no connection to ZooKeeper";
+
+/// The user that a client has proved to be.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    pub(crate) principal: Principal,
+    /// end of the credential, in milliseconds since 1970
+    pub(super) expires_ms: Option<i64>,
+    /// the credential is a delegation token
+    pub(crate) is_delegated: bool,
+}
+
+impl Identity {
+    fn from_user(name: &str) -> Self {
+        Self {
+            principal: Principal::user(name),
+            expires_ms: None,
+            is_delegated: false,
+        }
+    }
+}
+
+/// The message that a mechanism expects next.
+pub(super) enum Expected {
+    First(Mechanism),
+    ScramProof(ScramServer, Identity),
+    /// the client's confirmation that its token is refused
+    Confirmation(TokenRefusal),
+    KerberosResponse(Box<ServerExchange>),
+}
+
+/// State after a message.
+pub(super) enum Progress {
+    Continue(Expected),
+    Done(Identity),
+}
+
+/// Failure of a message, with the reason for the log.
+pub(super) enum Failure {
+    Refused(SaslError, String),
+    /// the client has to try again
+    Unready(String),
+}
+
+impl From<SaslError> for Failure {
+    fn from(error: SaslError) -> Self {
+        let why = error.to_string();
+        Self::Refused(error, why)
+    }
+}
+
+impl From<KerberosError> for Failure {
+    fn from(error: KerberosError) -> Self {
+        match error.is_transient {
+            true => Self::Unready(error.why),
+            false => Self::Refused(invalid_credential(), error.why),
+        }
+    }
+}
+
+/// The answer to a message, and the state after it.
+type Reply = Result<(Vec<u8>, Progress), Failure>;
+
+/// The context of one message.
+pub(super) struct Verifier<'a> {
+    pub(super) broker: &'a Broker,
+    pub(super) settings: &'a SaslSettings,
+    /// the claimed name, for the log
+    pub(super) user: &'a mut Option<String>,
+}
+
+impl Verifier<'_> {
+    pub(super) async fn receive(&mut self, expected: Expected, message: &[u8]) -> Reply {
+        match expected {
+            Expected::First(Mechanism::Plain) => self.check_password(message),
+            Expected::First(Mechanism::Scram(scram)) => self.begin_scram(scram, message).await,
+            Expected::First(Mechanism::OauthBearer) => self.check_bearer(message).await,
+            Expected::First(Mechanism::Gssapi) => {
+                let (account, _) = self
+                    .settings
+                    .kerberos
+                    .as_ref()
+                    .ok_or_else(invalid_credential)?;
+                let step = ServerExchange::begin(account.clone(), message.to_vec()).await?;
+                self.continue_kerberos(step)
+            }
+            Expected::KerberosResponse(exchange) => self.continue_kerberos(exchange.step(message)?),
+            Expected::ScramProof(server, identity) => match server.finish(message) {
+                Ok(answer) => Ok((answer, Progress::Done(identity))),
+                Err(error) if identity.is_delegated => {
+                    let why = "wrong HMAC, or brokers differ in delegation.token.secret.key";
+                    Err(Failure::Refused(error, why.to_owned()))
+                }
+                Err(error) => Err(self.refuse_unless_new(error, "wrong password")),
+            },
+            Expected::Confirmation(refusal) => {
+                let why = refusal.reason.clone();
+                // a second token gets no second check: refusals are delayed
+                let error = refusal.handle_reply(message).err();
+                let error = error.unwrap_or(SaslError::Private("a second token".into()));
+                Err(Failure::Refused(error, why))
+            }
+        }
+    }
+
+    /// Refuses a credential that ZooKeeper has, unless it may have changed without a notification.
+    fn refuse_unless_new(&self, error: SaslError, why: &str) -> Failure {
+        match self.broker.zk.is_connected() {
+            true => Failure::Refused(error, why.to_owned()),
+            false => Failure::Unready(NO_ZOOKEEPER.to_owned()),
+        }
+    }
+
+    fn check_password(&mut self, message: &[u8]) -> Reply {
+        let login = plain::Login::read(message)?;
+        let known = self.settings.password_of(login.user());
+        *self.user = Some(login.user().to_owned());
+        let user = login.check(known).map_err(|error| match known {
+            Some(_) => Failure::from(error),
+            None => Failure::Refused(error, "sasl.jaas.config has no such user".to_owned()),
+        })?;
+        Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
+    }
+
+    async fn begin_scram(&mut self, mechanism: scram::Mechanism, message: &[u8]) -> Reply {
+        let first = ClientFirst::read(message)?;
+        let user = first.user();
+        *self.user = Some(user.to_owned());
+        let (credential, identity) = if first.is_token() {
+            self.look_up_token(user, mechanism).await?
+        } else {
+            let credential = self.broker.scram_credential(user, mechanism);
+            let credential = credential.ok_or_else(|| {
+                let why = format!(
+                    "ZooKeeper has no {} credential of this user",
+                    mechanism.name()
+                );
+                self.refuse_unless_new(invalid_credential(), &why)
+            })?;
+            (credential, Identity::from_user(user))
+        };
+        let mut random = [0; 24];
+        if getrandom::fill(&mut random).is_err() {
+            return Err(Failure::Unready(
+                "the system has no random numbers".to_owned(),
+            ));
+        }
+        let (server, answer) = first.answer(mechanism, Some(credential), &nonce(&random))?;
+        Ok((
+            answer,
+            Progress::Continue(Expected::ScramProof(server, identity)),
+        ))
+    }
+
+    /// Looks up a delegation token.
+    async fn look_up_token(
+        &self,
+        id: &str,
+        mechanism: scram::Mechanism,
+    ) -> Result<(ScramCredential, Identity), Failure> {
+        let Some(store) = &self.broker.tokens else {
+            let why = "delegation tokens need delegation.token.secret.key";
+            return Err(Failure::Refused(invalid_credential(), why.to_owned()));
+        };
+        let refuse = |why: &str| self.refuse_unless_new(invalid_credential(), why);
+        let stored = store.get(id);
+        let stored = stored.ok_or_else(|| refuse("there is no such delegation token"))?;
+        if stored.token.is_expired(now_ms()) {
+            return Err(refuse("the delegation token has expired"));
+        }
+        let identity = Identity {
+            principal: Principal::user(stored.token.owner.name()),
+            expires_ms: Some(stored.token.expires_ms),
+            is_delegated: true,
+        };
+        match store.credential(&stored, mechanism).await {
+            Some(credential) => Ok((credential, identity)),
+            None => Err(Failure::Unready("the broker is stopping".to_owned())),
+        }
+    }
+
+    /// The identity that a client asks for does not count, as in Java.
+    fn continue_kerberos(&mut self, step: ServerStep) -> Reply {
+        let client = match step {
+            ServerStep::Challenge(exchange, token) => {
+                *self.user = Some(exchange.principal().to_owned());
+                return Ok((
+                    token,
+                    Progress::Continue(Expected::KerberosResponse(exchange)),
+                ));
+            }
+            ServerStep::Complete(client) => client,
+        };
+        let (_, rules) = self
+            .settings
+            .kerberos
+            .as_ref()
+            .ok_or_else(invalid_credential)?;
+        let user = rules.user_of(&client).map_err(|why| {
+            let why = format!("{why}: see sasl.kerberos.principal.to.local.rules");
+            Failure::Refused(invalid_credential(), why)
+        })?;
+        Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
+    }
+
+    async fn check_bearer(&mut self, message: &[u8]) -> Reply {
+        let bearer = Bearer::read(message)?;
+        let Some(validator) = &self.settings.oauth else {
+            return Err(invalid_credential().into());
+        };
+        let valid = match validator.check(&bearer.token).await {
+            Ok(valid) => valid,
+            Err(Rejection::Unready(why)) => {
+                let why = format!("the key of its token is unknown, and may be new: {why}");
+                return Err(Failure::Unready(why));
+            }
+            Err(Rejection::Refused(refusal)) => {
+                let answer = refusal.message();
+                return Ok((answer, Progress::Continue(Expected::Confirmation(refusal))));
+            }
+        };
+        *self.user = Some(valid.principal.clone());
+        bearer.accept(&valid.principal)?;
+        let identity = Identity {
+            expires_ms: Some(valid.expires_ms),
+            ..Identity::from_user(&valid.principal)
+        };
+        Ok((Vec::new(), Progress::Done(identity)))
+    }
+}
+
+fn invalid_credential() -> SaslError {
+    SaslError::Private("invalid credentials".into())
+}

@@ -1,0 +1,365 @@
+//! Metadata: brokers, topics and leaders as the asking listener sees them; topics that do not
+//! exist are created where that is allowed. Mirrors KafkaApis.handleTopicMetadataRequest and
+//! ZkMetadataCache.getTopicMetadata.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use broker_common::security::{Operation, ResourceType};
+use broker_storage::metadata::{ClusterImage, PartitionImage, TopicImage};
+use proto::kafka::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
+    MetadataResponsePartition, MetadataResponseTopic,
+};
+use proto::kafka::{ErrorCode, Str, Uuid};
+use tracing::{info, warn};
+
+use super::access::{DeniedNames, NOT_ASKED};
+use super::topics::{self, TimeLeft};
+use super::{Call, Handled, unique_by};
+use crate::service::Broker;
+use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
+
+/// Topics that one request makes. A client that asks for more gets the next ones when it asks again: the controller has
+/// others to work for.
+const MOST_MADE: usize = 100;
+
+/// Answers from the cache; at once, unless a topic has to be created.
+pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
+    let image = call.broker.metadata.load_full();
+    let mut known = Known::default();
+    let names = request.topics.iter().flatten();
+    let names = names.filter_map(|topic| name_of(&image, topic));
+    known.denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
+    let mut unknown = topics_to_create(&call, &request, &image, &mut known);
+    if unknown.len() > MOST_MADE {
+        info!(
+            "A client ({}) asks for {} topics that do not exist: each request makes {MOST_MADE} of them, and the others \
+             get UNKNOWN_TOPIC_OR_PARTITION",
+            call.client_id.as_deref().unwrap_or_default(),
+            unknown.len()
+        );
+        // groups and transactions wait for theirs
+        unknown.sort_unstable_by_key(|name| !topics::is_internal(name));
+        unknown.truncate(MOST_MADE);
+    }
+    if unknown.is_empty() {
+        let response = respond(&call, &request, &image, &known);
+        return call.answer_now(&response);
+    }
+    Handled::pending(async move {
+        let mut time_left = TimeLeft::to_auto_create();
+        for name in unknown {
+            let (error, why) = topics::auto_create(&call.broker, &name, &mut time_left).await;
+            warn_of_too_few_brokers(&call.broker, &name, error, &why);
+            if error == ErrorCode::LEADER_NOT_AVAILABLE {
+                call.has_made_topic();
+            }
+            known.errors.insert(name, error);
+        }
+        call.answer(&respond(&call, &request, &image, &known))
+    })
+}
+
+/// Warns of topics that want more replicas than there are brokers. Clients ask again and again: once is enough.
+fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
+    let was_logged = &broker.logged_why_topics_wait;
+    if error == ErrorCode::LEADER_NOT_AVAILABLE {
+        was_logged.store(false, Ordering::Relaxed);
+    }
+    if error != ErrorCode::INVALID_REPLICATION_FACTOR
+        || topics::is_internal(name)
+        || was_logged.swap(true, Ordering::Relaxed)
+    {
+        return;
+    }
+    let image = broker.metadata.load();
+    let partitions = image.topics.values().flat_map(|t| t.partitions.values());
+    let known = partitions.flat_map(|partition| partition.replicas.iter().copied());
+    let away = topics::describe_absent_brokers(&image, known)
+        .map_or_else(String::new, |away| format!(" Away: {away}."));
+    let config = broker.config();
+    warn!(
+        "Topic {name}, which a client asks for, cannot be created: {why}{away} Start more brokers or set \
+         default.replication.factor={} ({}, now {})",
+        image.nodes.len().max(1),
+        config.settings.location_of("default.replication.factor"),
+        config.default_replication_factor
+    );
+}
+
+/// Answers that are known before the topics are looked at.
+#[derive(Default)]
+struct Known {
+    /// names of topics that the client may not describe
+    denied: DeniedNames,
+    /// of names that there are no topics of
+    errors: HashMap<Str, ErrorCode>,
+}
+
+/// The name that a request means by a name or an id.
+fn name_of<'a>(image: &'a ClusterImage, asked: &'a MetadataRequestTopic) -> Option<&'a Str> {
+    let name = asked.name.as_ref().filter(|name| !name.is_empty());
+    name.or_else(|| image.topic_name(&asked.topic_id))
+}
+
+/// Names that are to be created. Those that the client may not create get an error.
+fn topics_to_create(
+    call: &Call,
+    request: &MetadataRequest,
+    image: &ClusterImage,
+    known: &mut Known,
+) -> Vec<Str> {
+    let allowed = call.api_version < 4 || request.allow_auto_topic_creation;
+    let Some(asked) = request.topics.as_ref().filter(|_| allowed) else {
+        return Vec::new();
+    };
+    let enabled = call.broker.config().auto_create_topics_enable;
+    let names = asked.iter().filter_map(|topic| topic.name.clone());
+    let unknown = names.filter(|name| image.topic(name).is_none());
+    let unknown: HashSet<Str> = unknown
+        .filter(|name| enabled || topics::is_internal(name))
+        .filter(|name| !known.denied.contains(name))
+        .collect();
+    if unknown.is_empty() || call.is_allowed_on_cluster(Operation::Create) {
+        return unknown.into_iter().collect();
+    }
+    let denied = call.denied_names(Operation::Create, ResourceType::Topic, &unknown);
+    let (refused, allowed) = unknown.into_iter().partition(|name| denied.contains(name));
+    let refused: Vec<Str> = refused;
+    if enabled {
+        let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        known
+            .errors
+            .extend(refused.into_iter().map(|name| (name, code)));
+    }
+    allowed
+}
+
+/// The broker that asks for a vouch and gets none. An answer that lists it is a vouch.
+fn refused_vouch(call: &Call, image: &ClusterImage) -> Option<i32> {
+    let asker = call.client_id.as_ref()?.strip_prefix(VOUCH_CLIENT_PREFIX)?;
+    let asker: i32 = asker.parse().ok()?;
+    let vouches = image.nodes.contains_key(&asker)
+        && call.is_from_broker()
+        && call
+            .broker
+            .lease
+            .with(|lease, now| lease.vouch_for(asker, now));
+    (!vouches).then_some(asker)
+}
+
+fn respond(
+    call: &Call,
+    request: &MetadataRequest,
+    image: &ClusterImage,
+    known: &Known,
+) -> MetadataResponse {
+    let view = View {
+        call,
+        image,
+        has_operations: request.include_topic_authorized_operations,
+    };
+    let unvouched = refused_vouch(call, image);
+    let nodes = image
+        .nodes
+        .values()
+        .filter(|node| Some(node.id) != unvouched);
+    let brokers = nodes.filter_map(|node| {
+        let point = node.end_point(&call.peer.listener)?;
+        Some(MetadataResponseBroker {
+            node_id: node.id,
+            host: point.host.clone(),
+            port: point.port,
+            rack: node.rack.clone(),
+            ..MetadataResponseBroker::default()
+        })
+    });
+    // version 0 says "all" by an empty list
+    let all = match &request.topics {
+        None => true,
+        Some(topics) => call.api_version == 0 && topics.is_empty(),
+    };
+    let topics = if all {
+        let is_seen = |topic: &&Arc<TopicImage>| {
+            call.may_list(Operation::Describe, ResourceType::Topic, &topic.name)
+        };
+        let seen = image.topics.values().filter(is_seen);
+        seen.map(|topic| view.topic_metadata(topic)).collect()
+    } else {
+        let asked = request.topics.as_deref().unwrap_or_default();
+        unique_by(asked, |topic| (&topic.name, topic.topic_id))
+            .map(|topic| match name_of(image, topic) {
+                Some(name) if known.denied.contains(name) => view.denied_topic(topic),
+                _ => view.requested_topic(topic.name.as_ref(), topic.topic_id, &known.errors),
+            })
+            .collect()
+    };
+    MetadataResponse {
+        brokers: brokers.collect(),
+        cluster_id: Some(call.broker.cluster_id.as_str().into()),
+        controller_id: image.controller_id.unwrap_or(-1),
+        topics,
+        cluster_authorized_operations: if request.include_cluster_authorized_operations {
+            call.authorized_cluster_operations()
+        } else {
+            NOT_ASKED
+        },
+        ..MetadataResponse::default()
+    }
+}
+
+/// The cluster as seen through one request.
+struct View<'a> {
+    call: &'a Call,
+    image: &'a ClusterImage,
+    /// the answer says what the client may do with each topic
+    has_operations: bool,
+}
+
+impl View<'_> {
+    fn authorized_operations(&self, topic: &str) -> i32 {
+        match self.has_operations {
+            true => self.call.authorized_operations(ResourceType::Topic, topic),
+            false => NOT_ASKED,
+        }
+    }
+
+    /// A topic that the client may not describe, whether it exists or not. By its id it has no name.
+    fn denied_topic(&self, asked: &MetadataRequestTopic) -> MetadataResponseTopic {
+        let name = asked.name.clone().filter(|name| !name.is_empty());
+        MetadataResponseTopic {
+            error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            topic_id: if name.is_some() {
+                Uuid::ZERO
+            } else {
+                asked.topic_id
+            },
+            name: name.or((self.call.api_version < 12).then_some(Str::EMPTY)),
+            topic_authorized_operations: NOT_ASKED,
+            ..MetadataResponseTopic::default()
+        }
+    }
+
+    fn requested_topic(
+        &self,
+        name: Option<&Str>,
+        id: Uuid,
+        errors: &HashMap<Str, ErrorCode>,
+    ) -> MetadataResponseTopic {
+        let by_id = name.is_none_or(|name| name.is_empty()) && !id.is_zero();
+        let found = if by_id {
+            self.image
+                .topic_name(&id)
+                .and_then(|name| self.image.topic(name))
+        } else {
+            name.and_then(|name| self.image.topic(name))
+        };
+        if let Some(topic) = found {
+            return self.topic_metadata(topic);
+        }
+        let error = match name {
+            _ if by_id => ErrorCode::UNKNOWN_TOPIC_ID,
+            None => ErrorCode::INVALID_REQUEST,
+            Some(name) => match errors.get(name) {
+                Some(error) => *error,
+                None if topics::check_name(name).is_err() => ErrorCode::INVALID_TOPIC_EXCEPTION,
+                None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            },
+        };
+        // before version 12 a name cannot be null
+        let name = match name {
+            Some(name) if !by_id => Some(name.clone()),
+            _ if self.call.api_version < 12 => Some(Str::EMPTY),
+            _ => None,
+        };
+        let is_internal = name.as_deref().is_some_and(topics::is_internal);
+        let has_operations = !by_id && error != ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        let operations = match &name {
+            Some(name) if has_operations => self.authorized_operations(name),
+            _ => NOT_ASKED,
+        };
+        MetadataResponseTopic {
+            error_code: error,
+            name,
+            topic_id: id,
+            is_internal,
+            topic_authorized_operations: operations,
+            ..Default::default()
+        }
+    }
+
+    fn topic_metadata(&self, topic: &Arc<TopicImage>) -> MetadataResponseTopic {
+        MetadataResponseTopic {
+            name: Some(topic.name.clone()),
+            topic_id: topic.id,
+            is_internal: topics::is_internal(&topic.name),
+            partitions: topic
+                .partitions
+                .values()
+                .map(|partition| self.partition_metadata(&topic.name, partition))
+                .collect(),
+            topic_authorized_operations: self.authorized_operations(&topic.name),
+            ..MetadataResponseTopic::default()
+        }
+    }
+
+    fn is_reachable(&self, broker: i32) -> bool {
+        self.image
+            .nodes
+            .get(&broker)
+            .is_some_and(|node| node.end_point(&self.call.peer.listener).is_some())
+    }
+
+    fn partition_metadata(
+        &self,
+        topic: &str,
+        partition: &PartitionImage,
+    ) -> MetadataResponsePartition {
+        // version 0 promises that every replica in an answer can be reached
+        let strict = self.call.api_version == 0;
+        let shown = |ids: &[i32]| -> Vec<i32> {
+            ids.iter()
+                .copied()
+                .filter(|id| !strict || self.is_reachable(*id))
+                .collect()
+        };
+        let (replica_nodes, isr_nodes) = (shown(&partition.replicas), shown(&partition.isr));
+        let offline = partition.replicas.iter().copied();
+        let offline =
+            offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
+        let broker = &self.call.broker;
+        // while the lease is only in doubt, consumers read on: they get committed records alone
+        let (error_code, leader_id) = if partition.leader == broker.id
+            && broker.lease.is_lost()
+            && !broker.may_lead(topic, partition)
+        {
+            (ErrorCode::LEADER_NOT_AVAILABLE, -1)
+        } else if self.is_reachable(partition.leader) {
+            let missing = strict
+                && (replica_nodes.len() < partition.replicas.len()
+                    || isr_nodes.len() < partition.isr.len());
+            let error = if missing {
+                ErrorCode::REPLICA_NOT_AVAILABLE
+            } else {
+                ErrorCode::NONE
+            };
+            (error, partition.leader)
+        } else if self.image.nodes.contains_key(&partition.leader) && self.call.api_version >= 6 {
+            (ErrorCode::LISTENER_NOT_FOUND, -1)
+        } else {
+            (ErrorCode::LEADER_NOT_AVAILABLE, -1)
+        };
+        MetadataResponsePartition {
+            error_code,
+            partition_index: partition.index,
+            leader_id,
+            leader_epoch: partition.leader_epoch,
+            replica_nodes,
+            isr_nodes,
+            offline_replicas: offline.collect(),
+            ..MetadataResponsePartition::default()
+        }
+    }
+}

@@ -1,0 +1,442 @@
+//! The table of APIs that this broker serves, and how a request gets to its handler. ApiVersions
+//! answers from this table, so it is always true.
+//!
+//! A handler is a plain function, called in the order of a connection's requests: what has to
+//! keep that order (an append) happens before it returns; what takes time is in the future that
+//! it returns. A request that cannot get to its place yet enters first, and those behind it wait.
+//! Mirrors kafka.server.KafkaApis.handle.
+
+mod access;
+mod acls;
+mod add_partitions_to_txn;
+mod alter_configs;
+mod api_versions;
+mod client_quotas;
+mod control;
+mod create_partitions;
+mod create_topics;
+mod delegation_tokens;
+mod delete_groups;
+mod delete_records;
+mod delete_topics;
+mod describe_cluster;
+mod describe_configs;
+mod describe_groups;
+mod describe_producers;
+mod elect_leaders;
+mod end_txn;
+mod fetch;
+mod find_coordinator;
+mod groups;
+mod heartbeat;
+mod init_producer_id;
+mod join_group;
+mod kraft;
+mod leave_group;
+mod list_groups;
+mod list_offsets;
+mod log_dirs;
+mod mechanisms;
+mod metadata;
+mod offload;
+mod offset_commit;
+mod offset_delete;
+mod offset_fetch;
+mod offset_for_leader_epoch;
+mod peer;
+mod produce;
+mod reassignments;
+mod records;
+mod refusals;
+mod sasl;
+mod sync_group;
+mod throttle;
+mod topics;
+mod transactions;
+mod txn_offset_commit;
+mod user_credentials;
+mod write_txn_markers;
+
+use std::collections::HashSet;
+use std::future::Future;
+use std::hash::Hash;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use proto::kafka::decode::Decoder;
+use proto::kafka::header::{HeaderError, RequestHeader};
+use proto::kafka::{ApiKey, FrameOut, Message, Request, Str, VersionRange, frame};
+use tracing::{debug, warn};
+
+pub use peer::Peer;
+use refusals::Refusable;
+pub(crate) use sasl::{Granted, Login, Refusal, Step};
+
+use crate::service::Broker;
+use broker_common::security::Operation;
+use broker_storage::metrics::Account;
+
+/// Result of a handler.
+pub enum Handled {
+    Ready(FrameOut, Account),
+    Pending(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    /// Pending, and the thread that wakes it may poll it: it never blocks, and starts no task.
+    Direct(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    /// no later request of the connection may be begun before this is done: it waits for room in a queue
+    Barrier(Pin<Box<dyn Future<Output = Handled> + Send>>),
+    /// the request wants no answer (Produce with acks=0)
+    NoReply,
+    Close,
+}
+
+/// Result of a pending request.
+pub enum Answer {
+    Frame(FrameOut, Account),
+    Nothing,
+    Close,
+}
+
+impl Handled {
+    /// An answer that takes time.
+    pub fn pending(answer: impl Future<Output = Answer> + Send + 'static) -> Self {
+        Self::Pending(Box::pin(answer))
+    }
+
+    /// A request that has to wait before it keeps its place.
+    pub fn barrier(handled: impl Future<Output = Handled> + Send + 'static) -> Self {
+        Self::Barrier(Box::pin(handled))
+    }
+}
+
+impl From<Answer> for Handled {
+    fn from(answer: Answer) -> Self {
+        match answer {
+            Answer::Frame(frame, account) => Self::Ready(frame, account),
+            Answer::Nothing => Self::NoReply,
+            Answer::Close => Self::Close,
+        }
+    }
+}
+
+/// Returns each of `all` once, in order. A name of a few bytes is answered with thousands of bytes, so a client that repeats
+/// a name must not get a larger response.
+fn unique_by<'a, T, K: Hash + Eq>(
+    all: &'a [T],
+    key: impl Fn(&'a T) -> K,
+) -> impl Iterator<Item = &'a T> {
+    let mut seen = HashSet::new();
+    all.iter().filter(move |&one| seen.insert(key(one)))
+}
+
+/// The context of one request: everything that a handler needs in addition to the request itself.
+pub struct Call {
+    pub broker: Arc<Broker>,
+    pub peer: Arc<Peer>,
+    pub api_key: ApiKey,
+    pub api_version: i16,
+    pub correlation_id: i32,
+    pub client_id: Option<Str>,
+    /// bytes of the request
+    pub size: usize,
+    /// for the metrics
+    pub account: Account,
+    needs: Needs,
+    /// the client may not send such a request at all
+    is_refused: bool,
+}
+
+impl Call {
+    /// The answer as a frame; an answer that does not fit its version is our fault, and closes
+    /// the connection.
+    pub fn answer<M: Message>(&self, body: &M) -> Answer {
+        let (key, version, id) = (self.api_key, self.api_version, self.correlation_id);
+        let throttled = self.throttle_time();
+        match frame::encode_response_counted(key, version, id, throttled, body) {
+            Ok((frame, errors)) => {
+                let requests = &self.broker.metrics.requests;
+                requests.record_errors(self.api_key, &errors);
+                let mut account = self.account;
+                account.throttled = Duration::from_millis(throttled.0.max(0) as u64);
+                Answer::Frame(frame, account)
+            }
+            Err(e) => {
+                warn!("answer to {} v{}: {e}", self.api_key, self.api_version);
+                Answer::Close
+            }
+        }
+    }
+
+    /// Answers at once.
+    pub fn answer_now<M: Message>(&self, body: &M) -> Handled {
+        self.answer(body).into()
+    }
+}
+
+/// Permission that an API needs where there is an authorizer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Needs {
+    /// No operation: the answer has nothing that ACLs are about, or refuses all clients.
+    Nothing,
+    /// One of these operations on the cluster, or the request is refused as a whole.
+    Cluster(&'static [Operation]),
+    /// Operations on what the request names. The handler asks for each.
+    Resources,
+}
+
+/// One row of the table.
+struct Api {
+    key: ApiKey,
+    versions: VersionRange,
+    needs: Needs,
+    handle: fn(Call, &mut Decoder<'_>) -> Handled,
+}
+
+/// A row for every version that the codec knows. The last part is the permission that it needs.
+macro_rules! api {
+    ($key:ident, $handler:path, Nothing) => {
+        api!(@ $key, Needs::Nothing, $handler)
+    };
+    ($key:ident, $handler:path, Resources) => {
+        api!(@ $key, Needs::Resources, $handler)
+    };
+    ($key:ident, $handler:path, $($operation:ident)|+) => {
+        api!(
+            @ $key,
+            Needs::Cluster(&[$(Operation::$operation),+]),
+            |call, request| authorize_and_handle(call, request, $handler)
+        )
+    };
+    (@ $key:ident, $needs:expr, $handler:expr) => {
+        Api {
+            key: ApiKey::$key,
+            versions: ApiKey::$key.versions(),
+            needs: $needs,
+            handle: |call, decoder| decode_and_handle(call, decoder, $handler),
+        }
+    };
+}
+
+#[rustfmt::skip]
+static APIS: &[Api] = &[
+    api!(Produce, produce::handle, Resources),
+    api!(Fetch, fetch::handle, Resources),
+    api!(ListOffsets, list_offsets::handle, Resources),
+    api!(OffsetCommit, offset_commit::handle, Resources),
+    api!(OffsetFetch, offset_fetch::handle, Resources),
+    api!(JoinGroup, join_group::handle, Resources),
+    api!(Heartbeat, heartbeat::handle, Resources),
+    api!(LeaveGroup, leave_group::handle, Resources),
+    api!(SyncGroup, sync_group::handle, Resources),
+    api!(DescribeGroups, describe_groups::handle, Resources),
+    api!(ListGroups, list_groups::handle, Resources),
+    api!(ApiVersions, api_versions::handle, Nothing),
+    api!(DeleteRecords, delete_records::handle, Resources),
+    api!(InitProducerId, init_producer_id::handle, Resources),
+    api!(OffsetForLeaderEpoch, offset_for_leader_epoch::handle, Resources),
+    api!(DeleteGroups, delete_groups::handle, Resources),
+    api!(OffsetDelete, offset_delete::handle, Resources),
+    api!(Metadata, metadata::handle, Resources),
+    api!(AddPartitionsToTxn, add_partitions_to_txn::handle, Resources),
+    api!(AddOffsetsToTxn, add_partitions_to_txn::handle_offsets, Resources),
+    api!(TxnOffsetCommit, txn_offset_commit::handle, Resources),
+    api!(EndTxn, end_txn::handle, Resources),
+    api!(WriteTxnMarkers, write_txn_markers::handle, Alter | ClusterAction),
+    api!(DescribeProducers, describe_producers::handle, Resources),
+    api!(DescribeTransactions, transactions::describe, Resources),
+    api!(ListTransactions, transactions::list, Resources),
+    api!(LeaderAndIsr, control::leader_and_isr, ClusterAction),
+    api!(StopReplica, control::stop_replica, ClusterAction),
+    api!(UpdateMetadata, control::update_metadata, ClusterAction),
+    api!(ControlledShutdown, control::controlled_shutdown, ClusterAction),
+    api!(AlterPartition, control::alter_partition, ClusterAction),
+    api!(AllocateProducerIds, control::allocate_producer_ids, ClusterAction),
+    api!(FindCoordinator, find_coordinator::handle, Resources),
+    api!(SaslHandshake, sasl::handshake, Nothing),
+    api!(SaslAuthenticate, sasl::authenticate, Nothing),
+    api!(CreateTopics, create_topics::handle, Resources),
+    api!(DeleteTopics, delete_topics::handle, Resources),
+    api!(DescribeConfigs, describe_configs::handle, Resources),
+    api!(AlterConfigs, alter_configs::handle, Resources),
+    api!(CreatePartitions, create_partitions::handle, Resources),
+    api!(IncrementalAlterConfigs, alter_configs::handle_incremental, Resources),
+    api!(DescribeCluster, describe_cluster::handle, Resources),
+    api!(DescribeAcls, acls::describe, Describe),
+    api!(CreateAcls, acls::create, Alter),
+    api!(DeleteAcls, acls::delete, Alter),
+    api!(DescribeLogDirs, log_dirs::describe, Describe),
+    api!(AlterReplicaLogDirs, log_dirs::alter, Alter),
+    api!(ElectLeaders, elect_leaders::handle, Alter),
+    api!(AlterPartitionReassignments, reassignments::alter, Alter),
+    api!(ListPartitionReassignments, reassignments::list, Describe),
+    api!(DescribeClientQuotas, client_quotas::describe, DescribeConfigs),
+    api!(AlterClientQuotas, client_quotas::alter, AlterConfigs),
+    api!(DescribeUserScramCredentials, user_credentials::describe, Describe),
+    api!(AlterUserScramCredentials, user_credentials::alter, Alter),
+    api!(CreateDelegationToken, delegation_tokens::create, Resources),
+    api!(RenewDelegationToken, delegation_tokens::renew, Resources),
+    api!(ExpireDelegationToken, delegation_tokens::expire, Resources),
+    api!(DescribeDelegationToken, delegation_tokens::describe, Resources),
+    api!(UpdateFeatures, kraft::update_features, Alter),
+    api!(Envelope, kraft::envelope, Nothing),
+    api!(ConsumerGroupHeartbeat, kraft::heartbeat, Nothing),
+    api!(ConsumerGroupDescribe, kraft::describe_groups, Nothing),
+];
+
+/// Calls the handler if the client has one of the operations on the cluster.
+fn authorize_and_handle<R: Refusable>(
+    mut call: Call,
+    request: R,
+    handler: fn(Call, R) -> Handled,
+) -> Handled {
+    let operations = match call.needs {
+        Needs::Cluster(operations) => operations,
+        Needs::Nothing | Needs::Resources => &[],
+    };
+    if call.authorize_on_cluster(operations) {
+        return handler(call, request);
+    }
+    call.is_refused = true;
+    let why = refusals::message(&call, operations);
+    let refusal = request.refused(call.api_version, &why.into());
+    call.answer_now(&refusal)
+}
+
+/// Reads the body and calls the handler.
+fn decode_and_handle<R: Request>(
+    call: Call,
+    decoder: &mut Decoder<'_>,
+    handler: fn(Call, R) -> Handled,
+) -> Handled {
+    match R::decode(decoder, call.api_version) {
+        Ok(request) => handler(call, request),
+        Err(e) => {
+            warn!(
+                "{} v{} of {}: {e}",
+                call.api_key, call.api_version, call.peer.address
+            );
+            Handled::Close
+        }
+    }
+}
+
+/// The APIs and versions that are served, for ApiVersions.
+fn served_apis() -> impl Iterator<Item = (ApiKey, VersionRange)> {
+    APIS.iter().map(|api| (api.key, api.versions))
+}
+
+fn find(key: ApiKey) -> Option<&'static Api> {
+    APIS.iter().find(|api| api.key == key)
+}
+
+/// Whether a request may begin while the one before it, of the API `previous`, is in progress. Kafka promises that a
+/// connection's requests take effect in their order: an OffsetFetch sees the commit before it, and a member's LeaveGroup
+/// follows its last commit. Reads of logs have no effect, and appends keep their order in the log's queue.
+pub(crate) fn may_overlap(previous: i16, next: i16) -> bool {
+    match ApiKey::try_from(previous) {
+        Ok(ApiKey::Fetch | ApiKey::ListOffsets) => true,
+        Ok(ApiKey::Produce) => next == previous,
+        _ => false,
+    }
+}
+
+/// Bytes of memory that the array elements of one request may take: hundreds of thousands of partitions,
+/// which no client names at once, and less than a small machine has. The answer takes as much again, or more.
+const MAX_DECODED_BYTES: usize = 64 << 20;
+
+/// Begins one request. Called by a connection in the order of its requests.
+pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> Handled {
+    let mut decoder = Decoder::bounded(&frame, MAX_DECODED_BYTES);
+    let header = match RequestHeader::read(&mut decoder) {
+        Ok(header) => header,
+        Err(e @ (HeaderError::UnknownApiKey(_) | HeaderError::Read(_))) => {
+            debug!("request of {}: {e}", peer.address);
+            return Handled::Close;
+        }
+    };
+    let api = find(header.api_key);
+    if api.is_none_or(|api| !api.versions.contains(header.api_version)) {
+        if header.api_key == ApiKey::ApiVersions {
+            return api_versions::answer_unsupported_version(broker, header.correlation_id);
+        }
+        debug!(
+            "{} of {}: version {} is not served",
+            header.api_key, peer.address, header.api_version
+        );
+        return Handled::Close;
+    }
+    let Some(api) = api else {
+        return Handled::Close;
+    };
+    let call = Call {
+        broker: broker.clone(),
+        peer: peer.clone(),
+        api_key: header.api_key,
+        api_version: header.api_version,
+        correlation_id: header.correlation_id,
+        client_id: header.client_id,
+        size: frame.len(),
+        account: Account::default(),
+        needs: api.needs,
+        is_refused: false,
+    };
+    if !broker.cluster_known.is_open() && needs_cluster(api.key) {
+        let body = frame.slice(frame.len() - decoder.remaining()..);
+        return Handled::barrier(wait_for_cluster(api, call, body));
+    }
+    (api.handle)(call, &mut decoder)
+}
+
+/// Time that a request waits for a starting broker to receive its cluster's metadata: less than clients wait for an
+/// answer. Where there is no controller (one that was killed has its session still), they get what is known.
+const CLUSTER_WAIT: Duration = Duration::from_secs(10);
+
+/// Whether an answer takes more than what a process knows that has just started. What a controller
+/// sends is how it learns the rest.
+fn needs_cluster(key: ApiKey) -> bool {
+    !matches!(
+        key,
+        ApiKey::ApiVersions
+            | ApiKey::SaslHandshake
+            | ApiKey::SaslAuthenticate
+            | ApiKey::LeaderAndIsr
+            | ApiKey::StopReplica
+            | ApiKey::UpdateMetadata
+            | ApiKey::ControlledShutdown
+            | ApiKey::AlterPartition
+            | ApiKey::AllocateProducerIds
+    )
+}
+
+/// The port is open before the controller has sent the cluster's metadata: a client that is quicker would
+/// see one without brokers. (Java opens its port then too, and answers so for a moment.)
+async fn wait_for_cluster(api: &'static Api, call: Call, body: Bytes) -> Handled {
+    let _ = tokio::time::timeout(CLUSTER_WAIT, call.broker.cluster_known.wait()).await;
+    (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_these_apis_need_no_permission() {
+        let free = APIS.iter().filter(|api| api.needs == Needs::Nothing);
+        let free: Vec<ApiKey> = free.map(|api| api.key).collect();
+        let expected = [
+            ApiKey::ApiVersions,
+            ApiKey::SaslHandshake,
+            ApiKey::SaslAuthenticate,
+            // refused to all
+            ApiKey::Envelope,
+            ApiKey::ConsumerGroupHeartbeat,
+            ApiKey::ConsumerGroupDescribe,
+        ];
+        assert_eq!(free, expected);
+        let of_brokers = APIS.iter().filter(|api| {
+            matches!(api.needs, Needs::Cluster(operations) if operations.contains(&Operation::ClusterAction))
+        });
+        assert_eq!(of_brokers.count(), 7);
+    }
+}

@@ -1,0 +1,89 @@
+//! The client of a connection, with its quotas: handlers say until when it is left alone, and the connection says how
+//! much time of threads it has taken. Mirrors ThrottledChannel, and the times in RequestChannel.Request.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use broker_common::security::{PeerAccess, Principal};
+
+use crate::service::shared_lease::WatcherGuard;
+
+#[derive(Debug)]
+pub struct Peer {
+    pub address: SocketAddr,
+    /// name of the listener that it came through
+    pub listener: Arc<str>,
+    pub principal: Principal,
+    /// it has a name, and not by a delegation token
+    may_request_tokens: AtomicBool,
+    /// from the first request on that an authorizer looks at
+    access: OnceLock<Box<Mutex<PeerAccess>>>,
+    /// by the broker's uptime; 0: it is not held
+    held_until_ms: AtomicU64,
+    spent_ns: AtomicU64,
+    /// set if another broker watches this one over the connection
+    pub(super) watcher: OnceLock<WatcherGuard>,
+}
+
+impl Peer {
+    pub fn new(address: SocketAddr, listener: Arc<str>) -> Self {
+        Self {
+            address,
+            listener,
+            principal: Principal::anonymous(),
+            may_request_tokens: AtomicBool::new(false),
+            access: OnceLock::new(),
+            held_until_ms: AtomicU64::new(0),
+            spent_ns: AtomicU64::new(0),
+            watcher: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn may_request_tokens(&self) -> bool {
+        self.may_request_tokens.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn allow_token_requests(&self, is_allowed: bool) {
+        self.may_request_tokens.store(is_allowed, Ordering::Relaxed);
+    }
+
+    /// The permissions of this client that are known already.
+    pub(super) fn access(&self) -> MutexGuard<'_, PeerAccess> {
+        let new = || PeerAccess::new(self.principal.clone(), self.address.ip());
+        let access = self.access.get_or_init(|| Box::new(Mutex::new(new())));
+        access.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Nothing is read from it, and no further request begun, before this millisecond. Whether that is later than before.
+    pub fn mute_until(&self, ms: u64) -> bool {
+        self.held_until_ms.fetch_max(ms, Ordering::Relaxed) < ms
+    }
+
+    pub fn muted_until(&self) -> u64 {
+        self.held_until_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_muted(&self) -> bool {
+        self.muted_until() != 0
+    }
+
+    /// The time is over, unless it is another by now.
+    pub(crate) fn unmute(&self, ms: u64) {
+        let (exchanged, failed) = (Ordering::Relaxed, Ordering::Relaxed);
+        let _ = self
+            .held_until_ms
+            .compare_exchange(ms, 0, exchanged, failed);
+    }
+
+    pub fn add_thread_time(&self, time: Duration) {
+        let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+        self.spent_ns.fetch_add(ns, Ordering::Relaxed);
+    }
+
+    /// Returns the thread time spent since the last call.
+    pub fn take_thread_time(&self) -> Duration {
+        Duration::from_nanos(self.spent_ns.swap(0, Ordering::Relaxed))
+    }
+}

@@ -1,0 +1,107 @@
+//! AlterPartitionReassignments and ListPartitionReassignments: both are the controller's. Mirrors
+//! KafkaApis.handleAlterPartitionReassignmentsRequest and handleListPartitionReassignmentsRequest.
+
+use broker_common::names::TopicPartition;
+use proto::kafka::Str;
+use proto::kafka::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use proto::kafka::messages::list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    OngoingPartitionReassignment, OngoingTopicReassignment,
+};
+
+use super::control::ask_controller;
+use super::{Call, Handled, unique_by};
+use crate::controller::request::ControllerRequest;
+
+pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> Handled {
+    Handled::pending(async move {
+        let mut response = AlterPartitionReassignmentsResponse {
+            error_message: Some(Str::EMPTY),
+            ..AlterPartitionReassignmentsResponse::default()
+        };
+        let mut requests = Vec::new();
+        for topic in unique_by(&request.topics, |topic| &topic.name) {
+            for partition in unique_by(&topic.partitions, |partition| partition.partition_index) {
+                let tp = TopicPartition::new(&topic.name, partition.partition_index);
+                requests.push((tp, partition.replicas.clone()));
+            }
+        }
+        let partitions: Vec<TopicPartition> = requests.iter().map(|(tp, _)| tp.clone()).collect();
+        let answers = ask_controller(&call, |answer| ControllerRequest::Reassign {
+            requests,
+            answer,
+        })
+        .await;
+        match answers {
+            Err(code) => response.error_code = code,
+            Ok(answers) => {
+                for (tp, answer) in partitions.iter().zip(answers) {
+                    let (error_code, why) = answer.err().unwrap_or_default();
+                    let partition = ReassignablePartitionResponse {
+                        partition_index: tp.partition,
+                        error_code,
+                        error_message: why.map(|why| Str::from(why.as_str())),
+                        ..ReassignablePartitionResponse::default()
+                    };
+                    match response.responses.last_mut() {
+                        Some(last) if *last.name == *tp.topic => last.partitions.push(partition),
+                        _ => response.responses.push(ReassignableTopicResponse {
+                            name: Str::from(&*tp.topic),
+                            partitions: vec![partition],
+                            ..ReassignableTopicResponse::default()
+                        }),
+                    }
+                }
+            }
+        }
+        call.answer(&response)
+    })
+}
+
+pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Handled {
+    Handled::pending(async move {
+        let mut response = ListPartitionReassignmentsResponse {
+            error_message: Some(Str::EMPTY),
+            ..ListPartitionReassignmentsResponse::default()
+        };
+        let wanted = request.topics.as_ref().map(|topics| {
+            let all = topics.iter().flat_map(|topic| {
+                let indexes = topic.partition_indexes.iter();
+                indexes.map(|index| TopicPartition::new(&topic.name, *index))
+            });
+            let all: Vec<TopicPartition> = all.collect();
+            unique_by(&all, |tp| tp).cloned().collect()
+        });
+        match ask_controller(&call, |answer| ControllerRequest::Reassignments {
+            wanted,
+            answer,
+        })
+        .await
+        {
+            Err(code) => response.error_code = code,
+            Ok(under_way) => {
+                for (tp, assignment) in under_way {
+                    let partition = OngoingPartitionReassignment {
+                        partition_index: tp.partition,
+                        replicas: assignment.replicas,
+                        adding_replicas: assignment.adding,
+                        removing_replicas: assignment.removing,
+                        ..OngoingPartitionReassignment::default()
+                    };
+                    match response.topics.last_mut() {
+                        Some(last) if *last.name == *tp.topic => last.partitions.push(partition),
+                        _ => response.topics.push(OngoingTopicReassignment {
+                            name: Str::from(&*tp.topic),
+                            partitions: vec![partition],
+                            ..OngoingTopicReassignment::default()
+                        }),
+                    }
+                }
+            }
+        }
+        call.answer(&response)
+    })
+}

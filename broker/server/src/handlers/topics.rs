@@ -1,0 +1,479 @@
+//! Common parts of the handlers of topics: names, assignments, waiting for the controller's work.
+//! Mirrors org.apache.kafka.common.internals.Topic and kafka.server.ZkAdminManager.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
+use std::time::Duration;
+
+use broker_common::assign::{self, AssignError, Candidate, Start};
+use broker_common::config::TopicOverrides;
+use broker_common::java_errors::explain;
+use broker_storage::metadata::ClusterImage;
+use proto::kafka::ErrorCode;
+use proto::zk::ErrorCode as ZkCode;
+use tokio::time::{Instant, Sleep};
+
+use crate::controller::driver::new_topic_id;
+use crate::service::Broker;
+use broker_common::names::{LONGEST_TOPIC, is_legal_in_topics};
+use broker_common::zk::json::{Assignment, BrokerInfo, TopicAssignment};
+use broker_common::zk::{ZkError, paths};
+pub(super) use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
+
+/// KRaft's own topic, which no client may create
+pub(super) const KRAFT_TOPIC: &str = "__cluster_metadata";
+
+/// An error code and, for versions that carry it, a message.
+pub(super) type Refused = (ErrorCode, String);
+
+/// Why this can be no topic's name.
+pub(super) fn check_name(name: &str) -> Result<(), Refused> {
+    let problem = if name.is_empty() {
+        "the empty string is not allowed".to_owned()
+    } else if name == "." || name == ".." {
+        format!("'{name}' is not allowed")
+    } else if name.len() > LONGEST_TOPIC {
+        format!("the length of '{name}' is longer than the max allowed length {LONGEST_TOPIC}")
+    } else if !name.bytes().all(is_legal_in_topics) {
+        format!(
+            "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+        )
+    } else {
+        return Ok(());
+    };
+    Err((
+        ErrorCode::INVALID_TOPIC_EXCEPTION,
+        format!("Topic name is invalid: {problem}"),
+    ))
+}
+
+/// A topic whose name would have the same metric names: `a.b` and `a_b`.
+fn find_colliding_topic<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
+    if !name.contains(['.', '_']) {
+        return None;
+    }
+    let folded = name.replace('.', "_");
+    image
+        .topics
+        .keys()
+        .map(|other| &**other)
+        .find(|other| other.replace('.', "_") == folded)
+}
+
+/// Why a topic of this name cannot be created.
+pub(super) fn check_new(image: &ClusterImage, name: &str) -> Result<(), Refused> {
+    check_name(name)?;
+    check_absent(image, name)?;
+    match find_colliding_topic(image, name) {
+        Some(other) => Err((
+            ErrorCode::INVALID_TOPIC_EXCEPTION,
+            format!("Topic '{name}' collides with existing topics: {other}"),
+        )),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn check_absent(image: &ClusterImage, name: &str) -> Result<(), Refused> {
+    match image.topic(name) {
+        Some(_) => Err(exists(name)),
+        None => Ok(()),
+    }
+}
+
+fn exists(name: &str) -> Refused {
+    (
+        ErrorCode::TOPIC_ALREADY_EXISTS,
+        format!("Topic '{name}' already exists."),
+    )
+}
+
+/// A topic that is being deleted is in no broker's metadata, but its name is taken until all its replicas are gone.
+pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Refused> {
+    let marked = broker.zk.is_marked_for_deletion(name).await;
+    if !marked.map_err(|e| zk_refusal(&e))? {
+        return Ok(());
+    }
+    let topic = broker.zk.read_topic(name).await;
+    let topic = topic.map_err(|e| zk_refusal(&e))?;
+    let partitions = topic.into_iter().flat_map(|(topic, _)| topic.partitions);
+    let replicas = partitions.flat_map(|(_, assignment)| assignment.replicas);
+    let why = format!("Topic '{name}' is marked for deletion.");
+    let why = match describe_absent_brokers(&broker.metadata.load(), replicas) {
+        Some(away) => format!("{why} It waits for {away}."),
+        None => why,
+    };
+    Err((ErrorCode::TOPIC_ALREADY_EXISTS, why))
+}
+
+/// The brokers of these that are not there, as text for a message.
+pub(super) fn describe_absent_brokers(
+    image: &ClusterImage,
+    brokers: impl IntoIterator<Item = i32>,
+) -> Option<String> {
+    let away = brokers
+        .into_iter()
+        .filter(|id| !image.nodes.contains_key(id));
+    let away: BTreeSet<i32> = away.collect();
+    let ids: Vec<String> = away.iter().map(ToString::to_string).collect();
+    let ids = ids.join(", ");
+    (!away.is_empty()).then(|| format!("broker {ids}, probably not running"))
+}
+
+/// Partitions that a topic may have: about as many as its znode holds, of which ZooKeeper takes a megabyte. A number
+/// with zeros too many would take all memory.
+const MOST_PARTITIONS: usize = 100_000;
+
+/// Partitions that one request may make in all its topics: placing them is work for the thread of a connection.
+pub(super) const MOST_PARTITIONS_AT_ONCE: usize = 10 * MOST_PARTITIONS;
+
+/// Topics that one request may make: the answer has every setting of each, a hundred times as much as was asked.
+pub(super) const MOST_TOPICS_AT_ONCE: usize = 10_000;
+
+/// Replicas of new partitions on the live brokers.
+pub(super) fn assign_replicas(
+    image: &ClusterImage,
+    partitions: usize,
+    factor: usize,
+    first: usize,
+    like: Option<i32>,
+) -> Result<BTreeMap<i32, Vec<i32>>, Refused> {
+    let all = first.saturating_add(partitions);
+    if all > MOST_PARTITIONS {
+        let why = format!("A topic has {MOST_PARTITIONS} partitions at most, not {all}.");
+        return Err((ErrorCode::INVALID_PARTITIONS, why));
+    }
+    let candidates: Vec<Candidate> = image
+        .nodes
+        .values()
+        .map(|node| Candidate {
+            id: node.id,
+            rack: node.rack.as_deref().map(str::to_owned),
+        })
+        .collect();
+    let at = like.and_then(|leader| {
+        candidates
+            .iter()
+            .position(|candidate| candidate.id == leader)
+    });
+    let start = match at {
+        // further partitions continue where the first ones began
+        Some(index) => Start {
+            index,
+            shift: index,
+        },
+        None => Start {
+            index: random_below(candidates.len()),
+            shift: random_below(candidates.len()),
+        },
+    };
+    let made =
+        assign::assign_replicas(&candidates, partitions, factor, first, start).or_else(|error| {
+            match error {
+                // some racks unknown: spread without them, as topics made by clients are
+                AssignError::Racks => {
+                    let blind: Vec<_> = candidates
+                        .iter()
+                        .map(|c| Candidate {
+                            id: c.id,
+                            rack: None,
+                        })
+                        .collect();
+                    assign::assign_replicas(&blind, partitions, factor, first, start)
+                }
+                error => Err(error),
+            }
+        });
+    made.map_err(|error| {
+        let code = match error {
+            AssignError::Partitions => ErrorCode::INVALID_PARTITIONS,
+            _ => ErrorCode::INVALID_REPLICATION_FACTOR,
+        };
+        (code, error.to_string())
+    })
+}
+
+fn random_below(below: usize) -> usize {
+    let mut bytes = [0; size_of::<usize>()];
+    match getrandom::fill(&mut bytes) {
+        Ok(()) if below > 0 => usize::from_le_bytes(bytes) % below,
+        _ => 0,
+    }
+}
+
+/// Writes a new topic's znodes.
+pub(super) async fn create(
+    broker: &Broker,
+    name: &str,
+    partitions: BTreeMap<i32, Vec<i32>>,
+    configs: &TopicOverrides,
+) -> Result<TopicAssignment, Refused> {
+    let partitions = partitions.into_iter().map(|(index, replicas)| {
+        (
+            index,
+            Assignment {
+                replicas,
+                ..Assignment::default()
+            },
+        )
+    });
+    let topic = TopicAssignment {
+        id: Some(new_topic_id()),
+        partitions: partitions.collect(),
+    };
+    match broker.zk.create_topic(name, &topic, configs).await {
+        Ok(()) => {
+            if !configs.is_empty() {
+                broker.set_topic_overrides(name, configs.clone());
+            }
+            Ok(topic)
+        }
+        Err(e) if e.has_code(ZkCode::NodeExists) => {
+            check_deletion(broker, name).await?;
+            Err(exists(name))
+        }
+        Err(e) => Err(zk_refusal(&e)),
+    }
+}
+
+pub(super) fn zk_refusal(error: &ZkError) -> Refused {
+    let code = match error {
+        // partitions or their replicas are too many
+        ZkError::TooLong(_) => ErrorCode::INVALID_PARTITIONS,
+        _ if error.is_unreachable() => ErrorCode::REQUEST_TIMED_OUT,
+        _ => ErrorCode::UNKNOWN_SERVER_ERROR,
+    };
+    (code, explain(code, format_args!("ZooKeeper: {error}")))
+}
+
+/// Deadline of a request that needs ZooKeeper, which may be unavailable: the client gets its answer before its
+/// own timeout.
+pub(super) struct TimeLeft {
+    ms: u64,
+    over: Pin<Box<Sleep>>,
+}
+
+impl TimeLeft {
+    /// For requests that have no timeout.
+    pub(super) const DEFAULT_MS: i32 = 15_000;
+
+    /// For a request that makes topics by the way.
+    pub(super) fn to_auto_create() -> Self {
+        Self::new(AUTO_CREATE_MS)
+    }
+
+    /// Minimum time for a request. Clients that give less still want it done.
+    const LEAST_MS: i32 = 2000;
+
+    /// The request's timeout but for the way back. Zero says that the client does not wait for leaders, not that there
+    /// is no time.
+    pub(super) fn new(timeout_ms: i32) -> Self {
+        let ms = match timeout_ms {
+            ..=0 => Self::DEFAULT_MS,
+            given => given.max(Self::LEAST_MS),
+        };
+        Self::from_ms(u64::from((ms - (ms / 10).min(1000)).unsigned_abs()))
+    }
+
+    fn from_ms(ms: u64) -> Self {
+        let over = Box::pin(tokio::time::sleep(Duration::from_millis(ms)));
+        Self { ms, over }
+    }
+
+    /// The result of `work`; once the time is over, what is begun at once is all that is done.
+    pub(super) async fn run_within<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, Refused>>,
+    ) -> Result<T, Refused> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            () = &mut self.over => Err((
+                ErrorCode::REQUEST_TIMED_OUT,
+                explain(
+                    ErrorCode::REQUEST_TIMED_OUT,
+                    format_args!(
+                        "ZooKeeper has not answered the broker within {} ms; what was asked may still \
+                         be done when it is back",
+                        self.ms
+                    ),
+                ),
+            )),
+        }
+    }
+}
+
+/// Waits until this many partitions of a topic have leaders; whether they have.
+pub(super) async fn wait_for_leaders(
+    broker: &Broker,
+    name: &str,
+    partitions: usize,
+    deadline: Instant,
+) -> bool {
+    let led = broker.metadata.wait_for(|image| {
+        image.topic(name).is_some_and(|topic| {
+            topic.partitions.len() >= partitions && topic.partitions.values().all(|p| p.leader >= 0)
+        })
+    });
+    tokio::time::timeout_at(deadline, led).await.is_ok()
+}
+
+/// When a request's timeout is over that begins now.
+pub(super) fn deadline(timeout_ms: i32) -> Instant {
+    Instant::now() + Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
+}
+
+/// Time that a request waits for the topics that it creates automatically.
+const AUTO_CREATE_MS: i32 = 5000;
+
+/// Replication factor of an internal topic at its creation: as many as brokers live, if that is more than half of what
+/// is wanted. So groups and transactions work with one of three machines away, and the controller adds the rest when it
+/// is back. (Java waits until all are there.) A factor below `min_in_sync` would lower that limit too.
+fn initial_replication_factor(wanted: i32, min_in_sync: i32, live: usize) -> i32 {
+    match i32::try_from(live) {
+        Ok(live) if live < wanted && live > wanted / 2 && live >= min_in_sync => live,
+        _ => wanted,
+    }
+}
+
+/// Whether the controller adds the missing replicas of internal topics. Ours does, and announces a lease.
+async fn controller_adds_replicas(broker: &Broker, controller: i32) -> bool {
+    if controller == broker.id {
+        return true;
+    }
+    let Ok(client) = broker.zk.client() else {
+        return false;
+    };
+    let node = client.get_data(&paths::broker_id(controller), false).await;
+    let info = node
+        .ok()
+        .and_then(|(data, _)| BrokerInfo::decode(&data?).ok());
+    info.is_some_and(|info| info.lease.is_some())
+}
+
+/// Creates a topic that a client has asked about, with the broker's defaults; an internal one with its own. The error
+/// is for the client's answer meanwhile.
+pub(super) async fn auto_create(broker: &Broker, name: &str, time_left: &mut TimeLeft) -> Refused {
+    let config = broker.config().clone();
+    let image = broker.metadata.load_full();
+    let overrides = |pairs: &[(&str, &str)]| -> TopicOverrides {
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        pairs.iter().map(owned).collect()
+    };
+    let may_grow = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
+        && controller_adds_replicas(broker, image.controller_id.unwrap_or(-1)).await;
+    let live = if may_grow { image.nodes.len() } else { 0 };
+    let (partitions, factor, overrides) = match name {
+        OFFSETS_TOPIC => (
+            config.offsets_topic_num_partitions,
+            initial_replication_factor(
+                config.offsets_topic_replication_factor.into(),
+                config.topic_defaults.min_insync_replicas,
+                live,
+            ),
+            overrides(&[
+                ("cleanup.policy", "compact"),
+                ("compression.type", "producer"),
+                (
+                    "segment.bytes",
+                    &config.offsets_topic_segment_bytes.to_string(),
+                ),
+            ]),
+        ),
+        TRANSACTIONS_TOPIC => (
+            config.transaction_state_log_num_partitions,
+            initial_replication_factor(
+                config.transaction_state_log_replication_factor.into(),
+                config.transaction_state_log_min_isr,
+                live,
+            ),
+            overrides(&[
+                ("cleanup.policy", "compact"),
+                ("compression.type", "uncompressed"),
+                (
+                    "min.insync.replicas",
+                    &config.transaction_state_log_min_isr.to_string(),
+                ),
+                (
+                    "segment.bytes",
+                    &config.transaction_state_log_segment_bytes.to_string(),
+                ),
+                ("unclean.leader.election.enable", "false"),
+            ]),
+        ),
+        _ => (
+            config.num_partitions,
+            config.default_replication_factor,
+            TopicOverrides::new(),
+        ),
+    };
+    let size = |value: i32| usize::try_from(value).unwrap_or(0);
+    let made = match check_new(&image, name) {
+        Ok(()) => assign_replicas(&image, size(partitions), size(factor), 0, None),
+        Err(refused) => Err(refused),
+    };
+    let created = match made {
+        Ok(partitions) => {
+            let create = create(broker, name, partitions, &overrides);
+            time_left.run_within(create).await.map(drop)
+        }
+        Err(refused) => Err(refused),
+    };
+    match created {
+        Ok(()) => (ErrorCode::LEADER_NOT_AVAILABLE, String::new()),
+        Err((ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::REQUEST_TIMED_OUT, why)) => {
+            (ErrorCode::LEADER_NOT_AVAILABLE, why)
+        }
+        Err(refused) => refused,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_request_that_waits_for_zookeeper_is_answered_within_its_timeout() {
+        assert_eq!(TimeLeft::new(30_000).ms, 29_000);
+        assert_eq!(TimeLeft::new(0).ms, 14_000);
+        assert_eq!(TimeLeft::new(300).ms, 1800);
+        let mut time_left = TimeLeft::from_ms(100);
+        for _ in 0..2 {
+            let never = std::future::pending::<Result<(), Refused>>();
+            let (code, why) = time_left.run_within(never).await.unwrap_err();
+            assert_eq!(code, ErrorCode::REQUEST_TIMED_OUT);
+            assert!(why.contains("ZooKeeper"), "{why}");
+        }
+        // what needs no waiting is done all the same
+        assert_eq!(time_left.run_within(async { Ok(1) }).await, Ok(1));
+    }
+
+    #[test]
+    fn the_offsets_topic_waits_for_more_than_half_of_its_replicas() {
+        let factors = [1, 2, 3, 4].map(|live| initial_replication_factor(3, 2, live));
+        assert_eq!(factors, [3, 2, 3, 3]);
+        assert_eq!(initial_replication_factor(1, 1, 0), 1);
+        assert_eq!(initial_replication_factor(2, 1, 1), 2);
+        assert_eq!(initial_replication_factor(3, 3, 2), 3);
+    }
+
+    #[test]
+    fn the_partition_count_of_a_topic_is_limited() {
+        let brokers = ClusterImage::default();
+        for (partitions, first) in [(MOST_PARTITIONS + 1, 0), (1, MOST_PARTITIONS)] {
+            let (code, _) = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();
+            assert_eq!(code, ErrorCode::INVALID_PARTITIONS);
+        }
+    }
+
+    #[test]
+    fn names_follow_kafkas_rules() {
+        for good in ["a", "a.b_c-D9", "__consumer_offsets"] {
+            assert!(check_name(good).is_ok(), "{good}");
+        }
+        for bad in ["", ".", "..", "a b", "a/b", "ä"] {
+            assert!(check_name(bad).is_err(), "{bad}");
+        }
+        assert!(check_name(&"x".repeat(249)).is_ok());
+        assert!(check_name(&"x".repeat(250)).is_err());
+    }
+}

@@ -1,0 +1,173 @@
+//! TxnOffsetCommit: a producer commits offsets for a group; they count with its transaction. Mirrors
+//! kafka.server.KafkaApis.handleTxnOffsetCommitRequest.
+
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use broker_common::security::{Operation, ResourceType};
+use broker_storage::metadata::OFFSETS_TOPIC;
+use proto::kafka::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use proto::kafka::{ErrorCode, Str};
+
+use super::groups::{await_reply, group_coordinator, identity};
+use super::records::check_allowed;
+use super::{Call, Handled};
+use crate::group::Groups;
+use crate::group::commit::commit_error;
+use crate::group::effect::{CommitRequest, CommittedOffset, Committer, Producer, Reply};
+use crate::service::verify;
+
+/// From this version on producers know TRANSACTION_ABORTABLE (KIP-890).
+const WITH_ABORTABLE: i16 = 4;
+
+pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
+    if let Err(code) = check_group(&call, &request) {
+        let count = request.topics.iter().map(|topic| topic.partitions.len());
+        let refused = vec![Err(code); count.sum()];
+        return call.answer_now(&response(&call, &request, &refused, Vec::new()));
+    }
+    let image = call.broker.metadata.load_full();
+    let names = request.topics.iter().map(|topic| &topic.name);
+    let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
+    let all = request.topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter();
+        partitions.map(move |one| (&topic.name, one))
+    });
+    let check = |&(topic, one): &(&Str, &TxnOffsetCommitRequestPartition)| {
+        check_allowed(&denied, &image, topic, one.partition_index)
+    };
+    let checked: Vec<Result<(), ErrorCode>> = all.clone().map(|one| check(&one)).collect();
+    let coordinator = group_coordinator(&call).filter(|_| checked.iter().any(Result::is_ok));
+    let Some(coordinator) = coordinator else {
+        return call.answer_now(&response(&call, &request, &checked, Vec::new()));
+    };
+    let now_ms = coordinator.now().wall_ms;
+    let offsets = all.filter(|one| check(one).is_ok()).map(|(topic, one)| {
+        let offset = CommittedOffset {
+            offset: one.committed_offset,
+            leader_epoch: one.committed_leader_epoch,
+            metadata: one.committed_metadata.as_deref().unwrap_or_default().into(),
+            commit_timestamp: now_ms,
+            expire_timestamp: None,
+        };
+        (TopicPartition::new(topic, one.partition_index), offset)
+    });
+    let producer = Producer {
+        id: request.producer_id,
+        epoch: request.producer_epoch,
+    };
+    let commit = CommitRequest {
+        group_id: request.group_id.to_string(),
+        generation: request.generation_id,
+        member: identity(&request.member_id, request.group_instance_id.as_ref()),
+        producer: Some(Committer {
+            producer,
+            open_at: None,
+        }),
+        offsets: offsets.collect(),
+    };
+    Handled::pending(async move {
+        let codes = commit_verified(&call, &coordinator, &request.transactional_id, commit).await;
+        call.answer(&response(&call, &request, &checked, codes))
+    })
+}
+
+fn check_group(call: &Call, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
+    let id = &request.transactional_id;
+    if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
+        return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    }
+    match call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
+        true => Ok(()),
+        false => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+    }
+}
+
+/// Commits, if the producer's transaction has the group's partition or its coordinator says that it may have it.
+async fn commit_verified(
+    call: &Call,
+    coordinator: &Arc<Groups>,
+    transactional_id: &str,
+    mut commit: CommitRequest,
+) -> Vec<ErrorCode> {
+    let verifies = call
+        .broker
+        .config()
+        .transaction_partition_verification_enable;
+    if let Some(committer) = commit.producer.as_mut().filter(|_| verifies) {
+        let producer = committer.producer;
+        let group = &commit.group_id;
+        let (standing, partition) = coordinator.with_machine(|machine, _| {
+            let standing = machine.txn_status(group, producer.id);
+            (standing, machine.partition_for(group))
+        });
+        // without one, the commit itself gets the reason
+        if let (Ok((is_open, moment)), Some(partition)) = (standing, partition) {
+            let at = [TopicPartition::new(OFFSETS_TOPIC, partition)];
+            let code = match is_open {
+                true => ErrorCode::NONE,
+                false => {
+                    let knows_abortable = call.api_version >= WITH_ABORTABLE;
+                    verify(
+                        &call.broker,
+                        transactional_id,
+                        producer,
+                        &at,
+                        knows_abortable,
+                    )
+                    .await[0]
+                }
+            };
+            if code != ErrorCode::NONE {
+                return vec![commit_error(code); commit.offsets.len()];
+            }
+            committer.open_at = Some(moment);
+        }
+    }
+    let reply =
+        coordinator.submit_request(|machine, now, token| machine.commit(now, token, commit));
+    match await_reply(call, OFFSETS_TOPIC, reply).await {
+        Some(Reply::Commit(codes)) => codes,
+        _ => Vec::new(),
+    }
+}
+
+/// One code for each partition of the request: of those that may be committed the next of `codes`.
+fn response(
+    call: &Call,
+    request: &TxnOffsetCommitRequest,
+    checked: &[Result<(), ErrorCode>],
+    codes: Vec<ErrorCode>,
+) -> TxnOffsetCommitResponse {
+    let (mut checked, mut codes) = (checked.iter(), codes.into_iter());
+    let mut code = || match checked.next() {
+        Some(Err(code)) => *code,
+        _ => match codes.next() {
+            // clients of this version stop at it
+            Some(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) if call.api_version < 2 => {
+                ErrorCode::COORDINATOR_NOT_AVAILABLE
+            }
+            code => code.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+        },
+    };
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter();
+        let partitions = partitions.map(|one| TxnOffsetCommitResponsePartition {
+            partition_index: one.partition_index,
+            error_code: code(),
+            ..TxnOffsetCommitResponsePartition::default()
+        });
+        TxnOffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            partitions: partitions.collect(),
+            ..TxnOffsetCommitResponseTopic::default()
+        }
+    });
+    TxnOffsetCommitResponse {
+        topics: topics.collect(),
+        ..TxnOffsetCommitResponse::default()
+    }
+}

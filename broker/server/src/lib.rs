@@ -1,0 +1,20 @@
+//! A Kafka broker in ZooKeeper mode.
+
+mod addresses;
+pub mod controller;
+pub mod coordinator;
+pub mod group;
+pub mod handlers;
+mod latch;
+pub mod lease;
+pub mod loggers;
+pub mod membership;
+mod monitor;
+pub mod net;
+pub mod quota;
+pub mod replication;
+pub mod service;
+mod shutdown;
+pub mod start;
+mod start_error;
+pub mod txn;

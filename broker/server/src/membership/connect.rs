@@ -1,0 +1,83 @@
+//! Opens a session with ZooKeeper, and closes the one that a former run has left.
+#![allow(clippy::disallowed_methods, reason = "a driver: reads the clock")]
+
+use std::time::{Duration, Instant};
+
+use proto_client::zk_client::{ClientConfig, States, ZkClient, ZkEvents};
+use tracing::{info, warn};
+
+use super::session;
+
+/// Reason why there is no session.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ConnectError {
+    #[error("{0}")]
+    Unreachable(String),
+    #[error("the login to ZooKeeper has failed ({0})")]
+    Login(String),
+}
+
+/// Time without an answer after which a warning names what the start is waiting for.
+const WARN_AFTER: Duration = Duration::from_secs(2);
+
+/// One attempt at a first session.
+pub(crate) async fn connect(
+    config: &ClientConfig,
+    limit: Duration,
+) -> Result<(ZkClient, ZkEvents), ConnectError> {
+    let connecting = ZkClient::connect(config.clone());
+    let (client, events) = connecting.map_err(|e| ConnectError::Unreachable(e.to_string()))?;
+    let mut waited = client.wait_connected(limit.min(WARN_AFTER)).await;
+    if waited.is_err() && client.state().is_alive() && limit > WARN_AFTER {
+        warn!(
+            "no ZooKeeper server answers yet at zookeeper.connect={} ({}); retrying for {} ms",
+            config.connect,
+            client.reach().describe_failures(),
+            (limit - WARN_AFTER).as_millis()
+        );
+        waited = client.wait_connected(limit - WARN_AFTER).await;
+    }
+    match waited {
+        Ok(()) => Ok((client, events)),
+        Err(_) if client.state() == States::AuthFailed => {
+            Err(ConnectError::Login(client.reach().describe_failures()))
+        }
+        Err(_) => Err(ConnectError::Unreachable(format!(
+            "no ZooKeeper server answers at zookeeper.connect={} within {} ms ({})",
+            config.connect,
+            limit.as_millis(),
+            client.reach().describe_failures()
+        ))),
+    }
+}
+
+/// Ends the session that a former run has left, so that its registration does not stand in the
+/// way (Java waits for its expiry, or fails). Fails where no server answers in time: the session is
+/// left to the next start then.
+pub(crate) async fn close_old(
+    config: &ClientConfig,
+    log_dir: &std::path::Path,
+    limit: Duration,
+) -> Result<(), ConnectError> {
+    let Some(old) = session::load(log_dir) else {
+        return Ok(());
+    };
+    let begun = Instant::now();
+    let id = old.id;
+    let config = ClientConfig {
+        session: Some(old),
+        ..config.clone()
+    };
+    match connect(&config, limit).await {
+        Ok((client, _events)) if client.session().id == id => {
+            info!("Closing session 0x{id:x} of this broker's former run");
+            client.close().await;
+        }
+        Err(why @ ConnectError::Login(_)) => return Err(why),
+        Err(why) if begun.elapsed() >= limit => return Err(why),
+        // it has expired
+        _ => {}
+    }
+    session::remove_session_file(log_dir);
+    Ok(())
+}

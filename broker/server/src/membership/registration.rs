@@ -1,0 +1,48 @@
+//! The registration of a broker in ZooKeeper. Mirrors KafkaZkClient.registerBroker.
+
+use broker_common::zk::json::BrokerInfo;
+use broker_common::zk::{access, paths};
+use bytes::Bytes;
+use proto::zk::ErrorCode;
+use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
+
+/// Result of an attempt to register.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Registration {
+    /// with the broker epoch
+    Done(i64),
+    /// by another session: what it has written, and its id
+    Taken(Bytes, i64),
+    /// by a session that has just ended
+    JustEnded,
+    /// this session has ended
+    Ended,
+}
+
+/// Registers broker `id`, and makes the paths that every broker needs.
+pub async fn register(
+    client: &ZkClient,
+    id: i32,
+    info: &BrokerInfo,
+) -> Result<Registration, Error> {
+    for path in paths::PERSISTENT_PATHS {
+        access::create_all(client, path, None).await?;
+    }
+    let path = paths::broker_id(id);
+    let (acl, data) = ([OwnedAcl::OPEN], info.encode());
+    match access::retry(|| client.create(&path, Some(&data), &acl, CreateMode::Ephemeral)).await {
+        Ok(_) => {}
+        Err(e) if e.code() == Some(ErrorCode::NodeExists) => {
+            let Some((data, stat)) = access::get(client, &path, false).await? else {
+                return Ok(Registration::JustEnded);
+            };
+            // a create whose answer was lost was ours
+            if stat.ephemeral_owner != client.session().id {
+                return Ok(Registration::Taken(data, stat.ephemeral_owner));
+            }
+        }
+        Err(e) => return Err(e),
+    }
+    let stat = access::retry(|| client.exists(&path, false)).await?;
+    Ok(stat.map_or(Registration::Ended, |stat| Registration::Done(stat.czxid)))
+}

@@ -1,0 +1,250 @@
+//! One session's events as a set of paths to look at, and the file by which the next run finds a
+//! session that a kill has left behind.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "starts the task that takes events, keeps a small file"
+)]
+
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use broker_common::zk::paths;
+use broker_storage::metrics::Metrics;
+use broker_storage::shard::boot_id;
+use indexmap::IndexMap;
+use proto_client::zk_client::{ConnectHistory, Credentials, SessionState, ZkEvent, ZkEvents};
+use tokio::sync::Notify;
+use tracing::{info, warn};
+
+/// Kafka looks at directories only, so it never sees this one.
+const FILE: &str = ".zookeeper-session";
+
+/// Paths whose watches have fired, each once however often it did.
+#[derive(Debug, Default)]
+pub(crate) struct Inbox {
+    state: Mutex<State>,
+    changed: Notify,
+    /// the lease must not wait in line behind the controller's work
+    registration_changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// with the time of the first event
+    paths: IndexMap<String, Instant>,
+    /// since when there is no connection
+    lost: Option<Instant>,
+    ended: bool,
+}
+
+/// An event of the session, as the membership's task sees it.
+#[derive(Debug)]
+pub(crate) enum SessionEvent {
+    /// the path, and how long the event has waited
+    Changed(String, Duration),
+    Ended,
+}
+
+impl Inbox {
+    /// Takes events from now on, so that they never hold replies back.
+    pub(crate) fn spawn(
+        mut events: ZkEvents,
+        metrics: Arc<Metrics>,
+        reach: Arc<ConnectHistory>,
+    ) -> Arc<Self> {
+        let inbox = Arc::new(Self::default());
+        let sink = inbox.clone();
+        tokio::spawn(async move {
+            while let Some(event) = events.recv().await {
+                if let ZkEvent::State(state) = &event {
+                    count(*state, &metrics);
+                    sink.log_state(*state, &reach);
+                }
+                sink.push_event(event);
+            }
+            sink.lock().ended = true;
+            sink.changed.notify_one();
+        });
+        inbox
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Since when the session has no connection, if it has none.
+    pub(crate) fn lost_since(&self) -> Option<Instant> {
+        self.lock().lost
+    }
+
+    /// Logs once that a connection is lost, and once that it is back.
+    fn log_state(&self, state: SessionState, reach: &ConnectHistory) {
+        let mut own = self.lock();
+        let server = reach.connected_server().unwrap_or_default();
+        match state {
+            SessionState::Disconnected if own.lost.is_none() => {
+                own.lost = Some(Instant::now());
+                warn!(
+                    "the connection to ZooKeeper server {server} is lost ({}), reconnecting: producing and consuming continue where partitions have leaders; elections, new topics and configuration changes wait for ZooKeeper",
+                    reach.describe_failures()
+                );
+            }
+            SessionState::SyncConnected => {
+                if let Some(since) = own.lost.take() {
+                    info!(
+                        "ZooKeeper is back: server {server} continues the session, {} ms after \
+                         the connection was lost",
+                        since.elapsed().as_millis()
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn push_event(&self, event: ZkEvent) {
+        let mut state = self.lock();
+        match event {
+            ZkEvent::Watch(event) => {
+                if paths::broker_of(&event.path).is_some() {
+                    self.registration_changed.notify_one();
+                }
+                let since = state.paths.entry(event.path);
+                since.or_insert_with(Instant::now);
+            }
+            ZkEvent::State(
+                SessionState::Expired | SessionState::AuthFailed | SessionState::Closed,
+            ) => {
+                state.ended = true;
+            }
+            ZkEvent::State(_) => return,
+        }
+        drop(state);
+        self.changed.notify_one();
+    }
+
+    /// Waits until the watch on a broker's registration has fired.
+    pub(super) async fn wait_for_registration_change(&self) {
+        self.registration_changed.notified().await;
+    }
+
+    /// The next event; the end comes before everything else.
+    pub(crate) async fn next_event(&self) -> SessionEvent {
+        loop {
+            {
+                let mut state = self.lock();
+                if state.ended {
+                    return SessionEvent::Ended;
+                }
+                if let Some((path, since)) = state.paths.shift_remove_index(0) {
+                    return SessionEvent::Changed(path, since.elapsed());
+                }
+            }
+            self.changed.notified().await;
+        }
+    }
+}
+
+/// Mirrors kafka.zookeeper.ZooKeeperClient.ZooKeeperClientWatcher.
+fn count(state: SessionState, metrics: &Metrics) {
+    let meters = &metrics.zookeeper;
+    match state {
+        SessionState::Expired => meters.expires.add(1),
+        SessionState::Disconnected => meters.disconnects.add(1),
+        SessionState::SyncConnected => meters.sync_connects.add(1),
+        SessionState::AuthFailed => meters.auth_failures.add(1),
+        SessionState::ConnectedReadOnly | SessionState::Closed => {}
+    }
+}
+
+fn session_file(log_dir: &Path) -> PathBuf {
+    log_dir.join(FILE)
+}
+
+/// The session that a former run has left, if it left one. A copy of the file is ignored: its session may belong to a live
+/// broker. The copy in a disk's image has the same inode, but is read in another boot.
+pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
+    let path = session_file(log_dir);
+    let text = fs::read_to_string(&path).ok()?;
+    let mut parts = text.split_whitespace();
+    let (id, password, inode) = (parts.next()?, parts.next()?, parts.next()?);
+    if inode.parse() != Ok(fs::metadata(path).ok()?.ino()) {
+        return None;
+    }
+    if parts.next().is_some_and(|boot| boot != boot_id()) {
+        return None;
+    }
+    let id = u64::from_str_radix(id, 16).ok()? as i64;
+    let bytes = (0..password.len() / 2).map(|at| {
+        password
+            .get(at * 2..at * 2 + 2)
+            .and_then(|hex| u8::from_str_radix(hex, 16).ok())
+    });
+    Some(Credentials {
+        id,
+        password: bytes.collect::<Option<_>>()?,
+    })
+}
+
+/// Remembers the session, for the owner of the broker's files alone.
+pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()> {
+    let hex: String = credentials
+        .password
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    let (file, new) = (
+        session_file(log_dir),
+        log_dir.join(".zookeeper-session.tmp"),
+    );
+    let mut out = fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&new)?;
+    let inode = out.metadata()?.ino();
+    writeln!(out, "{:x} {hex} {inode} {}", credentials.id, boot_id())?;
+    fs::rename(new, file)
+}
+
+/// The session was closed: there is nothing to find.
+pub(crate) fn remove_session_file(log_dir: &Path) {
+    let _ = fs::remove_file(session_file(log_dir));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_keeps_a_session_for_its_owner_alone() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        assert!(load(dir.path()).is_none());
+        let session = Credentials {
+            id: -5,
+            password: vec![0, 255, 7],
+        };
+        store(dir.path(), &session).unwrap();
+        assert_eq!(load(dir.path()), Some(session));
+        let mode = fs::metadata(session_file(dir.path()))
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o777, 0o600);
+        let copy = tempfile::tempdir().unwrap();
+        fs::copy(session_file(dir.path()), session_file(copy.path())).unwrap();
+        assert_eq!(load(copy.path()), None, "of a broker that may live");
+        let file = session_file(dir.path());
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(&file, text.replace(&boot_id(), "another-boot")).unwrap();
+        assert_eq!(load(dir.path()), None, "a cloned disk has the same inode");
+        remove_session_file(dir.path());
+        assert!(load(dir.path()).is_none());
+    }
+}

@@ -1,0 +1,637 @@
+//! The driver of session, registration and controllership: one task, one queue. Mirrors the ZooKeeper side
+//! of kafka.server.KafkaServer and KafkaController.elect.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the driver of the session reads clocks and starts its task"
+)]
+
+use std::io;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use broker_common::clock::now_ms;
+use broker_common::config::KafkaConfig;
+use broker_common::security::TOKEN_CHANGES;
+use broker_common::zk::json::BrokerInfo;
+use broker_common::zk::{access, paths};
+use broker_storage::shard::{BootNotes, IdNotes};
+use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Interval;
+use tracing::{error, info, warn};
+
+use super::CONTROLLER;
+use super::acls::AclChanges;
+use super::configs::{Changes, reload, reload_topics};
+use super::connect::connect;
+use super::controller_watch::{self, DeadController};
+use super::election::{self, ElectionResult};
+use super::former_id::is_running_elsewhere;
+use super::lease_keeper;
+use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
+use super::registration::{Registration, register};
+use super::session::{self, Inbox, SessionEvent};
+use super::tokens::TokenChanges;
+use crate::controller::Event;
+use crate::controller::driver::{ActiveController, ControlLoss};
+use crate::controller::isr_withdrawal::{Reason, leave_all_isrs};
+use crate::controller::request::ControllerRequest;
+use crate::service::Broker;
+use crate::service::controller_channels::{Channels, controller_rules};
+
+/// Delay before a controller that had to resign starts again.
+const RETRY_EVERY: Duration = Duration::from_secs(5);
+
+/// Delay before a new controller first checks whether the preferred replicas lead
+/// (KafkaController.onControllerFailover).
+const FIRST_BALANCE: Duration = Duration::from_secs(5);
+
+/// The controller, as this broker knows it.
+enum Controllership {
+    /// with the times at which leaders are balanced, if they are
+    Here(Box<ActiveController<Channels>>, Option<Interval>),
+    /// another broker, or no broker; the watch on /controller or the end of this future triggers the next election
+    Elsewhere(Pin<Box<dyn Future<Output = DeadController> + Send>>),
+    /// this broker, which had to resign and begins again after a while
+    Resigned,
+}
+
+impl Controllership {
+    fn active(&mut self) -> Option<&mut ActiveController<Channels>> {
+        match self {
+            Self::Here(active, _) => Some(active),
+            Self::Elsewhere(_) | Self::Resigned => None,
+        }
+    }
+
+    /// Waits for the next work that comes with time, which may be for ever.
+    async fn wait_until_due(&mut self) -> DueWork {
+        match self {
+            Self::Here(_, Some(balances)) => {
+                balances.tick().await;
+                DueWork::Balance
+            }
+            Self::Elsewhere(death) => DueWork::Election(death.await),
+            Self::Here(_, None) | Self::Resigned => std::future::pending().await,
+        }
+    }
+}
+
+/// Work that is due.
+enum DueWork {
+    /// leaders are to be where they should be
+    Balance,
+    /// the process of the controller, another broker, has died
+    Election(DeadController),
+}
+
+/// Keeps this broker's session with ZooKeeper, its registration, and the controller while it is here.
+pub(crate) struct ClusterMembership {
+    pub(crate) broker: Arc<Broker>,
+    /// the session of now
+    pub(crate) client: ZkClient,
+    pub(crate) client_config: ClientConfig,
+    pub(crate) info: BrokerInfo,
+    pub(crate) log_dir: PathBuf,
+    /// until the cluster knows what the logs are worth
+    pub(crate) boot: Option<BootNotes>,
+    /// until this broker has registered
+    pub(crate) ids: Option<IdNotes>,
+    pub(crate) commands: mpsc::Receiver<ControllerRequest>,
+    pub(crate) stop: watch::Receiver<bool>,
+    /// gets one result: registered, or why not
+    pub(crate) started: Option<oneshot::Sender<Result<(), String>>>,
+}
+
+impl ClusterMembership {
+    /// Serves from the first session on until the stop, which interrupts whatever is under way: without ZooKeeper any
+    /// of it may take for ever.
+    pub(crate) async fn run(mut self, events: ZkEvents) {
+        let mut stop = self.stop.clone();
+        tokio::select! {
+            () = self.run_sessions(events) => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+        self.leave().await;
+    }
+
+    /// Runs one session after another. Returns when another broker holds this broker's id.
+    async fn run_sessions(&mut self, events: ZkEvents) {
+        let start = Instant::now();
+        // A server that has just started grants a session its whole timeout again, and rounds it up.
+        let timeouts = self.client_config.session_timeout * 3 / 2;
+        let timeouts = timeouts.as_millis().try_into().unwrap_or(u64::MAX);
+        let (mut life, _) = Lifecycle::new(false, timeouts);
+        let elapsed = || u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let metrics = self.broker.metrics.clone();
+        let mut inbox = Inbox::spawn(events, metrics, self.client.reach());
+        let mut next = life.on_event(Seen::Connected, elapsed());
+        let mut logged = None;
+        let mut away = None;
+        loop {
+            let seen = match next {
+                Next::CloseOld => Seen::OldClosed,
+                Next::Connect => {
+                    inbox = self.reconnect().await;
+                    Seen::Connected
+                }
+                Next::Register | Next::RegisterAfter { .. } => {
+                    if let Next::RegisterAfter { ms, because } = &next {
+                        if logged.as_ref() != Some(because) {
+                            self.log_obstacle(because);
+                            logged = Some(because.clone());
+                        }
+                        tokio::time::sleep(Duration::from_millis(*ms)).await;
+                    }
+                    let seen = self.register().await;
+                    if let (Seen::Registered, Some(since)) = (&seen, away) {
+                        away = None;
+                        info!(
+                            "ZooKeeper is back: registered again with session 0x{:x}, {} ms after the previous one was last usable",
+                            self.client.session().id,
+                            Instant::now().duration_since(since).as_millis()
+                        );
+                    }
+                    seen
+                }
+                Next::Serve => {
+                    let client = self.client.clone();
+                    let (broker, info) = (self.broker.clone(), self.info.clone());
+                    tokio::select! {
+                        () = self.serve(&client, &inbox) => {}
+                        never = lease_keeper::keep(&broker, &client, &info, &inbox) => match never {},
+                    }
+                    lease_keeper::record_loss(&broker);
+                    let since = inbox.lost_since().unwrap_or_else(Instant::now);
+                    away = Some(since);
+                    warn!(
+                        "ZooKeeper session 0x{:x} has expired ({} ms after its connection was lost); registering again",
+                        client.session().id,
+                        since.elapsed().as_millis()
+                    );
+                    election::record_expiry(client.session().id);
+                    self.broker.zk.set(None);
+                    Seen::Ended
+                }
+                Next::Refuse(why) => {
+                    if let Some(started) = self.started.take() {
+                        let _ = started.send(Err(why));
+                    }
+                    return;
+                }
+            };
+            next = life.on_event(seen, elapsed());
+        }
+    }
+
+    fn log_obstacle(&self, obstacle: &Obstacle) {
+        let (settings, id) = (&self.broker.config().settings, self.broker.id);
+        match obstacle {
+            Obstacle::Taken(by) => warn!(
+                "{}: broker.id={id} is taken {by}; waiting for that session to end. If another broker \
+                 has it, give this one a number of its own",
+                settings.location_of("broker.id")
+            ),
+            Obstacle::Refused(why) => error!(
+                "registration of broker {id}: {why}; trying again each second. If the path at the end of \
+                 zookeeper.connect ({}) has been removed, restart this broker: its start creates the path",
+                settings.location_of("zookeeper.connect")
+            ),
+        }
+    }
+
+    /// A new session, however long it takes.
+    async fn reconnect(&mut self) -> Arc<Inbox> {
+        loop {
+            let limit = self.client_config.session_timeout;
+            match connect(&self.client_config, limit).await {
+                Ok((client, events)) => {
+                    let reach = client.reach();
+                    self.client = client;
+                    return Inbox::spawn(events, self.broker.metrics.clone(), reach);
+                }
+                Err(e) => warn!("{e}; retrying"),
+            }
+        }
+    }
+
+    /// Takes this broker out of the ISRs if its logs may have lost records, before it can be elected. Gives what keeps
+    /// it from that.
+    async fn leave_isrs_if_unclean(&mut self) -> Option<Seen> {
+        let shards = self.broker.shards().clone();
+        let unready = shards.recovery().partitions();
+        let boot = self.boot.as_ref();
+        let reason = match boot.is_some_and(BootNotes::may_lack_records) {
+            true => Some(Reason::MayLackRecords),
+            false if !unready.is_empty() => Some(Reason::Recovers(unready)),
+            false => None,
+        };
+        if let Some(reason) = reason {
+            let shards = shards.clone();
+            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = i32> + Send>> {
+                let shards = shards.clone();
+                Box::pin(async move {
+                    // its end is not known before
+                    shards.recovery().wait_for(&tp).await;
+                    let last = shards.run_on(tp, |hosted| Ok(hosted.last_active_epoch()));
+                    last.await.ok().and_then(Result::ok).unwrap_or(-1)
+                })
+            };
+            match leave_all_isrs(&self.client, self.broker.id, &reason, &last_epoch).await {
+                Ok(None) => {}
+                Ok(Some((data, session))) => {
+                    return Some(self.identify_id_owner(&data, session).await);
+                }
+                Err(e) if self.client.state().is_alive() => {
+                    return Some(Seen::Refused(e.to_string()));
+                }
+                Err(_) => return Some(Seen::Ended),
+            }
+        }
+        if let Some(boot) = self.boot.take() {
+            let note = async move {
+                shards.recovery().finish().await;
+                if let Err(e) = boot.write() {
+                    warn!(
+                        "{e}: the next start will take its logs for those of a machine that has lost power"
+                    );
+                }
+            };
+            if self.broker.shards().recovery().partitions().is_empty() {
+                note.await;
+            } else {
+                // what another crash interrupts has to be checked as thoroughly as now
+                tokio::spawn(note);
+            }
+        }
+        None
+    }
+
+    async fn register(&mut self) -> Seen {
+        if let Some(obstacle) = self.leave_isrs_if_unclean().await {
+            return obstacle;
+        }
+        self.info.timestamp_ms = now_ms();
+        match self.try_register(&self.client).await {
+            Ok(Seen::Registered) => {
+                self.ids = None;
+                if let Err(e) = session::store(&self.log_dir, &self.client.session()) {
+                    warn!(
+                        "the session cannot be kept in {}: {e}",
+                        self.log_dir.display()
+                    );
+                }
+                self.broker.zk.set(Some(self.client.clone()));
+                Seen::Registered
+            }
+            Ok(seen) => seen,
+            Err(e) if self.client.state().is_alive() => Seen::Refused(e.to_string()),
+            Err(_) => Seen::Ended,
+        }
+    }
+
+    async fn try_register(&self, client: &ZkClient) -> Result<Seen, Error> {
+        let sent_ms = self.broker.lease.now_ms();
+        let epoch = match register(client, self.broker.id, &self.info).await? {
+            Registration::Done(epoch) => epoch,
+            Registration::Taken(data, session) => {
+                return Ok(self.identify_id_owner(&data, session).await);
+            }
+            Registration::JustEnded => {
+                return Ok(Seen::Taken {
+                    by: "by a session that has just ended".into(),
+                    lives: false,
+                });
+            }
+            Registration::Ended => return Ok(Seen::Ended),
+        };
+        // before the controller's requests are served: no partition lies in a directory without an id
+        if let Some(ids) = self.ids.clone() {
+            let written = tokio::task::spawn_blocking(move || ids.write()).await;
+            if let Err(e) = written.unwrap_or_else(|e| Err(io::Error::other(e))) {
+                return Ok(Seen::Failed(format!("its id cannot be written: {e}")));
+            }
+        }
+        if self.info.lease.is_some() {
+            lease_keeper::record_renewal(&self.broker, client, sent_ms);
+        }
+        self.broker.set_epoch(epoch);
+        let points = self.info.end_points.iter();
+        let points: Vec<_> = points.map(ToString::to_string).collect();
+        info!(
+            "Registered broker {} at path {} with addresses: {}, czxid (broker epoch): {epoch}",
+            self.broker.id,
+            paths::broker_id(self.broker.id),
+            points.join(",")
+        );
+        Ok(Seen::Registered)
+    }
+
+    /// Finds the owner of this broker's id: a former run that was killed, or another broker, which
+    /// answers.
+    async fn identify_id_owner(&self, data: &[u8], session: i64) -> Seen {
+        let points = BrokerInfo::decode(data).map_or_else(|_| Vec::new(), |info| info.end_points);
+        let lives = is_running_elsewhere(&points, &self.info).await;
+        let by = match points.first() {
+            Some(point) => format!("by {}:{} (session 0x{session:x})", point.host, point.port),
+            None => format!("by session 0x{session:x}"),
+        };
+        Seen::Taken { by, lives }
+    }
+
+    /// Watches, controllership, commands: until the session ends.
+    async fn serve(&mut self, client: &ZkClient, inbox: &Inbox) {
+        if self.started.is_none() {
+            if let Err(e) = reload(client, &self.broker).await {
+                error!("configurations cannot be read: {e}");
+            }
+        }
+        let mut changes = Changes::default();
+        if let Err(e) = changes.handle(client, &self.broker).await {
+            error!("changes of configuration cannot be followed: {e}");
+        }
+        let mut acls = self.load_and_watch_acls(client).await;
+        let mut tokens = TokenChanges::default();
+        tokens.handle(client, &self.broker).await;
+        let (events, mut queue) = mpsc::channel(1024);
+        let mut retry =
+            tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
+        let mut controllership = match self.run_election(client, &events, None).await {
+            Ok(controllership) => controllership,
+            Err(lost) => self.resign(client, &lost),
+        };
+        if !client.state().is_alive() {
+            return;
+        }
+        // its own controller's first requests are on their way to this broker
+        let mut reached = controllership
+            .active()
+            .map(|rule| rule.transport().own_queue_drained());
+        if reached.is_none() {
+            self.mark_joined();
+        }
+        loop {
+            let done = tokio::select! {
+                event = inbox.next_event() => match event {
+                    SessionEvent::Ended => return,
+                    SessionEvent::Changed(path, _) if AclChanges::is_change_path(&path) => {
+                        self.on_acls_changed(client, &path, &mut acls).await;
+                        Ok(())
+                    }
+                    SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
+                        tokens.handle(client, &self.broker).await;
+                        Ok(())
+                    }
+                    SessionEvent::Changed(path, waited) => {
+                        if controllership.active().is_some() {
+                            self.broker.metrics.controller.queued.record(waited);
+                        }
+                        self.on_watch_fired(client, &path, &mut changes, &mut controllership, &events).await
+                    }
+                },
+                () = wait_for_signal(&mut reached), if reached.is_some() => {
+                    reached = None;
+                    self.mark_joined();
+                    Ok(())
+                }
+                Some(event) = queue.recv() => match controllership.active() {
+                    Some(rule) => rule.handle_event(event).await,
+                    None => Ok(()),
+                },
+                Some(command) = self.commands.recv() => {
+                    self.handle_request(command, controllership.active(), queue.len()).await
+                }
+                _ = retry.tick(), if matches!(controllership, Controllership::Resigned) => {
+                    self.run_election(client, &events, None).await.map(|elected| controllership = elected)
+                }
+                due = controllership.wait_until_due() => match (due, controllership.active()) {
+                    (DueWork::Balance, Some(rule)) => rule.handle_event(Event::BalanceLeaders).await,
+                    (DueWork::Balance, None) => Ok(()),
+                    (DueWork::Election(dead), _) => {
+                        warn!(
+                            target: CONTROLLER,
+                            "the controller, broker {}, has died: it refuses connections or is silent, and its lease \
+                             has ended",
+                            dead.id
+                        );
+                        self.run_election(client, &events, Some(dead)).await.map(|elected| controllership = elected)
+                    }
+                },
+            };
+            if let Err(lost) = done {
+                controllership = self.resign(client, &lost);
+                retry.reset();
+                if !client.state().is_alive() {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Reads all ACLs, and sets the watches for changes. `None`: there is no authorizer, or ZooKeeper has refused it.
+    async fn load_and_watch_acls(&self, client: &ZkClient) -> Option<AclChanges> {
+        let control = self.broker.access.as_ref()?;
+        let followed = AclChanges::load_and_watch(client, control).await;
+        let complain = |e| error!("ACLs cannot be read, and those from before stay in force: {e}");
+        followed.map_err(complain).ok()
+    }
+
+    async fn on_acls_changed(&self, client: &ZkClient, path: &str, acls: &mut Option<AclChanges>) {
+        let Some(control) = &self.broker.access else {
+            return;
+        };
+        let Some(changes) = acls else {
+            *acls = self.load_and_watch_acls(client).await;
+            return;
+        };
+        if let Err(e) = changes.handle(client, control, path).await {
+            error!("{path}: changed ACLs cannot be read, and those from before stay in force: {e}");
+        }
+    }
+
+    /// Marks this broker as a member of the cluster.
+    fn mark_joined(&mut self) {
+        self.broker.mark_joined();
+        if let Some(started) = self.started.take() {
+            let _ = started.send(Ok(()));
+        }
+    }
+
+    fn resign(&self, client: &ZkClient, lost: &ControlLoss) -> Controllership {
+        let id = self.broker.id;
+        match lost {
+            ControlLoss::Fenced => {
+                info!(target: CONTROLLER, "[Controller id={id}] resigned: {lost}")
+            }
+            lost if client.state().is_alive() => error!(
+                target: CONTROLLER,
+                "[Controller id={id}] resigned: {lost}; trying again in {} s",
+                RETRY_EVERY.as_secs()
+            ),
+            lost => error!(target: CONTROLLER, "[Controller id={id}] resigned: {lost}"),
+        }
+        Controllership::Resigned
+    }
+
+    async fn on_watch_fired(
+        &self,
+        client: &ZkClient,
+        path: &str,
+        changes: &mut Changes,
+        controllership: &mut Controllership,
+        events: &mpsc::Sender<Event>,
+    ) -> Result<(), ControlLoss> {
+        match path {
+            paths::CONFIG_CHANGES => {
+                changes.handle(client, &self.broker).await?;
+                match controllership.active() {
+                    Some(rule) => rule.handle_event(Event::TopicConfigs).await,
+                    None => Ok(()),
+                }
+            }
+            paths::CONTROLLER => {
+                let node = access::get(client, path, true).await?;
+                let ours =
+                    node.is_some_and(|(_, stat)| stat.ephemeral_owner == client.session().id);
+                if ours && !matches!(controllership, Controllership::Elsewhere(_)) {
+                    return Ok(());
+                }
+                *controllership = Controllership::Elsewhere(Box::pin(std::future::pending()));
+                *controllership = self.run_election(client, events, None).await?;
+                Ok(())
+            }
+            _ => match controllership.active() {
+                Some(rule) => rule.on_watch_fired(path).await,
+                None => Ok(()),
+            },
+        }
+    }
+
+    async fn handle_request(
+        &self,
+        command: ControllerRequest,
+        active: Option<&mut ActiveController<Channels>>,
+        events: usize,
+    ) -> Result<(), ControlLoss> {
+        if let ControllerRequest::Figures { answer } = command {
+            let figures = active
+                .as_ref()
+                .map(|rule| rule.metrics(events, rule.transport().queued_counts()));
+            let _ = answer.send(figures.unwrap_or_default());
+            return Ok(());
+        }
+        let Some(rule) = active else {
+            return Ok(());
+        };
+        match command {
+            ControllerRequest::ControlledShutdown {
+                broker,
+                broker_epoch,
+                answer,
+            } => drop(answer.send(rule.controlled_shutdown(broker, broker_epoch).await?)),
+            ControllerRequest::ChangeIsr {
+                leader,
+                broker_epoch,
+                proposals,
+                answer,
+            } => drop(answer.send(rule.change_isr(leader, broker_epoch, proposals).await?)),
+            ControllerRequest::TopicNames { ids, answer } => {
+                let _ = answer.send(Ok(rule.topic_names(&ids)));
+            }
+            ControllerRequest::Reassign { requests, answer } => {
+                drop(answer.send(Ok(rule.reassign(&requests).await?)));
+            }
+            ControllerRequest::Reassignments { wanted, answer } => {
+                drop(answer.send(Ok(rule.reassignments(wanted.as_deref()))));
+            }
+            ControllerRequest::Elect {
+                partitions,
+                kind,
+                answer,
+            } => drop(answer.send(Ok(rule.elect_leaders(&partitions, kind).await?))),
+            ControllerRequest::ProducerIds {
+                broker,
+                broker_epoch,
+                answer,
+            } => drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await)),
+            ControllerRequest::Figures { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Competes for /controller, and begins as controller where that succeeds. `dead`: takes it from this one.
+    async fn run_election(
+        &self,
+        client: &ZkClient,
+        events: &mpsc::Sender<Event>,
+        dead: Option<DeadController>,
+    ) -> Result<Controllership, ControlLoss> {
+        let elected =
+            election::try_become_controller(client, self.broker.id, now_ms(), dead).await?;
+        let ElectionResult::Here {
+            epoch,
+            epoch_version,
+        } = elected
+        else {
+            let death =
+                controller_watch::wait_for_controller_death(client.clone(), self.broker.clone());
+            return Ok(Controllership::Elsewhere(Box::pin(death)));
+        };
+        let former = self.broker.metadata.load().controller_id;
+        election::record_election(client, (self.broker.id, epoch), former, dead).await;
+        reload_topics(client, &self.broker).await?;
+        let active = ActiveController::take_control(
+            client.clone(),
+            (controller_rules(&self.broker, epoch), epoch_version),
+            self.broker.metrics.clone(),
+            Channels::new(self.broker.clone(), events.clone()),
+        );
+        let active = Box::new(active.await?);
+        let first = tokio::time::Instant::now() + FIRST_BALANCE;
+        let balances = balance_interval(&self.broker.config());
+        let balances = balances.map(|period| tokio::time::interval_at(first, period));
+        Ok(Controllership::Here(active, balances))
+    }
+
+    /// Closes the session on a clean shutdown, so that all brokers notice at once. The session's credentials are kept: if
+    /// ZooKeeper has stopped first, the close cannot reach it, and it still has the session when both start again.
+    async fn leave(&self) {
+        self.broker.zk.set(None);
+        self.client.close().await;
+    }
+}
+
+/// Waits for the channel's result, or until its sender is gone.
+async fn wait_for_signal(channel: &mut Option<oneshot::Receiver<()>>) {
+    if let Some(channel) = channel {
+        let _ = channel.await;
+    }
+}
+
+/// Interval at which leadership returns to preferred replicas; `None`: never.
+fn balance_interval(config: &KafkaConfig) -> Option<Duration> {
+    let seconds = config.leader_imbalance_check_interval_seconds;
+    let period = Duration::from_secs(u64::try_from(seconds).unwrap_or(300).max(1));
+    config.auto_leader_rebalance_enable.then_some(period)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::java::properties::Properties;
+
+    use super::*;
+    use broker_common::config::Settings;
+
+    #[test]
+    fn leaders_are_balanced_where_that_is_wanted() {
+        let every = |line: &str| {
+            let text = format!("zookeeper.connect=a:1\n{line}");
+            let file = Properties::parse("f", text.as_bytes()).unwrap();
+            balance_interval(&KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap())
+        };
+        assert_eq!(every(""), Some(Duration::from_secs(300)));
+        assert_eq!(every("auto.leader.rebalance.enable=false"), None);
+    }
+}

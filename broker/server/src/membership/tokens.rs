@@ -1,0 +1,101 @@
+//! Follows the notifications of changed delegation tokens, and deletes expired tokens. Mirrors the listener of
+//! DelegationTokenManagerZk and the token cleaner of KafkaController.
+#![allow(clippy::disallowed_methods, reason = "starts a task")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::clock::now_ms;
+use broker_common::security::{TOKEN_CHANGES, TOKENS};
+use broker_common::zk::access;
+use proto_client::zk_client::{Error, ZkClient};
+use tracing::{error, info, warn};
+
+use super::configs::purge;
+use crate::service::{Broker, TokenStore};
+
+/// Reads the tokens before the first login, and starts the task that deletes expired ones.
+pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), Error> {
+    let Some(store) = &broker.tokens else {
+        return Ok(());
+    };
+    for folder in [TOKENS, TOKEN_CHANGES] {
+        access::create_all(client, folder, None).await?;
+    }
+    store.load(client).await?;
+    tokio::spawn(remove_expired_loop(broker.clone()));
+    Ok(())
+}
+
+async fn remove_expired_loop(broker: Arc<Broker>) {
+    let Some(store) = &broker.tokens else {
+        return;
+    };
+    let interval = Duration::from_millis(store.rules.check_interval_ms.unsigned_abs());
+    loop {
+        tokio::time::sleep(interval).await;
+        let is_controller = broker.metadata.load().controller_id == Some(broker.id);
+        let Some(client) = broker.zk.client().ok().filter(|_| is_controller) else {
+            continue;
+        };
+        if let Err(e) = delete_expired(store, &client).await {
+            warn!("expired delegation tokens cannot be deleted: {e}");
+        }
+    }
+}
+
+async fn delete_expired(store: &TokenStore, client: &ZkClient) -> Result<(), Error> {
+    for stored in store.all() {
+        let token = &stored.token;
+        if token.is_expired(now_ms()) && store.update(client, &stored, None).await? {
+            info!(
+                "Delegation token expired for token: {} for owner: {:?}",
+                token.id,
+                token.owner.as_str()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Progress of one session in the notifications.
+#[derive(Debug, Default)]
+pub(super) struct TokenChanges {
+    /// all tokens were read in this session
+    is_loaded: bool,
+    last: Option<String>,
+}
+
+impl TokenChanges {
+    /// Reads the tokens that have changed, at first all, and sets the watch for the next notification.
+    pub(super) async fn handle(&mut self, client: &ZkClient, broker: &Broker) {
+        let Some(store) = &broker.tokens else {
+            return;
+        };
+        if let Err(e) = self.read(client, store).await {
+            self.is_loaded = false;
+            error!(
+                "changed delegation tokens cannot be read, and the previous ones stay in force: {e}"
+            );
+        }
+    }
+
+    async fn read(&mut self, client: &ZkClient, store: &TokenStore) -> Result<(), Error> {
+        let mut names = access::children(client, TOKEN_CHANGES, true).await?;
+        names.sort_unstable();
+        if self.is_loaded {
+            let new = names.iter().filter(|name| Some(*name) > self.last.as_ref());
+            let paths = new.map(|name| format!("{TOKEN_CHANGES}/{name}")).collect();
+            let nodes = access::get_all(client, paths, false).await?.into_iter();
+            let ids = nodes
+                .flatten()
+                .map(|(id, _)| String::from_utf8_lossy(&id).into_owned());
+            let ids = ids.collect();
+            store.reload(client, ids).await?;
+        } else {
+            store.load(client).await?;
+        }
+        (self.is_loaded, self.last) = (true, names.last().cloned());
+        purge(client, TOKEN_CHANGES, &names).await
+    }
+}

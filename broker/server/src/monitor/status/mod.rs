@@ -1,0 +1,268 @@
+//! The status page of a broker: brokers, partitions, groups and topics of the whole cluster, and ZooKeeper's servers. Other
+//! brokers are asked with the requests that Kafka's tools use, so they may be Apache's.
+
+mod cluster;
+mod groups;
+mod reasons;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::names::TopicPartition;
+use proto::zk::client::ConnectString;
+use proto_status::history::{Answer, Question};
+use proto_status::http::{Request, Response};
+use proto_status::page::ensemble::{self, Server, State};
+use proto_status::page::events::{self, Answers};
+use proto_status::page::kafka::{BrokerState, Cluster};
+use proto_status::page::{
+    Audience, Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject,
+};
+
+use crate::service::{Broker, Connections, why};
+use cluster::{Asker, Memberships};
+
+const MENU: &[(&str, &str)] = &[
+    ("Overview", "?"),
+    ("Topics", "?table=topics&page=1"),
+    ("Groups", "?table=groups&page=1"),
+    ("Events", "?table=events&page=1"),
+];
+
+/// Viewers share the state of the cluster for this time.
+const LIFETIME: Duration = Duration::from_secs(1);
+/// Partitions of a topic whose offsets are asked for.
+const MAX_TOPIC_PARTITIONS: usize = 1000;
+
+/// Timestamps of ListOffsets: the first offset, the end offset, and the oldest record.
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+const OLDEST_RECORD: i64 = 0;
+
+pub(super) struct StatusPage {
+    site: Site,
+    asker: Asker,
+    memberships: Memberships,
+    cluster: Shared<Cluster>,
+    groups: Shared<groups::Groups>,
+    zookeeper: Shared<Vec<Server>>,
+    answers: Answers,
+}
+
+impl StatusPage {
+    pub(super) fn new(broker: &Arc<Broker>, port: u16) -> Self {
+        let audience =
+            Audience::parse(&broker.config().metrics_http_status).unwrap_or(Audience::Off);
+        let name = ("Kafka", format!("broker {}", broker.id));
+        Self {
+            site: Site::new(name, MENU, ("metrics.http.status", audience), port),
+            asker: Asker {
+                broker: broker.clone(),
+                connections: Arc::new(Connections::new("status")),
+            },
+            memberships: Memberships::default(),
+            cluster: Shared::new(LIFETIME),
+            groups: Shared::new(LIFETIME),
+            zookeeper: Shared::new(LIFETIME),
+            answers: Answers::default(),
+        }
+    }
+
+    /// Notes each broker that joins or leaves. Never returns.
+    pub(super) async fn watch_brokers(&self) {
+        self.memberships.watch_metadata(&self.asker.broker).await;
+    }
+
+    /// Returns `None` for a request that is not for the page.
+    pub(super) fn route(&self, request: &Request) -> Option<Route> {
+        self.site.route(request)
+    }
+
+    pub(super) async fn answer(&self, route: Route) -> Response {
+        match route {
+            Route::Done(response) => response,
+            Route::Why(question) => {
+                Site::why_response(&why::answer(&self.asker.broker, &question).await)
+            }
+            Route::Page(query) => {
+                let mut page = self.page(&query).await;
+                self.add_history(&query, &mut page).await;
+                self.site.respond(&query, page)
+            }
+        }
+    }
+
+    async fn page(&self, query: &Query) -> Page {
+        match &query.subject {
+            Subject::Overview => self.overview_page(query).await,
+            Subject::Broker(id) => {
+                let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
+                cluster.broker_page(query, id, &servers)
+            }
+            Subject::Topic(name) => self.topic_page(query, name).await,
+            Subject::Group(name) => {
+                groups::group_page(query, &self.asker, &*self.cached_cluster().await, name).await
+            }
+            Subject::Znode(_) | Subject::Session(_) | Subject::Largest => {
+                let note = "Znodes and sessions are on the status page of zk-server.";
+                Page::missing("ZooKeeper".to_owned(), note)
+            }
+        }
+    }
+
+    async fn add_history(&self, query: &Query, page: &mut Page) {
+        let broker = &self.asker.broker;
+        reasons::add_causes(&mut page.findings, broker, &self.answers).await;
+        let question = match &query.subject {
+            Subject::Topic(name) => Question::Topic(name.clone(), None),
+            Subject::Group(name) => Question::Group(name.clone()),
+            Subject::Overview => return events::add_recent(query, page, &events::recent()),
+            _ => return,
+        };
+        let mut answer = Answer::clone(&*reasons::answer(broker, &self.answers, &question).await);
+        // The tables have the leaders and replicas already.
+        answer
+            .notes
+            .retain(|note| !note.contains(" is led by ") && !note.starts_with("Topic "));
+        events::add_answer(query, page, &answer);
+    }
+
+    async fn cached_cluster(&self) -> Arc<Cluster> {
+        self.cluster
+            .get(cluster::query_cluster(&self.asker, &self.memberships))
+            .await
+    }
+
+    async fn cached_servers(&self) -> Arc<Vec<Server>> {
+        self.zookeeper.get(ask_zookeeper(&self.asker.broker)).await
+    }
+
+    async fn cached_groups(&self, cluster: &Cluster) -> Arc<groups::Groups> {
+        self.groups
+            .get(groups::Groups::query_all(&self.asker, cluster))
+            .await
+    }
+
+    async fn overview_page(&self, query: &Query) -> Page {
+        let broker = &self.asker.broker;
+        let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
+        let groups = self.cached_groups(&cluster).await;
+        let mut page = Page {
+            summary: Some(cluster.summary()),
+            ..Page::default()
+        };
+        if !broker.zk.is_connected() {
+            let sentence = "This broker has no connection to ZooKeeper: its view of the cluster may be outdated.";
+            let finding = Finding::new(Level::Error, "no-zookeeper", "", sentence.to_owned());
+            page.findings
+                .push(finding.with_command("kafka-doctor.sh".to_owned()));
+        }
+        cluster.add_brokers(query, &servers, &mut page);
+        page.findings.extend(
+            servers
+                .iter()
+                .filter_map(|server| server.finding(&servers, "")),
+        );
+        page.add(ensemble::server_table(query, &servers));
+        page.add(cluster.unhealthy_table(query));
+        groups.add_to(query, &mut page, None);
+        page.add(cluster.topic_table(query));
+        page
+    }
+
+    async fn topic_page(&self, query: &Query, name: &str) -> Page {
+        let cluster = self.cached_cluster().await;
+        let partitions = cluster
+            .topics
+            .get(name)
+            .map_or(&[][..], |topic| &topic.partitions);
+        let partitions = partitions.iter().take(MAX_TOPIC_PARTITIONS);
+        let partitions: Vec<_> = partitions
+            .map(|one| TopicPartition::new(name, one.index))
+            .collect();
+        let mut found = Vec::new();
+        for timestamp in [EARLIEST, LATEST, OLDEST_RECORD] {
+            found.push(
+                self.asker
+                    .fetch_offsets(&cluster, &partitions, timestamp)
+                    .await,
+            );
+        }
+        let offsets = |partition| {
+            let at = TopicPartition::new(name, partition);
+            let [first, end, oldest] = [0, 1, 2].map(|kind| found[kind].get(&at));
+            let oldest_ms = oldest.map(|(_, ms)| *ms).filter(|ms| *ms > 0);
+            [
+                first.map(|(offset, _)| *offset),
+                end.map(|(offset, _)| *offset),
+                oldest_ms,
+            ]
+        };
+        let mut page = cluster.topic_page(query, name, &offsets);
+        if !page.is_missing {
+            page.facts
+                .push(("Retention", retention_cell(&self.asker.broker, name)));
+            self.cached_groups(&cluster)
+                .await
+                .add_to(query, &mut page, Some(name));
+        }
+        page
+    }
+}
+
+/// An offset and its record's timestamp, by partition.
+type Offsets = HashMap<TopicPartition, (i64, i64)>;
+
+fn is_up(cluster: &Cluster, id: i32) -> bool {
+    cluster
+        .brokers
+        .get(&id)
+        .is_some_and(|broker| broker.state == BrokerState::Up)
+}
+
+/// `168 h, 1.0 GiB`
+fn retention_cell(broker: &Broker, topic: &str) -> Cell {
+    let config = broker.topic_config(topic);
+    let mut limits = Vec::new();
+    if config.cleanup_delete {
+        limits.extend(match config.retention_ms {
+            ..0 => None,
+            ms @ 0..7_200_000 => Some(format!("{} s", ms / 1000)),
+            ms => Some(format!("{} h", ms / 3_600_000)),
+        });
+        limits.extend(
+            u64::try_from(config.retention_bytes)
+                .ok()
+                .map(proto_status::page::size),
+        );
+    }
+    limits.extend(config.cleanup_compact.then(|| "compacted".to_owned()));
+    match limits.is_empty() {
+        true => Cell::text("unlimited"),
+        false => Cell::Text(limits.join(", ")),
+    }
+}
+
+/// The servers of `zookeeper.connect`. Ports with TLS are not asked.
+async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
+    let (connect, is_tls) = {
+        let config = broker.config();
+        (
+            ConnectString::parse(&config.zookeeper_connect),
+            config.zookeeper_ssl_client_enable,
+        )
+    };
+    let server = |listed: proto::zk::client::Server| Server {
+        client: Some((listed.host.clone(), listed.port)),
+        host: listed.host,
+        state: State::Unknown,
+        ..Server::default()
+    };
+    let listed = connect.map(|connect| connect.servers).unwrap_or_default();
+    let mut servers: Vec<Server> = listed.into_iter().map(server).collect();
+    if !is_tls {
+        ensemble::query_servers(&mut servers).await;
+    }
+    servers
+}

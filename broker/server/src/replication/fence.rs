@@ -1,0 +1,374 @@
+//! Which of the controllers' requests count, partition by partition: they come late, twice, and from controllers that
+//! are none any more. Pure. Mirrors the checks of ReplicaManager.becomeLeaderOrFollower and stopReplicas.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use broker_storage::mutants::{self, Mutant};
+use broker_storage::partition::Assignment;
+use proto::kafka::messages::leader_and_isr::{LeaderAndIsrPartitionState, LeaderAndIsrRequest};
+use proto::kafka::messages::stop_replica::StopReplicaRequest;
+use proto::kafka::{ErrorCode, Uuid};
+use tracing::{error, warn};
+
+/// Sentinel epoch of a topic that is being deleted: older than nothing.
+const EPOCH_DURING_DELETE: i32 = -2;
+
+/// Whether a request was meant for this broker's former registration (KIP-380). Versions without an epoch have -1.
+pub fn is_for_former_run(broker_epoch: i64, current: i64) -> bool {
+    let is_former = broker_epoch >= 0 && broker_epoch < current;
+    is_former && !mutants::is_active(Mutant::ObeyForFormerRun)
+}
+
+/// A partition that this broker has a replica of.
+#[derive(Debug, Clone, Copy)]
+pub struct HostedReplica {
+    pub leader_epoch: i32,
+    /// zero where no controller has given one
+    pub topic_id: Uuid,
+    pub leads: bool,
+}
+
+/// Assignment of a partition by the controller.
+#[derive(Debug, Clone)]
+pub struct AssignedRole {
+    pub partition: TopicPartition,
+    pub topic_id: Uuid,
+    pub state: Assignment,
+}
+
+impl AssignedRole {
+    fn new(topic: &Arc<str>, topic_id: Uuid, state: &LeaderAndIsrPartitionState) -> Self {
+        Self {
+            partition: TopicPartition {
+                topic: topic.clone(),
+                partition: state.partition_index,
+            },
+            topic_id,
+            state: Assignment {
+                leader: state.leader,
+                leader_epoch: state.leader_epoch,
+                partition_epoch: state.partition_epoch,
+                replicas: state.replicas.clone(),
+                adding: state.adding_replicas.clone(),
+                removing: state.removing_replicas.clone(),
+                isr: state.isr.clone(),
+                is_new: state.is_new,
+            },
+        }
+    }
+
+    /// All partitions of a request of any version, those without topics first.
+    pub fn from_request(request: &LeaderAndIsrRequest) -> Vec<Self> {
+        let ungrouped = request.ungrouped_partition_states.iter();
+        let mut all: Vec<Self> = ungrouped
+            .map(|state| Self::new(&(*state.topic_name).into(), Uuid::ZERO, state))
+            .collect();
+        for topic in &request.topic_states {
+            let name: Arc<str> = (*topic.topic_name).into();
+            let states = topic.partition_states.iter();
+            all.extend(states.map(|state| Self::new(&name, topic.topic_id, state)));
+        }
+        all
+    }
+}
+
+/// Action that an assignment asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AssignmentAction {
+    /// its log has to be opened
+    Opens,
+    Changes,
+    Repeats,
+}
+
+/// One partition of a StopReplica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StopOrder {
+    pub partition: TopicPartition,
+    pub leader_epoch: i32,
+    pub delete: bool,
+}
+
+impl StopOrder {
+    /// The partitions of a StopReplica of any version.
+    pub fn from_request(request: &StopReplicaRequest) -> Vec<Self> {
+        let all = request.delete_partitions;
+        let epoch = if all { EPOCH_DURING_DELETE } else { -1 };
+        let one = |topic: &str, index: i32, leader_epoch: i32, delete: bool| Self {
+            partition: TopicPartition::new(topic, index),
+            leader_epoch,
+            delete,
+        };
+        let v0 = request.ungrouped_partitions.iter();
+        let v0 = v0.map(|p| one(&p.topic_name, p.partition_index, epoch, all));
+        let v1 = request.topics.iter().flat_map(|topic| {
+            let indexes = topic.partition_indexes.iter();
+            indexes.map(move |index| one(&topic.name, *index, epoch, all))
+        });
+        let v3 = request.topic_states.iter().flat_map(|topic| {
+            let states = topic.partition_states.iter();
+            states.map(move |state| {
+                let (index, epoch) = (state.partition_index, state.leader_epoch);
+                one(&topic.topic_name, index, epoch, state.delete_partition)
+            })
+        });
+        v0.chain(v1).chain(v3).collect()
+    }
+}
+
+/// Partitions here that are being reassigned, with the replicas that they get.
+pub type Reassigned = HashMap<TopicPartition, Vec<i32>>;
+
+/// State of the partitions here, and of the controller, for the check of its requests.
+#[derive(Debug)]
+pub struct Fence {
+    /// of this broker
+    id: i32,
+    hosted: HashMap<TopicPartition, HostedReplica>,
+    reassigned: Arc<Reassigned>,
+    /// assigned, and without a role until their logs are ready
+    waiting: HashMap<TopicPartition, AssignedRole>,
+    /// leader epochs of those whose logs a full disk has refused
+    refused_logs: HashMap<TopicPartition, i32>,
+    /// leader epochs of those that were stopped and keep their logs: an older assignment may still be on its way
+    stopped: HashMap<TopicPartition, i32>,
+    /// of the last controller that was obeyed
+    controller_epoch: i32,
+}
+
+impl Fence {
+    pub fn new(id: i32) -> Self {
+        Self {
+            id,
+            hosted: HashMap::new(),
+            reassigned: Arc::default(),
+            waiting: HashMap::new(),
+            refused_logs: HashMap::new(),
+            stopped: HashMap::new(),
+            controller_epoch: 0,
+        }
+    }
+
+    /// Whether a controller of this epoch is to be obeyed.
+    pub fn accept_controller(&mut self, epoch: i32) -> bool {
+        self.controller_epoch = epoch.max(self.controller_epoch);
+        epoch >= self.controller_epoch || mutants::is_active(Mutant::ObeyFormerController)
+    }
+
+    pub fn get(&self, partition: &TopicPartition) -> Option<&HostedReplica> {
+        self.hosted.get(partition)
+    }
+
+    /// Partitions that this broker hosts.
+    pub fn hosted(&self) -> impl Iterator<Item = (&TopicPartition, &HostedReplica)> {
+        self.hosted.iter()
+    }
+
+    /// Returns the action that an assignment asks for, or the reason why it is refused.
+    pub fn check(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
+        let AssignedRole {
+            partition,
+            topic_id,
+            state,
+        } = assigned;
+        if !partition.is_valid_folder_name() {
+            return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
+        }
+        let Some(known) = self.hosted.get(partition) else {
+            let waiting = self.waiting.get(partition);
+            let last = waiting.map(|last| last.state.leader_epoch);
+            let last = last.or_else(|| self.stopped.get(partition).copied());
+            if last.is_some_and(|last| state.leader_epoch < last) {
+                return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
+            }
+            let is_here = state.replicas.contains(&self.id);
+            return is_here
+                .then_some(AssignmentAction::Opens)
+                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        };
+        let gives_id = !topic_id.is_zero() && known.topic_id.is_zero();
+        if !topic_id.is_zero() && !gives_id && *topic_id != known.topic_id {
+            log_other_topic(partition, topic_id, &known.topic_id);
+            return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
+        }
+        if state.leader_epoch < known.leader_epoch {
+            return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
+        }
+        // a new assignment always has a new epoch
+        if state.leader_epoch == known.leader_epoch && !gives_id {
+            return Ok(AssignmentAction::Repeats);
+        }
+        if !state.replicas.contains(&self.id) {
+            return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        Ok(if gives_id {
+            AssignmentAction::Opens
+        } else {
+            AssignmentAction::Changes
+        })
+    }
+
+    /// A controller that has learnt of topic ids repeats its last assignment, with the id.
+    pub fn only_adds_topic_id(&mut self, assigned: &AssignedRole) -> bool {
+        let known = self.hosted.get_mut(&assigned.partition);
+        let known = known.filter(|known| known.leader_epoch == assigned.state.leader_epoch);
+        known.is_some_and(|known| {
+            known.topic_id = assigned.topic_id;
+            true
+        })
+    }
+
+    /// A partition has taken the role that it was assigned.
+    pub fn record_role(&mut self, assigned: &AssignedRole) {
+        let hosted = HostedReplica {
+            leader_epoch: assigned.state.leader_epoch,
+            topic_id: assigned.topic_id,
+            leads: assigned.state.leader == self.id,
+        };
+        self.stopped.remove(&assigned.partition);
+        self.refused_logs.remove(&assigned.partition);
+        self.hosted.insert(assigned.partition.clone(), hosted);
+        let Assignment {
+            adding, removing, ..
+        } = &assigned.state;
+        if !adding.is_empty() || !removing.is_empty() {
+            let reassigned = Arc::make_mut(&mut self.reassigned);
+            reassigned.insert(assigned.partition.clone(), adding.clone());
+        } else {
+            self.forget_reassignment(&assigned.partition);
+        }
+    }
+
+    fn forget_reassignment(&mut self, partition: &TopicPartition) {
+        if self.reassigned.contains_key(partition) {
+            Arc::make_mut(&mut self.reassigned).remove(partition);
+        }
+    }
+
+    pub fn reassigned(&self) -> &Arc<Reassigned> {
+        &self.reassigned
+    }
+
+    /// A partition takes its role once its log is ready.
+    pub fn defer(&mut self, assigned: AssignedRole) {
+        self.waiting.insert(assigned.partition.clone(), assigned);
+    }
+
+    /// Notes that a full disk has refused the log of a partition without a role.
+    pub fn record_refused_log(&mut self, assigned: &AssignedRole) {
+        if !self.hosted.contains_key(&assigned.partition) {
+            let (partition, epoch) = (assigned.partition.clone(), assigned.state.leader_epoch);
+            self.refused_logs.insert(partition, epoch);
+        }
+    }
+
+    pub fn refused_logs(&self) -> &HashMap<TopicPartition, i32> {
+        &self.refused_logs
+    }
+
+    /// Returns the deferred assignments that are due.
+    pub fn take_due(&mut self, is_ready: impl Fn(&TopicPartition) -> bool) -> Vec<AssignedRole> {
+        let waiting = std::mem::take(&mut self.waiting).into_iter();
+        let (due, waiting): (Vec<_>, _) = waiting.partition(|(partition, _)| is_ready(partition));
+        self.waiting = waiting.into_iter().collect();
+        due.into_iter().map(|(_, assigned)| assigned).collect()
+    }
+
+    /// Returns the state of a partition that is to stop, or the reason why it continues.
+    pub fn check_stop(&self, stopped: &StopOrder) -> Result<Option<HostedReplica>, ErrorCode> {
+        let StopOrder {
+            partition,
+            leader_epoch,
+            ..
+        } = stopped;
+        if !partition.is_valid_folder_name() {
+            return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
+        }
+        let known = self.hosted.get(partition).copied();
+        let waiting = self.waiting.get(partition);
+        let current = known.map(|known| known.leader_epoch);
+        let current = current.or_else(|| Some(waiting?.state.leader_epoch));
+        if let Some(current) = current.filter(|now| (0..*now).contains(leader_epoch)) {
+            warn!("{partition}: StopReplica of leader epoch {leader_epoch} ignored, now {current}");
+            return Err(ErrorCode::FENCED_LEADER_EPOCH);
+        }
+        Ok(known)
+    }
+
+    pub fn record_stopped(&mut self, stopped: &StopOrder) {
+        let partition = &stopped.partition;
+        self.forget_reassignment(partition);
+        let known = self.hosted.remove(partition).map(|one| one.leader_epoch);
+        let waiting = self.waiting.remove(partition);
+        self.refused_logs.remove(partition);
+        let last = known.or_else(|| Some(waiting?.state.leader_epoch));
+        if stopped.delete {
+            self.stopped.remove(partition);
+        } else if let Some(epoch) = last {
+            self.stopped.insert(partition.clone(), epoch);
+        }
+    }
+}
+
+pub(super) fn log_other_topic(
+    partition: &TopicPartition,
+    sent: &dyn std::fmt::Display,
+    has: &dyn std::fmt::Display,
+) {
+    error!(
+        "{partition}: the controller says topic id {sent}, the log has {has}: the topic was recreated, or ZooKeeper lost it. To go on with this log, stop the broker, remove \
+         partition.metadata from the partition's folder and start it again"
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_assignment_waits_for_the_log() {
+        let mut fence = Fence::new(1);
+        let partition = TopicPartition::new("t", 0);
+        let assigned = |leader_epoch| AssignedRole {
+            partition: partition.clone(),
+            topic_id: Uuid::ZERO,
+            state: Assignment {
+                leader_epoch,
+                replicas: vec![1],
+                ..Assignment::default()
+            },
+        };
+        let stopped = |leader_epoch| StopOrder {
+            partition: partition.clone(),
+            leader_epoch,
+            delete: false,
+        };
+        fence.defer(assigned(4));
+        assert_eq!(
+            fence.check(&assigned(3)),
+            Err(ErrorCode::STALE_CONTROLLER_EPOCH)
+        );
+        let late = fence.check_stop(&stopped(3));
+        assert_eq!(late.err(), Some(ErrorCode::FENCED_LEADER_EPOCH));
+        assert_eq!(fence.check(&assigned(5)), Ok(AssignmentAction::Opens));
+        fence.defer(assigned(5));
+        assert!(fence.take_due(|_| false).is_empty());
+        let due = fence.take_due(|_| true);
+        let epochs: Vec<i32> = due.iter().map(|one| one.state.leader_epoch).collect();
+        assert_eq!(epochs, [5]);
+        fence.defer(assigned(5));
+        assert!(fence.check_stop(&stopped(5)).is_ok());
+        fence.record_stopped(&stopped(5));
+        assert!(fence.take_due(|_| true).is_empty());
+        let late = fence.check(&assigned(4));
+        assert_eq!(late, Err(ErrorCode::STALE_CONTROLLER_EPOCH));
+        // the topic is deleted, and may be created again
+        fence.record_stopped(&StopOrder {
+            delete: true,
+            ..stopped(5)
+        });
+        assert_eq!(fence.check(&assigned(0)), Ok(AssignmentAction::Opens));
+    }
+}

@@ -1,0 +1,547 @@
+//! Fetches from one leader: a task with a connection of its own, which does what its [`Followers`] need next. Checksums
+//! are compared here; the partitions' shards get slices of the answer's frame. Mirrors
+//! kafka.server.ReplicaFetcherThread and RemoteLeaderEndPoint.
+//!
+//! Different from Java on purpose: what fails is tried again after 10 ms, then after twice as long each time, up to
+//! replica.fetch.backoff.ms. Right after an election a follower is often a moment earlier than its leader. And a partition
+//! that comes while a fetch waits for records does not wait with it.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a driver: reads the clock, waits for answers and between tries"
+)]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_common::clock::now_ms;
+use broker_common::config::KafkaConfig;
+use broker_common::names::TopicPartition;
+use broker_storage::partition::follower::LeaderFeatures;
+use broker_storage::shard::{ShardGone, Shards};
+use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
+use proto::kafka::messages::list_offsets::ListOffsetsRequest;
+use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
+use proto::kafka::{ErrorCode, Uuid};
+use proto_client::kafka_client::{CallError, Connection, Options};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+use super::apply::{Work, apply};
+use super::fetch_session::Changes;
+use super::followers::{Followers, Step, backoff_after};
+use super::lag_diagnosis::{Behind, Line};
+use super::offset_queries::{self, Asked};
+use super::versions::{Protocol, request_version};
+
+/// Time that a pending answer gets to arrive when there are new partitions to fetch.
+const PENDING_ANSWER_GRACE: Duration = Duration::from_millis(10);
+/// From this version of Fetch on topics are named by their ids.
+const BY_ID: i16 = 13;
+/// From this version of Fetch on the leader compares epochs.
+const FIRST_EPOCH_CHECK_VERSION: i16 = 12;
+/// A leader that lists this version of Fetch ignores the offset of a fetch that diverges. Kafka 2.7.0, 2.7.1 and 2.8.0
+/// count it as replicated, and then acknowledge records that the follower lacks (KAFKA-13141).
+const IGNORES_DIVERGING_OFFSET: i16 = 13;
+/// From this version of Fetch on a follower names its broker's registration.
+const WITH_BROKER_EPOCH: i16 = 15;
+
+/// Questions of a fetcher to its broker.
+pub(crate) trait Peers: Send + Sync {
+    /// Host and port of a broker that lives, on the listener between brokers.
+    fn address_of(&self, broker: i32) -> Option<(String, u16)>;
+    /// Of this broker's registration.
+    fn broker_epoch(&self) -> i64;
+    fn config(&self) -> Arc<KafkaConfig>;
+    /// Counts the bytes that have arrived for a local replica.
+    fn replicated(&self, partition: &TopicPartition, bytes: usize);
+}
+
+#[derive(Debug)]
+pub(super) enum Order {
+    Follow {
+        partition: TopicPartition,
+        /// zero where the controller gives none
+        topic_id: Uuid,
+        leader_epoch: i32,
+    },
+    Leave(TopicPartition),
+    Report(oneshot::Sender<Report>),
+}
+
+/// A fetcher's metrics.
+#[derive(Debug)]
+pub(crate) struct Report {
+    /// requests a second, over the last minute or so
+    pub(crate) rate: f64,
+    /// records that each partition is missing, by the leader's last answer
+    pub(crate) lags: Vec<(TopicPartition, i64)>,
+    /// partitions that fail again and again
+    pub(crate) failing: usize,
+}
+
+/// Ids of the follower and the leader of a fetcher.
+pub(super) struct Identity {
+    pub(super) replica: i32,
+    pub(super) leader: i32,
+    pub(super) fetcher: usize,
+}
+
+/// A leader that has been reached, with the versions of its requests.
+struct Link {
+    connection: Connection,
+    fetch: i16,
+    epochs: Option<i16>,
+    offsets: i16,
+}
+
+/// Before the next round.
+enum Wait {
+    No,
+    /// unless there are orders
+    AtMost(Duration),
+    /// for orders, or a partition whose pause is over
+    ForOrders,
+}
+
+/// Why a round came to nothing.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error("it has no listener {0}, which this broker connects to, or is not registered yet")]
+    NoAddress(String),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the fetch session ended: {0:?}")]
+    Session(ErrorCode),
+    /// new partitions are not to wait for an answer
+    #[error("interrupted")]
+    Interrupted,
+    #[error("this broker is shutting down")]
+    Over,
+}
+
+impl From<ShardGone> for FetchError {
+    fn from(_: ShardGone) -> Self {
+        Self::Over
+    }
+}
+
+pub(super) struct Fetcher {
+    name: String,
+    identity: Identity,
+    peers: Arc<dyn Peers>,
+    shards: Shards,
+    orders: mpsc::UnboundedReceiver<Vec<Order>>,
+    followers: Followers,
+    behind: Behind,
+    rate: Rate,
+    link: Option<Link>,
+    failures: u32,
+    /// the last fetch, for new partitions
+    was_interrupted: bool,
+    /// partitions were added or removed since the last round
+    has_new_partitions: bool,
+}
+
+/// Requests a second; each counts less as it gets older (Java: `Meter.oneMinuteRate`).
+struct Rate {
+    value: f64,
+    at: Instant,
+}
+
+impl Rate {
+    const SECONDS: f64 = 60.0;
+
+    fn value_at(&self, now: Instant) -> f64 {
+        let passed = now.saturating_duration_since(self.at).as_secs_f64();
+        self.value * (-passed / Self::SECONDS).exp()
+    }
+
+    fn count(&mut self, now: Instant) {
+        self.value = self.value_at(now) + 1.0 / Self::SECONDS;
+        self.at = now;
+    }
+}
+
+impl Fetcher {
+    pub(super) fn new(
+        identity: Identity,
+        peers: Arc<dyn Peers>,
+        shards: Shards,
+        orders: mpsc::UnboundedReceiver<Vec<Order>>,
+    ) -> Self {
+        let Identity {
+            replica,
+            leader,
+            fetcher,
+        } = identity;
+        let name =
+            format!("[ReplicaFetcher replicaId={replica}, leaderId={leader}, fetcherId={fetcher}]");
+        Self {
+            followers: Followers::new(name.clone()),
+            name,
+            identity,
+            peers,
+            shards,
+            orders,
+            behind: Behind::default(),
+            rate: Rate {
+                value: 0.0,
+                at: Instant::now(),
+            },
+            link: None,
+            failures: 0,
+            was_interrupted: false,
+            has_new_partitions: false,
+        }
+    }
+
+    /// Runs until the channel of orders is closed.
+    pub(super) async fn run(mut self) {
+        let mut wait = Wait::ForOrders;
+        while self.next_orders(wait).await {
+            wait = match self.run_round().await {
+                Ok(true) => {
+                    if std::mem::take(&mut self.failures) > 1 {
+                        info!("{} reaches its leader again", self.name);
+                    }
+                    Wait::No
+                }
+                Ok(false) => Wait::ForOrders,
+                Err(FetchError::Over) => return,
+                Err(FetchError::Interrupted) => {
+                    (self.link, self.was_interrupted) = (None, true);
+                    Wait::No
+                }
+                Err(error) => Wait::AtMost(self.on_failure(&error)),
+            };
+        }
+    }
+
+    fn on_failure(&mut self, error: &FetchError) -> Duration {
+        self.failures = self.failures.saturating_add(1);
+        if !matches!(error, FetchError::Session(_)) {
+            self.link = None;
+            // the time without a leader has lines of its own
+            self.behind = Behind::default();
+        }
+        // the first may come from a leader that has just gone, and the controller will send the next one
+        match self.failures {
+            2 => warn!("{} cannot fetch: {error}; retrying", self.name),
+            _ => debug!("{} cannot fetch: {error}", self.name),
+        }
+        backoff_after(self.failures, self.followers.longest_pause)
+    }
+
+    /// Takes all orders that are there, and resumes partitions whose pause is over. False at the end.
+    async fn next_orders(&mut self, wait: Wait) -> bool {
+        let first = match (wait, self.followers.next_resumes()) {
+            (Wait::No, _) => Ok(Some(Vec::new())),
+            (Wait::AtMost(pause), _) => tokio::time::timeout(pause, self.orders.recv()).await,
+            (Wait::ForOrders, Some(at)) => tokio::time::timeout_at(at, self.orders.recv()).await,
+            (Wait::ForOrders, None) => Ok(self.orders.recv().await),
+        };
+        match first {
+            Ok(None) => return false,
+            Ok(Some(orders)) => {
+                self.apply_orders(orders);
+            }
+            Err(_) => {}
+        }
+        loop {
+            match self.orders.try_recv() {
+                Ok(orders) => self.apply_orders(orders),
+                Err(mpsc::error::TryRecvError::Empty) => break,
+                Err(mpsc::error::TryRecvError::Disconnected) => return false,
+            };
+        }
+        self.followers.longest_pause = millis(self.peers.config().replica_fetch_backoff_ms);
+        self.followers.resume(Instant::now());
+        true
+    }
+
+    /// Whether there is a partition more.
+    fn apply_orders(&mut self, orders: Vec<Order>) -> bool {
+        let (mut come, mut gone) = (false, false);
+        for order in orders {
+            match order {
+                Order::Follow {
+                    partition,
+                    topic_id,
+                    leader_epoch,
+                } => {
+                    self.followers.follow(partition, topic_id, leader_epoch);
+                    come = true;
+                }
+                Order::Leave(partition) => {
+                    self.followers.leave(&partition);
+                    gone = true;
+                }
+                Order::Report(to) => {
+                    // the caller may have gone
+                    let _ = to.send(Report {
+                        rate: self.rate.value_at(Instant::now()),
+                        lags: self.followers.lags().collect(),
+                        failing: self.followers.failing_count(),
+                    });
+                }
+            }
+        }
+        self.has_new_partitions |= come || gone;
+        come
+    }
+
+    /// Asks everything that is to be asked, and fetches once. False where there is nothing to fetch.
+    async fn run_round(&mut self) -> Result<bool, FetchError> {
+        if std::mem::take(&mut self.has_new_partitions) {
+            self.followers.refresh_topic_ids();
+        }
+        if self.followers.is_empty() {
+            self.link = None;
+            self.behind = Behind::default();
+            return Ok(false);
+        }
+        let leader = self.connect().await?;
+        self.followers.watch_room(self.shards.room_generation());
+        self.followers.begin_session();
+        while let Some(mut todo) = self.followers.next_work(leader) {
+            self.query_offsets(todo.asked, &mut todo.works).await?;
+            self.apply(todo.works).await?;
+        }
+        let max_bytes = self.peers.config().replica_fetch_max_bytes;
+        let throttle = &self.shards.throttles().follower;
+        let changes = self
+            .followers
+            .session_changes(leader, max_bytes, throttle, Instant::now());
+        let is_fetching = changes.is_some();
+        if let Some(changes) = changes {
+            self.fetch(changes).await?;
+        }
+        self.report_lag();
+        Ok(is_fetching)
+    }
+
+    /// Tells the operator of replicas that stay behind.
+    fn report_lag(&mut self) {
+        let now = Instant::now();
+        if !self.behind.is_due(now) {
+            return;
+        }
+        let longest = self.peers.config().replica_lag_time_max_ms;
+        let longest = Duration::from_millis(u64::try_from(longest).unwrap_or(0));
+        let lacking = self
+            .followers
+            .lag_summary(&self.shards.throttles().follower);
+        match self.behind.diagnose(now, longest, lacking.as_ref()) {
+            Some(Line::Behind(line)) => warn!("{} {line}", self.name),
+            Some(Line::CaughtUp(line)) => info!("{} {line}", self.name),
+            None => {}
+        }
+    }
+
+    async fn connect(&mut self) -> Result<LeaderFeatures, FetchError> {
+        let link = match self.link.take() {
+            Some(link) if !link.connection.is_closed() => link,
+            _ => self.dial().await?,
+        };
+        let listed = link.connection.version_of::<FetchRequest>()?;
+        let abilities = LeaderFeatures {
+            compares_on_fetch: link.fetch >= FIRST_EPOCH_CHECK_VERSION
+                && listed >= IGNORES_DIVERGING_OFFSET,
+            knows_epochs: link.epochs.is_some(),
+        };
+        self.link = Some(link);
+        Ok(abilities)
+    }
+
+    async fn dial(&mut self) -> Result<Link, FetchError> {
+        self.followers.session.reset();
+        let config = self.peers.config();
+        let address = self.peers.address_of(self.identity.leader);
+        let (host, port) =
+            address.ok_or_else(|| FetchError::NoAddress(config.inter_broker_listener.clone()))?;
+        let (replica, fetcher) = (self.identity.replica, self.identity.fetcher);
+        let limit = millis(config.replica_socket_timeout_ms);
+        let client_id = format!("broker-{replica}-fetcher-{fetcher}");
+        let options = Options {
+            client_id: client_id.as_str().into(),
+            connect_timeout: limit,
+            request_timeout: limit,
+            security: config.peer_security.clone(),
+            ..Options::default()
+        };
+        let connection = Connection::connect(&host, port, options).await?;
+        let protocol = Protocol::from_config(&config);
+        Ok(Link {
+            fetch: request_version::<FetchRequest>(protocol, &connection)?,
+            epochs: request_version::<OffsetForLeaderEpochRequest>(protocol, &connection).ok(),
+            offsets: request_version::<ListOffsetsRequest>(protocol, &connection)?,
+            connection,
+        })
+    }
+
+    async fn query_offsets(
+        &mut self,
+        asked: Vec<Asked>,
+        works: &mut Vec<(TopicPartition, Work)>,
+    ) -> Result<(), FetchError> {
+        let Some(link) = self.link.as_ref().filter(|_| !asked.is_empty()) else {
+            return Ok(());
+        };
+        let (replica, versions) = (self.identity.replica, (link.epochs, link.offsets));
+        let answers =
+            offset_queries::query_leader(&link.connection, versions, replica, asked).await?;
+        let now = Instant::now();
+        for (partition, answer) in answers {
+            match answer {
+                Ok(work) => works.push((partition, work)),
+                Err(code) => self
+                    .followers
+                    .pause(&partition, &format_args!("{code:?}"), now),
+            }
+        }
+        Ok(())
+    }
+
+    async fn fetch(&mut self, changes: Changes) -> Result<(), FetchError> {
+        let Some(link) = &self.link else {
+            return Ok(());
+        };
+        let version = match self.followers.all_have_topic_ids() {
+            true => link.fetch,
+            false => link.fetch.min(BY_ID - 1),
+        };
+        let config = self.peers.config();
+        let mut request = FetchRequest {
+            max_wait_ms: config.replica_fetch_wait_max_ms,
+            min_bytes: config.replica_fetch_min_bytes,
+            max_bytes: config.replica_fetch_response_max_bytes,
+            ..FetchRequest::default()
+        };
+        if version >= WITH_BROKER_EPOCH {
+            request.replica_state = ReplicaState {
+                replica_id: self.identity.replica,
+                replica_epoch: self.peers.broker_epoch(),
+                ..ReplicaState::default()
+            };
+        } else {
+            request.replica_id = self.identity.replica;
+        }
+        let session = &self.followers.session;
+        session.fill_request(version, changes, &mut request);
+        let connection = link.connection.clone();
+        let asked = Instant::now();
+        let answer = self
+            .await_response(async move { connection.call_with_version(version, &request).await });
+        let answer = answer.await?;
+        self.was_interrupted = false;
+        let answered = Instant::now();
+        self.rate.count(answered);
+        let session = &mut self.followers.session;
+        let continued = session.on_response(answer.error_code, answer.session_id);
+        continued.map_err(FetchError::Session)?;
+        let works = self.read(answer, version);
+        self.apply(works).await?;
+        self.behind
+            .record_fetch(answered - asked, answered.elapsed());
+        Ok(())
+    }
+
+    /// Waits for an answer, and takes orders meanwhile.
+    async fn await_response(
+        &mut self,
+        call: impl Future<Output = Result<FetchResponse, CallError>>,
+    ) -> Result<FetchResponse, FetchError> {
+        tokio::pin!(call);
+        let mut until = None;
+        loop {
+            tokio::select! {
+                biased;
+                answer = &mut call => return Ok(answer?),
+                orders = self.orders.recv() => {
+                    let is_more = self.apply_orders(orders.ok_or(FetchError::Over)?);
+                    // every other fetch ends, however many partitions come
+                    if is_more && until.is_none() && !self.was_interrupted {
+                        until = Some(Instant::now() + PENDING_ANSWER_GRACE);
+                    }
+                }
+                () = tokio::time::sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {
+                    return Err(FetchError::Interrupted);
+                }
+            }
+        }
+    }
+
+    fn read(&mut self, answer: FetchResponse, version: i16) -> Vec<(TopicPartition, Work)> {
+        let now = Instant::now();
+        let mut works = Vec::new();
+        for topic in answer.responses {
+            let name = match version {
+                BY_ID.. => self.followers.topic_name(&topic.topic_id),
+                _ => Some((*topic.topic).into()),
+            };
+            let Some(name) = name else { continue };
+            for data in topic.partitions {
+                let partition = TopicPartition {
+                    topic: name.clone(),
+                    partition: data.partition_index,
+                };
+                let Some(work) = self.followers.read(&partition, data, now) else {
+                    continue;
+                };
+                if let Work::Append { records, .. } = &work {
+                    self.count(&partition, records.len());
+                }
+                works.push((partition, work));
+            }
+        }
+        works
+    }
+
+    /// Counts received bytes against the replication quota. Replicas in sync are counted too, but
+    /// never throttled.
+    fn count(&self, partition: &TopicPartition, bytes: usize) {
+        self.peers.replicated(partition, bytes);
+        let throttle = &self.shards.throttles().follower;
+        if throttle.applies_to(&partition.topic, partition.partition) {
+            throttle.record(bytes);
+        }
+    }
+
+    /// Has the shards do all of it, and remembers where the logs end then.
+    async fn apply(&mut self, works: Vec<(TopicPartition, Work)>) -> Result<(), FetchError> {
+        if works.is_empty() {
+            return Ok(());
+        }
+        let now_ms = now_ms();
+        let mut items = Vec::with_capacity(works.len());
+        let mut steps = Vec::with_capacity(works.len());
+        for (partition, work) in works {
+            if let Some(leader_epoch) = self.followers.leader_epoch(&partition) {
+                steps.push((partition.clone(), Step::from_work(&work)));
+                items.push((partition, (leader_epoch, work)));
+            }
+        }
+        let shards = self.shards.clone();
+        let done = shards.run_on_each(items, move |partition, (epoch, work)| {
+            apply(partition, epoch, work, now_ms)
+        });
+        let mut done = done.await?;
+        if self.shards.syncs_first() {
+            // the next fetch tells the leader what is safe here
+            let names = steps.iter().map(|(partition, _)| partition.clone());
+            let synced = self.shards.sync(names.collect()).await?;
+            let both = done.into_iter().zip(synced);
+            done = both.map(|(done, synced)| synced.and(done)).collect();
+        }
+        let now = Instant::now();
+        for ((partition, step), done) in steps.into_iter().zip(done) {
+            self.followers.on_step_done(partition, step, done, now);
+        }
+        Ok(())
+    }
+}
+
+fn millis(value: i32) -> Duration {
+    Duration::from_millis(u64::try_from(value).unwrap_or(0))
+}

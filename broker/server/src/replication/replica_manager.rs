@@ -1,0 +1,589 @@
+//! The partitions that this broker hosts, as the controller assigns them: logs are opened, roles taken, fetchers sent
+//! to their leaders, data removed. All partitions of a request go through each step together. Mirrors the control
+//! side of kafka.server.ReplicaManager.
+//!
+//! The shards know the leaders. The [`Fence`] knows which requests count.
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use broker_common::join_bounded::join_bounded;
+use broker_common::names::TopicPartition;
+use broker_storage::log::{LogConfig, LogError, file};
+use broker_storage::partition::Assignment;
+use broker_storage::shard::{LogManager, Partition, Role, ShardGone, Shards};
+use proto::kafka::messages::leader_and_isr::{
+    LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
+};
+use proto::kafka::messages::stop_replica::{
+    StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
+};
+use proto::kafka::{ErrorCode, Str, Uuid};
+use tokio::sync::{Notify, RwLock, RwLockReadGuard};
+use tracing::{error, info, warn};
+
+use super::fence::{AssignedRole, AssignmentAction, Fence, Reassigned, StopOrder, log_other_topic};
+use super::fetchers::{Fetchers, Following};
+
+/// Notified when this broker begins or ceases to lead a partition, for the coordinators.
+pub trait LeadershipListener: Send + Sync {
+    fn leads(&self, topic: &str, partition: i32, leader_epoch: i32);
+    fn leadership_lost(&self, topic: &str, partition: i32, leader_epoch: i32);
+}
+
+/// The log's configuration of a topic.
+pub type ConfigOf<'a> = dyn Fn(&str) -> LogConfig + Send + Sync + 'a;
+
+/// All replicas of this broker.
+pub struct ReplicaManager {
+    id: i32,
+    shards: Shards,
+    /// gone after [`Self::take_logs`]
+    logs: RwLock<Option<LogManager>>,
+    fence: Mutex<Fence>,
+    /// held by the request that changes roles: an old and a new controller may both be sending (Java:
+    /// `replicaStateChangeLock`)
+    changing: tokio::sync::Mutex<()>,
+    listeners: OnceLock<Vec<Box<dyn LeadershipListener>>>,
+    fetchers: OnceLock<Fetchers>,
+    /// a full disk has refused the log of a partition, whose assignment is deferred
+    out_of_space: Notify,
+}
+
+impl ReplicaManager {
+    pub(crate) fn new(id: i32, shards: Shards, logs: Option<LogManager>) -> Self {
+        Self {
+            id,
+            shards,
+            logs: RwLock::new(logs),
+            fence: Mutex::new(Fence::new(id)),
+            changing: tokio::sync::Mutex::default(),
+            listeners: OnceLock::new(),
+            fetchers: OnceLock::new(),
+            out_of_space: Notify::new(),
+        }
+    }
+
+    /// Partitions that others lead are fetched by these; once, before requests are served.
+    pub(crate) fn fetch_with(&self, fetchers: Fetchers) {
+        let _ = self.fetchers.set(fetchers);
+    }
+
+    /// None where this broker fetches nothing: in tests of other parts.
+    pub(crate) fn fetchers(&self) -> Option<&Fetchers> {
+        self.fetchers.get()
+    }
+
+    /// Sets the listeners for changes of leadership. Called once, before requests are served.
+    pub fn set_listeners(&self, listeners: Vec<Box<dyn LeadershipListener>>) {
+        let _ = self.listeners.set(listeners);
+    }
+
+    pub fn shards(&self) -> &Shards {
+        &self.shards
+    }
+
+    /// The logs, to be closed; nothing is created or deleted from now on.
+    pub async fn take_logs(&self) -> Option<LogManager> {
+        self.logs.write().await.take()
+    }
+
+    /// The id of a topic that a log of it here was made with.
+    pub(crate) fn stored_topic_id<'a>(
+        &self,
+        topic: &str,
+        partitions: impl Iterator<Item = &'a i32>,
+    ) -> Option<Uuid> {
+        // only the end of this broker takes them away
+        let logs = self.logs.try_read().ok()?;
+        let logs = logs.as_ref()?;
+        let mut stored = partitions
+            .filter_map(|partition| logs.stored_topic_id(&TopicPartition::new(topic, *partition)));
+        stored.find_map(|id| id.parse().ok())
+    }
+
+    pub(super) fn id(&self) -> i32 {
+        self.id
+    }
+
+    /// None once they are taken.
+    pub(super) async fn logs(&self) -> RwLockReadGuard<'_, Option<LogManager>> {
+        self.logs.read().await
+    }
+
+    /// Partitions that this broker leads.
+    pub fn leader_count(&self) -> usize {
+        self.lock().hosted().filter(|(_, one)| one.leads).count()
+    }
+
+    pub(crate) fn is_hosted(&self, partition: &TopicPartition) -> bool {
+        self.lock().get(partition).is_some()
+    }
+
+    /// Partitions that this broker hosts.
+    pub fn hosted_partitions(&self) -> Vec<TopicPartition> {
+        self.lock().hosted().map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Partitions here that are being reassigned, led here or not.
+    pub(crate) fn reassigning_partitions(&self) -> Arc<Reassigned> {
+        self.lock().reassigned().clone()
+    }
+
+    /// Partitions that are being reassigned and led here.
+    pub fn reassigning_leader_count(&self) -> usize {
+        let fence = self.lock();
+        let all = fence.reassigned().keys();
+        let led = all.filter(|partition| fence.get(partition).is_some_and(|one| one.leads));
+        led.count()
+    }
+
+    pub(super) fn lock(&self) -> std::sync::MutexGuard<'_, Fence> {
+        self.fence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a controller of this epoch is to be obeyed.
+    pub fn accept_controller(&self, epoch: i32) -> bool {
+        self.lock().accept_controller(epoch)
+    }
+
+    /// Takes the roles that the controller assigns, but for the partitions whose logs are `lost`: those count as on a failed
+    /// disk.
+    pub async fn apply_leader_and_isr(
+        &self,
+        request: &LeaderAndIsrRequest,
+        lost: &HashSet<TopicPartition>,
+        config: &ConfigOf<'_>,
+    ) -> LeaderAndIsrResponse {
+        let _changing = self.changing.lock().await;
+        if !self.accept_controller(request.controller_epoch) {
+            warn!(
+                "LeaderAndIsr of controller {} with epoch {} ignored: a later one is known",
+                request.controller_id, request.controller_epoch
+            );
+            let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
+            return LeaderAndIsrResponse {
+                error_code,
+                ..LeaderAndIsrResponse::default()
+            };
+        }
+        let all = AssignedRole::from_request(request);
+        let errors = all.iter().map(|assigned| LeaderAndIsrPartitionError {
+            topic_name: Str::from(&*assigned.partition.topic),
+            partition_index: assigned.partition.partition,
+            ..LeaderAndIsrPartitionError::default()
+        });
+        let mut errors: Vec<_> = errors.collect();
+        let codes = self.assign_roles(all, lost, config, false).await;
+        for (error, code) in errors.iter_mut().zip(codes) {
+            error.error_code = code;
+        }
+        let mut errors = errors.into_iter();
+        let mut response = LeaderAndIsrResponse::default();
+        let ungrouped = request.ungrouped_partition_states.len();
+        response.partition_errors = errors.by_ref().take(ungrouped).collect();
+        for topic in &request.topic_states {
+            let count = topic.partition_states.len();
+            // up to version 4 the errors are not grouped by topic: the caller's version decides
+            response.topics.push(LeaderAndIsrTopicError {
+                topic_id: topic.topic_id,
+                partition_errors: errors.by_ref().take(count).collect(),
+                ..LeaderAndIsrTopicError::default()
+            });
+        }
+        response
+    }
+
+    /// Returns when a full disk has refused a log since the last call.
+    pub(crate) async fn wait_for_refused_log(&self) {
+        self.out_of_space.notified().await;
+    }
+
+    /// Retries the deferred assignments, except for those whose logs are still being recovered.
+    pub(crate) async fn assign_deferred(&self, config: &ConfigOf<'_>) {
+        let _changing = self.changing.lock().await;
+        let recovery = self.shards.recovery();
+        let due = self
+            .lock()
+            .take_due(|partition| !recovery.is_pending(partition));
+        if due.is_empty() {
+            return;
+        }
+        let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
+        self.assign_roles(due, &HashSet::new(), config, true).await;
+        // changes of configurations have passed them by meanwhile
+        let configs = partitions.into_iter().map(|partition| {
+            let config = config(&partition.topic);
+            (partition, config)
+        });
+        let set = self
+            .shards
+            .run_on_each(configs.collect(), |hosted, config| {
+                hosted.log.set_config(config);
+                Ok(())
+            });
+        let _ = set.await;
+    }
+
+    /// An error code for each.
+    async fn assign_roles(
+        &self,
+        all: Vec<AssignedRole>,
+        lost: &HashSet<TopicPartition>,
+        config: &ConfigOf<'_>,
+        is_retry: bool,
+    ) -> Vec<ErrorCode> {
+        let mut codes = vec![ErrorCode::NONE; all.len()];
+        let (mut taken, mut to_open, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, assigned) in all.into_iter().enumerate() {
+            let meaning = self.lock().check(&assigned);
+            match meaning {
+                Ok(AssignmentAction::Opens) if lost.contains(&assigned.partition) => {
+                    codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
+                }
+                Ok(AssignmentAction::Opens) => to_open.push((at, assigned)),
+                Ok(AssignmentAction::Changes) => taken.push((at, assigned)),
+                Ok(AssignmentAction::Repeats) => repeated.push((at, assigned.partition)),
+                Err(code) => codes[at] = code,
+            }
+        }
+        self.answer_repeated(repeated, &mut codes).await;
+        let opening = to_open
+            .iter()
+            .map(|(_, one)| self.open(one, config, is_retry));
+        let opened = join_bounded(opening.collect()).await;
+        for ((at, assigned), opened) in to_open.into_iter().zip(opened) {
+            match opened {
+                Ok(true) => taken.push((at, assigned)),
+                Ok(false) => self.lock().defer(assigned),
+                Err(code) => codes[at] = code,
+            }
+        }
+        taken.retain(|(_, assigned)| !self.lock().only_adds_topic_id(assigned));
+        let items = taken.iter();
+        let items = items.map(|(_, one)| (one.partition.clone(), one.state.clone()));
+        let id = self.id;
+        let became = self
+            .shards
+            .run_on_each(items.collect(), move |partition, state| {
+                apply_role(partition, id, &state)
+            });
+        let Ok(became) = became.await else {
+            taken
+                .iter()
+                .for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
+            return codes;
+        };
+        let mut following = Vec::new();
+        for ((at, assigned), became) in taken.into_iter().zip(became) {
+            match became {
+                Ok(led) => following.push(self.record_role(assigned, led)),
+                Err(e) => {
+                    error!("{} cannot take its role: {e}", assigned.partition);
+                    codes[at] = ErrorCode::KAFKA_STORAGE_ERROR;
+                    // the listeners learn the new leader; nothing is fetched for a failed disk
+                    if assigned.state.leader != self.id {
+                        let led = self
+                            .lock()
+                            .get(&assigned.partition)
+                            .is_some_and(|one| one.leads);
+                        let _ = self.record_role(assigned, led);
+                    }
+                }
+            }
+        }
+        if let Some(fetchers) = self.fetchers.get() {
+            fetchers.follow(following);
+        }
+        codes
+    }
+
+    /// After a log directory has failed, the controller repeats its last assignments, and learns from the errors
+    /// which replicas are gone.
+    async fn answer_repeated(
+        &self,
+        repeated: Vec<(usize, TopicPartition)>,
+        codes: &mut [ErrorCode],
+    ) {
+        if repeated.is_empty() {
+            return;
+        }
+        let items = repeated
+            .iter()
+            .map(|(_, partition)| (partition.clone(), ()));
+        let usable = self.shards.run_on_each(items.collect(), |partition, ()| {
+            partition.log.check_usable()
+        });
+        let usable = usable.await.unwrap_or_default();
+        for (index, (at, _)) in repeated.iter().enumerate() {
+            codes[*at] = match usable.get(index) {
+                Some(Ok(())) => ErrorCode::STALE_CONTROLLER_EPOCH,
+                _ => ErrorCode::KAFKA_STORAGE_ERROR,
+            };
+        }
+    }
+
+    /// Whether the log is there. One that is still being recovered will be, and so will one that a full disk refuses.
+    async fn open(
+        &self,
+        assigned: &AssignedRole,
+        config: &ConfigOf<'_>,
+        is_retry: bool,
+    ) -> Result<bool, ErrorCode> {
+        let AssignedRole {
+            partition,
+            topic_id,
+            state,
+        } = assigned;
+        let logs = self.logs.read().await;
+        let logs = logs.as_ref().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+        let id = (!topic_id.is_zero()).then(|| topic_id.to_string());
+        if logs.take_loaded(partition, id.as_deref()) {
+            return Ok(true);
+        }
+        if let Some(id) = &id {
+            let stored = logs.read_topic_id(partition).await.ok().flatten();
+            if let Some(stored) = stored.filter(|stored| stored != id) {
+                log_other_topic(partition, id, &stored);
+                return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
+            }
+        }
+        if self.shards.recovery().is_pending(partition) {
+            return Ok(false);
+        }
+        let config = config(&partition.topic);
+        let opened = logs.create(partition.clone(), id.as_deref(), state.is_new, config);
+        match opened.await {
+            Ok(Ok(())) => Ok(true),
+            Ok(Err(LogError::Io(e))) if file::is_full(&e) && self.shards.tolerates_full_disks() => {
+                if !is_retry {
+                    warn!("The log of {partition} is created when its disk has room again: {e}");
+                }
+                self.lock().record_refused_log(assigned);
+                self.out_of_space.notify_one();
+                Ok(false)
+            }
+            Ok(Err(e)) => {
+                error!("log of {partition} cannot be opened: {e}");
+                Err(ErrorCode::KAFKA_STORAGE_ERROR)
+            }
+            Err(ShardGone) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+        }
+    }
+
+    /// A partition has its role; `led`: it was led here before. Gives whom it follows.
+    fn record_role(&self, assigned: AssignedRole, led: bool) -> (TopicPartition, Following) {
+        self.lock().record_role(&assigned);
+        let AssignedRole {
+            partition,
+            topic_id,
+            state,
+        } = assigned;
+        let (leader, leader_epoch) = (state.leader, state.leader_epoch);
+        let leads = leader == self.id;
+        for listener in self.listeners.get().into_iter().flatten() {
+            let (topic, index) = (&partition.topic, partition.partition);
+            // one that continues to lead has nothing to learn from its log
+            match (led, leads) {
+                (false, true) => listener.leads(topic, index, leader_epoch),
+                (true, false) => listener.leadership_lost(topic, index, leader_epoch),
+                _ => {}
+            }
+        }
+        let following = Following {
+            leader: if leads { -1 } else { leader },
+            leader_epoch,
+            topic_id,
+        };
+        (partition, following)
+    }
+
+    /// Stops replicas, with their data where the topic goes.
+    pub async fn stop_replicas(&self, request: &StopReplicaRequest) -> StopReplicaResponse {
+        let _changing = self.changing.lock().await;
+        if !self.accept_controller(request.controller_epoch) {
+            let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
+            return StopReplicaResponse {
+                error_code,
+                ..StopReplicaResponse::default()
+            };
+        }
+        let stopped = StopOrder::from_request(request);
+        let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
+        let deleted = stopped.iter().any(|one| one.delete);
+        if let Some(logs) = self.logs.read().await.as_ref().filter(|_| deleted) {
+            logs.forget_deleted().await;
+        }
+        let errors = stopped.into_iter().zip(codes);
+        let errors = errors.map(|(one, error_code)| StopReplicaPartitionError {
+            topic_name: Str::from(&*one.partition.topic),
+            partition_index: one.partition.partition,
+            error_code,
+            ..StopReplicaPartitionError::default()
+        });
+        StopReplicaResponse {
+            partition_errors: errors.collect(),
+            ..StopReplicaResponse::default()
+        }
+    }
+
+    async fn stop(&self, stopped: &StopOrder) -> ErrorCode {
+        let StopOrder {
+            partition,
+            leader_epoch,
+            delete,
+        } = stopped;
+        let known = match self.lock().check_stop(stopped) {
+            Ok(known) => known,
+            Err(code) => return code,
+        };
+        if let Some(fetchers) = self.fetchers.get() {
+            fetchers.leave([partition]);
+        }
+        if let Some(known) = known.filter(|known| known.leads) {
+            for listener in self.listeners.get().into_iter().flatten() {
+                listener.leadership_lost(&partition.topic, partition.partition, known.leader_epoch);
+            }
+        }
+        self.lock().record_stopped(stopped);
+        if !delete {
+            let nobody = Assignment {
+                leader: -1,
+                leader_epoch: known.map_or(*leader_epoch, |known| known.leader_epoch),
+                ..Assignment::default()
+            };
+            let stopped = self.shards.run_on(partition.clone(), move |hosted| {
+                hosted.become_follower(&nobody);
+                Ok(())
+            });
+            return if stopped.await.is_ok() {
+                ErrorCode::NONE
+            } else {
+                ErrorCode::KAFKA_STORAGE_ERROR
+            };
+        }
+        let logs = self.logs.read().await;
+        let Some(logs) = logs.as_ref() else {
+            return ErrorCode::KAFKA_STORAGE_ERROR;
+        };
+        match logs.delete(partition.clone()).await {
+            Ok(Ok(_)) => {
+                info!("{partition} is deleted");
+                ErrorCode::NONE
+            }
+            Ok(Err(e)) => {
+                error!("{partition} cannot be deleted: {e}");
+                ErrorCode::KAFKA_STORAGE_ERROR
+            }
+            Err(ShardGone) => ErrorCode::KAFKA_STORAGE_ERROR,
+        }
+    }
+}
+
+/// On the shard's thread. Whether the partition was led here before, without a break if it is led on.
+pub fn apply_role(
+    partition: &mut Partition,
+    id: i32,
+    state: &Assignment,
+) -> Result<bool, LogError> {
+    let led = matches!(partition.role(), Role::Leader(_));
+    // the controller replaces a leader on a failed disk: requests that wait there go to the new leader
+    if let Err(error) = partition.log.check_usable() {
+        if state.leader != id {
+            partition.become_follower(state);
+        }
+        return Err(error);
+    }
+    if state.leader == id {
+        partition.become_leader(state)?;
+        debug_assert!(
+            matches!(partition.role(), Role::Leader(leader) if leader.epoch() >= state.leader_epoch),
+            "{}: leader epochs never fall",
+            partition.name
+        );
+        // if an epoch was skipped, the coordinators reload the partition
+        let Role::Leader(leader) = partition.role() else {
+            return Ok(led);
+        };
+        return Ok(led && leader.since() < state.leader_epoch);
+    }
+    partition.become_follower(state);
+    Ok(led)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::kafka::messages::leader_and_isr::{
+        LeaderAndIsrPartitionState, LeaderAndIsrTopicState,
+    };
+
+    use super::*;
+    use broker_storage::shard::{LogDirs, LogManagerSettings};
+
+    fn assigned(controller_epoch: i32) -> LeaderAndIsrRequest {
+        let states = (0..50).map(|partition_index| LeaderAndIsrPartitionState {
+            partition_index,
+            leader: 1,
+            leader_epoch: 3,
+            isr: vec![1],
+            replicas: vec![1],
+            is_new: true,
+            ..Default::default()
+        });
+        LeaderAndIsrRequest {
+            controller_epoch,
+            topic_states: vec![LeaderAndIsrTopicState {
+                topic_name: "t".into(),
+                topic_id: Uuid([7; 16]),
+                partition_states: states.collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn two_controllers_may_assign_the_same_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
+        let settings = LogManagerSettings::default();
+        let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
+        let replicas = ReplicaManager::new(1, logs.shards().clone(), Some(logs));
+        let config = |_: &str| LogConfig::default();
+        let (old, new) = (assigned(1), assigned(2));
+        let lost = HashSet::new();
+        let answers = tokio::join!(
+            replicas.apply_leader_and_isr(&old, &lost, &config),
+            replicas.apply_leader_and_isr(&new, &lost, &config),
+        );
+        let [first, second] = [answers.0, answers.1].map(|answer| {
+            let errors = answer.topics.into_iter().flat_map(|t| t.partition_errors);
+            let mut codes: Vec<_> = errors.map(|one| one.error_code).collect();
+            codes.dedup();
+            codes
+        });
+        assert_eq!(first, [ErrorCode::NONE]);
+        // an equal leader epoch is nothing new
+        assert_eq!(second, [ErrorCode::STALE_CONTROLLER_EPOCH]);
+        assert_eq!(replicas.leader_count(), 50);
+    }
+
+    #[tokio::test]
+    async fn partition_whose_folder_is_removed_is_not_recreated() {
+        let dir = tempfile::tempdir().unwrap();
+        let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
+        let settings = LogManagerSettings::default();
+        let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
+        let replicas = ReplicaManager::new(1, logs.shards().clone(), Some(logs));
+        let request = assigned(1);
+        assert_eq!(replicas.missing_logs(&request).await.len(), 50);
+        let lost = HashSet::from([TopicPartition::new("t", 8)]);
+        replicas
+            .apply_leader_and_isr(&request, &lost, &|_: &str| LogConfig::default())
+            .await;
+        std::fs::remove_dir_all(dir.path().join("t-7")).unwrap();
+        let missing = replicas.missing_logs(&request).await;
+        let missing = missing.iter().map(|one| one.partition.partition);
+        assert_eq!(missing.collect::<Vec<_>>(), [8]);
+    }
+}

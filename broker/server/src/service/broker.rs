@@ -1,0 +1,501 @@
+//! The state that all handlers share: one broker's parts, each with its one owner. No behaviour of
+//! its own beyond handing a request to the part that it concerns.
+#![allow(clippy::disallowed_methods, reason = "gives handlers the time of day")]
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use arc_swap::{ArcSwap, Guard};
+use broker_common::clock::Clock;
+use broker_common::config::{KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides};
+use broker_common::names::TopicPartition;
+use broker_common::security::ScramUsers;
+use broker_common::zk::{ZkAccess, ZkError};
+use broker_storage::fetch::convert::Conversions;
+use broker_storage::fetch::session::FetchSessions;
+use broker_storage::log::LogConfig;
+use broker_storage::metadata::MetadataCache;
+use broker_storage::metrics::Metrics;
+use broker_storage::shard::{CleanerSettings, LogManager, Shards};
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrResponse};
+use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
+use proto::sasl::scram::{Mechanism, ScramCredential};
+use proto_security::tls::Acceptor;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tracing::warn;
+
+use super::access_control::AccessControl;
+use super::connections::Connections;
+use super::shared_lease::SharedLease;
+use super::token_store::TokenStore;
+use crate::controller::request::ControllerRequest;
+use crate::group::Groups;
+use crate::latch::Latch;
+use crate::quota::rate::Window;
+use crate::quota::{Quotas, Table, Windows};
+use crate::replication::fetcher::Peers;
+use crate::replication::replica_manager::ReplicaManager;
+use crate::txn::{ProducerIds, Transactions};
+
+pub struct Broker {
+    pub id: i32,
+    pub cluster_id: String,
+    config: ArcSwap<KafkaConfig>,
+    /// `None`: all clients may do everything
+    pub access: Option<AccessControl>,
+    /// notified at every change of `config`
+    reconfigured: watch::Sender<()>,
+    topic_overrides: ArcSwap<BTreeMap<String, TopicOverrides>>,
+    /// czxid of the registration; -1 before the first
+    epoch: AtomicI64,
+    /// of the first registration of this process
+    first_epoch: OnceLock<i64>,
+    /// open once there was a registration
+    pub(crate) registered: Latch,
+    pub(crate) lease: Arc<SharedLease>,
+    pub metadata: MetadataCache,
+    /// open once the controller has sent the metadata of a cluster that this broker belongs to
+    pub(crate) cluster_known: Latch,
+    /// registered, and the controller is elected, with all its work done where it is this broker
+    has_joined: AtomicBool,
+    pub metrics: Arc<Metrics>,
+    pub replicas: ReplicaManager,
+    shards: Shards,
+    pub fetch_sessions: FetchSessions,
+    pub(crate) conversions: Conversions,
+    pub quotas: Quotas,
+    /// of `/config/users`
+    scram_users: Mutex<ScramUsers>,
+    /// of the listeners with TLS, by their names in lower case
+    acceptors: Mutex<BTreeMap<String, Arc<Acceptor>>>,
+    /// `None`: delegation tokens are off
+    pub(crate) tokens: Option<TokenStore>,
+    /// permits for slow record validations, one for each core: decompressed records take memory
+    pub(crate) checkers: Arc<Semaphore>,
+    /// set once ZooKeeper is there
+    pub producer_ids: OnceLock<ProducerIds>,
+    clock: Clock,
+    pub zk: ZkAccess,
+    /// set once the logs are open
+    pub groups: OnceLock<Arc<Groups>>,
+    /// the same
+    pub transactions: OnceLock<Arc<Transactions>>,
+    pub(crate) txn_connections: Connections,
+    /// a log line has named why groups wait for their topic
+    pub(crate) logged_why_groups_wait: AtomicBool,
+    /// the same of transactions
+    pub(crate) logged_why_transactions_wait: AtomicBool,
+    /// the same of topics that clients ask for
+    pub(crate) logged_why_topics_wait: AtomicBool,
+    /// brokers that are not alive, and that a log line has named because groups wait for them
+    pub(crate) logged_dead_coordinators: Mutex<BTreeSet<i32>>,
+    /// partitions whose missing logs a log line has named
+    pub(super) reported_lost_logs: Mutex<HashSet<TopicPartition>>,
+    pub(crate) membership: mpsc::Sender<ControllerRequest>,
+}
+
+impl Broker {
+    pub(crate) fn new(
+        id: i32,
+        cluster_id: String,
+        config: KafkaConfig,
+        (shards, logs): (Shards, Option<LogManager>),
+        membership: mpsc::Sender<ControllerRequest>,
+    ) -> Self {
+        let slots = config.max_incremental_fetch_session_cache_slots;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        set_replication_quotas(&shards, &config);
+        Self {
+            fetch_sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0), random),
+            conversions: Conversions::default(),
+            acceptors: Mutex::default(),
+            quotas: initial_quotas(&config),
+            access: config.access.as_ref().map(AccessControl::new),
+            scram_users: Mutex::default(),
+            tokens: config.token_rules().map(TokenStore::new),
+            checkers: Arc::new(Semaphore::new(cores.max(2))),
+            producer_ids: OnceLock::new(),
+            clock: Clock::start(),
+            lease: Arc::new(SharedLease::new(config.lease_ms().unwrap_or(0))),
+            id,
+            cluster_id,
+            config: ArcSwap::from_pointee(config),
+            reconfigured: watch::Sender::new(()),
+            topic_overrides: ArcSwap::default(),
+            epoch: AtomicI64::new(-1),
+            first_epoch: OnceLock::new(),
+            metadata: MetadataCache::default(),
+            registered: Latch::default(),
+            cluster_known: Latch::default(),
+            has_joined: AtomicBool::new(false),
+            metrics: Arc::default(),
+            shards: shards.clone(),
+            replicas: ReplicaManager::new(id, shards, logs),
+            zk: ZkAccess::default(),
+            groups: OnceLock::new(),
+            transactions: OnceLock::new(),
+            txn_connections: Connections::default(),
+            logged_why_groups_wait: AtomicBool::new(false),
+            logged_why_transactions_wait: AtomicBool::new(false),
+            logged_why_topics_wait: AtomicBool::new(false),
+            logged_dead_coordinators: Mutex::default(),
+            reported_lost_logs: Mutex::default(),
+            membership,
+        }
+    }
+
+    /// A broker without ZooKeeper, for tests of what lies in front of it.
+    pub fn without_zookeeper(id: i32, config: KafkaConfig, shards: Shards) -> Self {
+        let (membership, _) = mpsc::channel(1);
+        let this = Self::new(id, "test".into(), config, (shards, None), membership);
+        this.registered.open();
+        this.cluster_known.open();
+        this
+    }
+
+    /// Marks this broker as registered, with metadata from a controller.
+    pub(crate) fn mark_joined(&self) {
+        self.has_joined.store(true, Ordering::Release);
+        self.update_cluster_known();
+    }
+
+    /// A controller first sends the brokers, and the topics a moment later: an image counts only from
+    /// [`Self::mark_joined`] on.
+    fn update_cluster_known(&self) {
+        let known = self.has_joined.load(Ordering::Acquire)
+            && self.metadata.load().nodes.contains_key(&self.id);
+        if known && !self.cluster_known.is_open() {
+            self.cluster_known.open();
+        }
+    }
+
+    pub fn shards(&self) -> &Shards {
+        &self.shards
+    }
+
+    /// Milliseconds since this broker began, of a clock that never goes back.
+    pub fn uptime_ms(&self) -> u64 {
+        self.clock.uptime_ms()
+    }
+
+    pub(crate) fn add_acceptor(&self, listener: &str, acceptor: Arc<Acceptor>) {
+        let mut acceptors = self
+            .acceptors
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        acceptors.insert(listener.to_lowercase(), acceptor);
+    }
+
+    /// Reads the key store and the trust store of a listener again. Blocks on the files.
+    pub(crate) fn reload_stores(&self, listener: &str) -> Result<(), String> {
+        let acceptors = self
+            .acceptors
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let acceptor = acceptors.get(listener).cloned();
+        drop(acceptors);
+        acceptor.map_or(Ok(()), |acceptor| acceptor.live().reload())?;
+        let config = self.config();
+        let is_for_brokers = config.inter_broker_listener.eq_ignore_ascii_case(listener);
+        let connector = config.peer_security.tls.as_ref().filter(|_| is_for_brokers);
+        connector.map_or(Ok(()), |connector| connector.live().reload())
+    }
+
+    /// The configuration of this moment: dynamic changes replace it.
+    pub fn config(&self) -> Guard<Arc<KafkaConfig>> {
+        self.config.load()
+    }
+
+    pub(crate) fn set_config(&self, config: KafkaConfig) {
+        set_replication_quotas(&self.shards, &config);
+        let cleaner = CleanerSettings::from_config(&config);
+        if cleaner != CleanerSettings::from_config(&self.config()) {
+            if let Err(e) = self.shards.configure_cleaner(cleaner) {
+                warn!("threads of log.cleaner.threads cannot be started: {e}");
+            }
+        }
+        self.config.store(Arc::new(config));
+        self.reconfigured.send_replace(());
+        if let Some(fetchers) = self.replicas.fetchers() {
+            fetchers.resize();
+        }
+    }
+
+    /// Changes whenever dynamic changes have replaced the configuration.
+    pub(crate) fn watch_config(&self) -> watch::Receiver<()> {
+        self.reconfigured.subscribe()
+    }
+
+    pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
+        self.scram_users().get(user, mechanism).cloned()
+    }
+
+    /// SCRAM credentials as ZooKeeper had them last.
+    pub(crate) fn scram_users(&self) -> MutexGuard<'_, ScramUsers> {
+        let users = self.scram_users.lock();
+        users.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The configuration that a topic sets itself.
+    pub fn topic_overrides(&self, topic: &str) -> TopicOverrides {
+        self.topic_overrides
+            .load()
+            .get(topic)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn all_topic_overrides(&self) -> Arc<BTreeMap<String, TopicOverrides>> {
+        self.topic_overrides.load_full()
+    }
+
+    pub(crate) fn set_all_topic_overrides(&self, all: BTreeMap<String, TopicOverrides>) {
+        for (topic, overrides) in &all {
+            warn_of_unreadable(topic, overrides);
+            self.set_throttled_replicas(topic, overrides);
+        }
+        self.topic_overrides.store(Arc::new(all));
+    }
+
+    /// Which replicas of a topic are held back here where replication takes more than it may.
+    fn set_throttled_replicas(&self, topic: &str, overrides: &TopicOverrides) {
+        let throttles = self.shards.throttles();
+        for (throttle, key) in [
+            (&throttles.leader, "leader.replication.throttled.replicas"),
+            (
+                &throttles.follower,
+                "follower.replication.throttled.replicas",
+            ),
+        ] {
+            let replicas = overrides.get(key).map(String::as_str);
+            throttle.set_replicas(topic, replicas, self.id);
+        }
+    }
+
+    pub fn set_topic_overrides(&self, topic: &str, overrides: TopicOverrides) {
+        self.set_throttled_replicas(topic, &overrides);
+        let before = self.topic_overrides.rcu(|all| {
+            let mut all = BTreeMap::clone(all);
+            if overrides.is_empty() {
+                all.remove(topic);
+            } else {
+                all.insert(topic.to_owned(), overrides.clone());
+            }
+            all
+        });
+        if before.get(topic) != Some(&overrides) {
+            warn_of_unreadable(topic, &overrides);
+        }
+    }
+
+    /// The effective configuration of a topic.
+    pub fn topic_config(&self, topic: &str) -> TopicConfig {
+        match self.topic_overrides.load().get(topic) {
+            Some(overrides) => self.config().topic_config(overrides),
+            None => self.config().topic_defaults.clone(),
+        }
+    }
+
+    pub fn log_config(&self, topic: &str) -> LogConfig {
+        LogConfig::from_topic(
+            &self.topic_config(topic),
+            self.config().producer_id_expiration_ms.into(),
+        )
+    }
+
+    /// The broker epoch (KIP-380).
+    pub fn epoch(&self) -> i64 {
+        self.epoch.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_epoch(&self, epoch: i64) {
+        self.epoch.store(epoch, Ordering::Release);
+        let _ = self.first_epoch.set(epoch);
+        self.registered.open();
+    }
+
+    /// The broker epoch of this process's first registration.
+    pub(super) fn first_epoch(&self) -> i64 {
+        self.first_epoch.get().copied().unwrap_or(-1)
+    }
+
+    /// Whether this broker believes to be the controller.
+    pub fn is_controller(&self) -> bool {
+        self.metadata.load().controller_id == Some(self.id)
+    }
+
+    /// Epoch of the finalized features: none are finalized in ZooKeeper mode.
+    pub fn finalized_features_epoch(&self) -> i64 {
+        0
+    }
+
+    pub(crate) async fn apply_leader_and_isr(
+        &self,
+        request: &LeaderAndIsrRequest,
+    ) -> LeaderAndIsrResponse {
+        let lease = &self.lease;
+        let wait_ms = lease.with(|lease, now| lease.before_leader_and_isr(self.id, request, now));
+        if wait_ms > 0 {
+            tokio::time::sleep(std::time::Duration::from_millis(wait_ms)).await;
+        }
+        let missing = self.replicas.missing_logs(request).await;
+        // no request brings a new topic's configuration
+        let topics: BTreeSet<&Arc<str>> = missing.iter().map(|one| &one.partition.topic).collect();
+        for topic in topics {
+            self.read_topic_overrides(topic).await;
+        }
+        let lost = self.lost_logs(&missing).await;
+        let response = self
+            .replicas
+            .apply_leader_and_isr(request, &lost, &|topic| self.log_config(topic))
+            .await;
+        self.report_missing_logs(&missing, &lost);
+        if response.error_code == ErrorCode::NONE {
+            lease.with(|lease, _| lease.on_leader_and_isr(request.broker_epoch));
+        }
+        response
+    }
+
+    /// Serves partitions as their logs get ready: those that the start recovers, and later those that a full disk has refused.
+    pub(crate) async fn serve_deferred(&self) {
+        const RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(2);
+        let config = |topic: &str| self.log_config(topic);
+        let mut left = self.shards.recovery().watch_remaining();
+        loop {
+            left.mark_unchanged();
+            self.replicas.assign_deferred(&config).await;
+            tokio::select! {
+                Ok(()) = left.changed() => {}
+                () = self.replicas.wait_for_refused_log() => tokio::time::sleep(RETRY_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Reads a topic's configuration from ZooKeeper; without ZooKeeper the known one stays in force.
+    pub(crate) async fn read_topic_overrides(&self, topic: &str) {
+        if let Err(e) = self.try_read_topic_overrides(topic).await {
+            warn!("configuration of topic {topic}: {e}");
+        }
+    }
+
+    pub(crate) async fn try_read_topic_overrides(&self, topic: &str) -> Result<(), ZkError> {
+        let before = self.topic_overrides(topic);
+        let overrides = self.zk.read_config(&format!("topics/{topic}")).await?;
+        // another task may have set newer overrides meanwhile
+        if self.topic_overrides(topic) == before {
+            self.set_topic_overrides(topic, overrides);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn update_metadata(
+        &self,
+        request: &UpdateMetadataRequest,
+    ) -> UpdateMetadataResponse {
+        if !self.replicas.accept_controller(request.controller_epoch) {
+            let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
+            return UpdateMetadataResponse {
+                error_code,
+                ..UpdateMetadataResponse::default()
+            };
+        }
+        let before = self.metadata.load_full();
+        let deleted = self.metadata.update(request);
+        let image = self.metadata.load_full();
+        self.lease.with(|lease, _| {
+            lease.on_update_metadata();
+            lease.forget_proposals(|tp| {
+                Some(image.partition(&tp.topic, tp.partition)?.partition_epoch)
+            });
+        });
+        for event in super::metadata_report::change_events(self.id, &before, &self.metadata.load())
+        {
+            proto_status::history::record(event);
+        }
+        let live = self.metadata.load().nodes.keys().copied().collect();
+        self.shards.set_live_brokers(live);
+        let logged = self.logged_dead_coordinators.lock();
+        let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
+        logged.retain(|id| !self.metadata.load().nodes.contains_key(id));
+        drop(logged);
+        for (topic, _) in &deleted {
+            if self.metadata.load().topic(topic).is_none() {
+                self.set_topic_overrides(topic, TopicOverrides::new());
+                self.metrics.topics.remove(topic);
+            }
+        }
+        if let Some(groups) = self.groups.get().filter(|_| !deleted.is_empty()) {
+            let gone = deleted.iter().map(|(t, p)| TopicPartition::new(t, *p));
+            let gone = gone.collect();
+            groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
+        }
+        self.update_cluster_known();
+        UpdateMetadataResponse::default()
+    }
+}
+
+/// Returns the quotas at startup, which are only those of the configuration file.
+fn initial_quotas(config: &KafkaConfig) -> Quotas {
+    let windows = Windows {
+        clients: Window::new(config.quota_window_num, config.quota_window_size_seconds),
+        controller: Window::new(
+            config.controller_quota_window_num,
+            config.controller_quota_window_size_seconds,
+        ),
+    };
+    let limit = |bytes: i64| (bytes < i64::MAX).then_some(bytes as f64);
+    let table = Table::new(
+        limit(config.quota_producer_default),
+        limit(config.quota_consumer_default),
+    );
+    Quotas::new(windows, table)
+}
+
+/// Sets the replication quotas of this broker's dynamic configuration.
+fn set_replication_quotas(shards: &Shards, config: &KafkaConfig) {
+    let throttles = shards.throttles();
+    let all = [&throttles.leader, &throttles.follower, &throttles.log_dirs];
+    for (throttle, key) in all.into_iter().zip(REPLICATION_RATES) {
+        throttle.set_limit(config.replication_rate(key));
+    }
+}
+
+impl Peers for Broker {
+    fn address_of(&self, broker: i32) -> Option<(String, u16)> {
+        let image = self.metadata.load();
+        let point = image.nodes.get(&broker)?;
+        let point = point.end_point(&self.config().inter_broker_listener)?;
+        Some((point.host.to_string(), u16::try_from(point.port).ok()?))
+    }
+
+    fn broker_epoch(&self) -> i64 {
+        self.epoch()
+    }
+
+    fn config(&self) -> Arc<KafkaConfig> {
+        self.config.load_full()
+    }
+
+    fn replicated(&self, partition: &TopicPartition, bytes: usize) {
+        let all = self.metrics.topics.all();
+        all.replication_bytes_in.add(bytes as u64);
+        let reassigned = self.replicas.reassigning_partitions();
+        let adding = reassigned.get(partition);
+        if adding.is_some_and(|adding| adding.contains(&self.id)) {
+            all.reassignment_bytes_in.add(bytes as u64);
+        }
+    }
+}
+
+fn warn_of_unreadable(topic: &str, overrides: &TopicOverrides) {
+    for line in TopicConfig::invalid_override_warnings(overrides) {
+        warn!("configuration of topic {topic}: {line}");
+    }
+}
+
+/// Returns an unpredictable number, or 0 if the system cannot supply one. 0 is never a valid id.
+fn random() -> i32 {
+    getrandom::u32().map_or(0, |n| (n >> 1) as i32)
+}

@@ -1,0 +1,187 @@
+//! Channels from the controller in this broker to all brokers, itself among them, and the rules that the broker's
+//! configuration gives the controller.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a driver: watches and reads of configurations are tasks"
+)]
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tracing::error;
+
+use super::{Broker, broker_watch};
+use crate::controller::channel::{Channel, Item, deletion_results, leader_and_isr_results};
+use crate::controller::{
+    BrokerTransport, ControlRequest, Event, LiveBroker, Rules, Timeouts, new_topic_id,
+};
+
+/// The logger of the controller, for its level in logging.yaml.
+const LOGGER: &str = "broker::controller";
+
+/// A queue and a task for each broker.
+pub(crate) struct Channels {
+    broker: Arc<Broker>,
+    channels: HashMap<i32, Channel>,
+    /// the watch on each other broker, as a set of one task that ends when it is dropped
+    watches: HashMap<i32, JoinSet<()>>,
+    events: mpsc::Sender<Event>,
+}
+
+impl Channels {
+    /// `events`: where answers go.
+    pub(crate) fn new(broker: Arc<Broker>, events: mpsc::Sender<Event>) -> Self {
+        Self {
+            broker,
+            channels: HashMap::new(),
+            watches: HashMap::new(),
+            events,
+        }
+    }
+
+    /// Starts the watch on a broker. The controller learns of its replacement from ZooKeeper.
+    fn watch(&mut self, watched: LiveBroker) {
+        let Ok(client) = self.broker.zk.client() else {
+            return;
+        };
+        let (id, config) = (watched.id, Arc::clone(&self.broker.config()));
+        let mut task = JoinSet::new();
+        task.spawn(
+            async move { broker_watch::wait_until_replaced(&client, &config, &watched).await },
+        );
+        self.watches.insert(id, task);
+    }
+
+    /// Number of queued requests for each broker.
+    pub(crate) fn queued_counts(&self) -> Vec<(i32, usize)> {
+        let channels = self.channels.iter();
+        let mut waiting: Vec<_> = channels
+            .map(|(id, one)| (*id, one.queued_count()))
+            .collect();
+        waiting.sort_unstable();
+        waiting
+    }
+
+    /// Resolves once this broker itself has taken all that it has been sent until now.
+    pub(crate) fn own_queue_drained(&self) -> oneshot::Receiver<()> {
+        let (reached, when) = oneshot::channel();
+        if let Some(channel) = self.channels.get(&self.broker.id) {
+            channel.enqueue_marker(reached);
+        }
+        when
+    }
+}
+
+impl BrokerTransport for Channels {
+    fn open(&mut self, broker: &LiveBroker) {
+        let events = self.events.clone();
+        if broker.id == self.broker.id {
+            let own = || {
+                let broker = self.broker.clone();
+                Channel::start(|queue| apply(broker, queue, events))
+            };
+            self.channels.entry(broker.id).or_insert_with(own);
+            return;
+        }
+        let config = self.broker.config();
+        let listener = &config.inter_broker_listener;
+        let timeouts = Timeouts::from_config(&config);
+        self.watch(broker.clone());
+        let security = config.peer_security.clone();
+        match Channel::open(broker, listener, timeouts, security, events) {
+            Some(channel) => drop(self.channels.insert(broker.id, channel)),
+            None => error!(
+                target: LOGGER,
+                "broker {} has no listener {listener}: the controller cannot reach it",
+                broker.id
+            ),
+        }
+    }
+
+    fn close(&mut self, id: i32) {
+        self.watches.remove(&id);
+        self.channels.remove(&id);
+    }
+
+    fn send(&mut self, id: i32, request: ControlRequest) -> Option<bool> {
+        Some(self.channels.get(&id)?.send(request))
+    }
+
+    fn topics_found(&mut self, names: &[String]) {
+        let (broker, names) = (self.broker.clone(), names.to_vec());
+        tokio::spawn(async move {
+            for name in names {
+                broker.read_topic_overrides(&name).await;
+            }
+        });
+    }
+}
+
+/// Hands this broker what its own controller has for it, in order.
+async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mpsc::Sender<Event>) {
+    let id = broker.id;
+    while let Some(item) = queue.recv().await {
+        let event = match item {
+            Item::Request(ControlRequest::LeaderAndIsr(request)) => {
+                let answer = broker.apply_leader_and_isr(&request).await;
+                let results = leader_and_isr_results(&request, answer);
+                Event::Assigned {
+                    broker: id,
+                    results,
+                }
+            }
+            Item::Request(ControlRequest::UpdateMetadata(request)) => {
+                broker.update_metadata(&request);
+                continue;
+            }
+            Item::Request(ControlRequest::StopReplica(request)) => {
+                let answer = broker.replicas.stop_replicas(&request).await;
+                let results = deletion_results(&request, answer);
+                Event::Stopped {
+                    broker: id,
+                    results,
+                }
+            }
+            Item::Mark(reached) => {
+                let _ = reached.send(());
+                continue;
+            }
+        };
+        let _ = events.send(event).await;
+    }
+}
+
+pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: i32) -> Rules {
+    let config = broker.config();
+    let (topics, logs) = (broker.clone(), broker.clone());
+    Rules {
+        id: broker.id,
+        epoch,
+        inter_broker_listener: config.inter_broker_listener.clone(),
+        delete_topics: config.delete_topic_enable,
+        imbalance_percentage: usize::try_from(config.leader_imbalance_per_broker_percentage)
+            .unwrap_or(10),
+        internal_topics: vec![
+            (
+                OFFSETS_TOPIC,
+                usize::try_from(config.offsets_topic_replication_factor).unwrap_or(0),
+            ),
+            (
+                TRANSACTIONS_TOPIC,
+                usize::try_from(config.transaction_state_log_replication_factor).unwrap_or(0),
+            ),
+        ],
+        unclean: Box::new(move |topic| topics.topic_config(topic).unclean_leader_election_enable),
+        // a 2.7 controller rewrites znodes without their ids (Java then assigns new ids, and refuses the logs that have the
+        // old ones)
+        topic_id: Box::new(move |topic, znode| {
+            let stored = logs
+                .replicas
+                .stored_topic_id(topic, znode.partitions.keys());
+            stored.unwrap_or_else(new_topic_id)
+        }),
+    }
+}

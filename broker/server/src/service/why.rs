@@ -1,0 +1,105 @@
+//! Answers questions to a running broker: its history, then the present state and the broker that knows more.
+
+use broker_common::clock::now_ms;
+use broker_common::names::TopicPartition;
+use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
+use proto_status::history::{self, Answer, Question, text};
+
+use super::Broker;
+use super::metadata_report::broker_name;
+
+/// Partitions whose state an answer about a whole topic describes.
+const MAX_DESCRIBED_PARTITIONS: usize = 5;
+
+/// Answers a question to this broker.
+pub async fn answer(broker: &Broker, question: &Question) -> Answer {
+    let asked = question.clone();
+    let search = move || Answer::new(history::search(&asked));
+    let mut answer = history::run_search(Box::new(search)).await;
+    let image = broker.metadata.load_full();
+    match question {
+        Question::Recent => {}
+        Question::Controller => answer.add_note(&describe_controller(&image)),
+        Question::Group(group) => answer.add_note(&describe_coordinator(broker, &image, group)),
+        Question::Topic(topic, partition) => {
+            describe_topic(broker, &image, (topic, *partition), &mut answer).await;
+            answer.add_note(&describe_controller(&image));
+        }
+        Question::Session(_) | Question::Znode(_) | Question::Leader => {
+            answer.add_note("ZooKeeper's servers record this: ask one with zkWhy.sh.");
+        }
+    }
+    answer
+}
+
+fn describe_controller(image: &ClusterImage) -> String {
+    match image.controller_id {
+        Some(id) => format!(
+            "The controller is {}. It records why leaders move and why deletions wait.",
+            broker_name(image, id)
+        ),
+        None => "No controller is known.".to_owned(),
+    }
+}
+
+fn describe_coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> String {
+    let groups = broker.groups.get();
+    let partition =
+        groups.and_then(|groups| groups.with_machine(|machine, _| machine.partition_for(group)));
+    let state = partition.and_then(|partition| image.partition(OFFSETS_TOPIC, partition));
+    let group = text::format_name(group);
+    match state
+        .map(|state| state.leader)
+        .filter(|leader| *leader >= 0)
+    {
+        Some(id) => format!(
+            "The coordinator of group {group} is {}. It records the rebalances.",
+            broker_name(image, id)
+        ),
+        None => format!("Group {group} has no coordinator."),
+    }
+}
+
+async fn describe_topic(
+    broker: &Broker,
+    image: &ClusterImage,
+    (topic, wanted): (&str, Option<i32>),
+    answer: &mut Answer,
+) {
+    let Some(known) = image.topic(topic) else {
+        let topic = text::format_name(topic);
+        return answer.add_note(&format!(
+            "Topic {topic} does not exist, or is being deleted."
+        ));
+    };
+    let count = text::format_count(known.partitions.len(), "partition");
+    let all = known.partitions.values();
+    let states: Vec<_> = all
+        .filter(|state| wanted.is_none_or(|index| index == state.index))
+        .collect();
+    for state in states.iter().take(MAX_DESCRIBED_PARTITIONS) {
+        let tp = TopicPartition::new(topic, state.index);
+        let leader = match state.leader {
+            ..0 => "no broker".to_owned(),
+            id => broker_name(image, id),
+        };
+        let (replicas, isr) = (&state.replicas, &state.isr);
+        answer.add_note(&format!(
+            "{tp} is led by {leader}, with replicas {replicas:?} and ISR {isr:?}."
+        ));
+        let kept = broker
+            .shards()
+            .run_on(tp, |hosted| hosted.log.explain_kept(now_ms()));
+        // Only a broker with a replica knows its segments.
+        if let Ok(Ok(kept)) = kept.await {
+            answer.add_note(&format!("On broker {}, {kept}", broker.id));
+        }
+    }
+    if states.is_empty() {
+        answer.add_note(&format!("Topic {topic} has only {count}."));
+    } else if states.len() > MAX_DESCRIBED_PARTITIONS {
+        answer.add_note(&format!(
+            "Topic {topic} has {count}: name one to see its state."
+        ));
+    }
+}

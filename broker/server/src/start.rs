@@ -1,0 +1,685 @@
+//! One broker from its configuration to the signal that stops it: the order of the parts, and a
+//! sentence for each reason why it cannot start. Mirrors kafka.server.KafkaServer.startup and
+//! shutdown.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "starts the broker's tasks and reads its files"
+)]
+
+mod stored;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use broker_common::config::{EndPoint, KafkaConfig, Settings, TopicOverrides, jvm};
+use broker_common::zk::json::{self, BrokerInfo};
+use broker_common::zk::protection::{certificate_warnings, client_config, open_secrets};
+use broker_common::zk::{access, paths, quotas};
+use broker_storage::log::LogConfig;
+use broker_storage::metadata::OFFSETS_TOPIC;
+use broker_storage::metrics::BrokerState;
+use broker_storage::shard::{BootNotes, IdNotes, LogDirs, LogManager, LogManagerSettings};
+use proto::escape;
+use proto::java::properties::Properties;
+use proto::java::text::trim;
+use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
+use proto_runtime::process::folders::is_tmpfs;
+use proto_runtime::process::signals::StopSignals;
+use proto_runtime::process::thread_dump::ThreadDump;
+use tokio::sync::{mpsc, oneshot, watch};
+use tracing::{info, warn};
+
+use crate::addresses::{
+    broker_info, check_advertised, check_end_points, dial_advertised, is_no_zookeeper,
+    localhost_warning,
+};
+use crate::membership::connect::{self, ConnectError};
+use crate::membership::session_task::ClusterMembership;
+use crate::membership::{acls, configs, former_id, tokens, users};
+use crate::monitor;
+use crate::net::{Net, check_protection};
+use crate::replication::fetchers::Fetchers;
+use crate::service::coordinators::{attach_groups, attach_transactions};
+use crate::service::{Broker, isr_sender};
+use crate::shutdown::shut_down;
+use crate::start_error::{StartError, to_start_error};
+use crate::txn::{ProducerIds, ZkBlocks};
+
+/// Reads and checks the file; the error names the line to change.
+pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, StartError> {
+    let name = file.display().to_string();
+    let text =
+        std::fs::read(file).map_err(|e| StartError(format!("{name} cannot be read: {e}")))?;
+    let properties = Properties::parse(&name, &text).map_err(to_start_error)?;
+    let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
+    let settings = settings.expand_variables().map_err(to_start_error)?;
+    let settings = settings.with_zookeeper_properties().map_err(StartError)?;
+    KafkaConfig::new(settings).map_err(to_start_error)
+}
+
+/// Describes the result of a start with this file: every warning, then the values that count. Opens no port and
+/// writes nothing.
+pub fn check(file: &Path, overrides: &[String]) -> Result<Vec<String>, StartError> {
+    let config = read_config(file, overrides)?;
+    let protection =
+        check_protection(&config).map_err(|why| stored::explain_check(&config, why))?;
+    config.check_java_restrictions().map_err(StartError)?;
+    let zookeeper = client_config(&config).map_err(StartError)?;
+    let [others, of_folders] = warnings(&config);
+    let all = others
+        .into_iter()
+        .chain(of_folders)
+        .chain(certificate_warnings(&zookeeper))
+        .chain(protection.warnings);
+    let mut lines: Vec<String> = all.map(|warning| format!("warning: {warning}")).collect();
+    lines.extend(config.settings.effective_value_lines());
+    lines.extend(protection.users);
+    lines.push(format!("{}: right, for a broker.", file.display()));
+    let shown = |line: &String| escape::line(&config.settings.hide_secrets(line)).into_owned();
+    Ok(lines.iter().map(shown).collect())
+}
+
+/// The warnings with which a start begins.
+fn warn_of(config: &KafkaConfig) {
+    let [others, of_folders] = warnings(config);
+    for warning in others {
+        warn!("{}", config.settings.hide_secrets(&warning));
+    }
+    for warning in of_folders {
+        let warning = config.settings.hide_secrets(&warning);
+        warn!(target: proto_runtime::logging::STARTUP, "{warning}");
+    }
+}
+
+/// The second part is about the log directories.
+fn warnings(config: &KafkaConfig) -> [Vec<String>; 2] {
+    let variable =
+        |name: &'static str| Some((name, proto_runtime::process::java_options::variable(name)?));
+    let mut others = config.settings.warnings();
+    others.extend(config.chroot_warning());
+    others.extend(config.selector_warning());
+    others.extend(localhost_warning(config));
+    others.extend(jvm::ignored_option_notes(
+        jvm::variables().filter_map(variable),
+    ));
+    let dirs = config.log_dirs.iter();
+    let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
+    [
+        others,
+        volatile.chain(old_log_dir_warnings(config)).collect(),
+    ]
+}
+
+/// Describes the records that a power cut of all machines would lose, which no replica prevents.
+fn power_cut_line(config: &KafkaConfig) -> String {
+    let what = "If all machines lose power at once,";
+    if config.log_flush_before_ack {
+        return format!(
+            "{what} nothing that acks=all has acknowledged here is lost (log.flush.before.ack=true)"
+        );
+    }
+    let (messages, ms) = (
+        config.topic_defaults.flush_messages,
+        config.topic_defaults.flush_ms,
+    );
+    let every_ms = config.log_flush_scheduler_interval_ms;
+    match (messages, ms.max(every_ms)) {
+        (1, _) => {
+            format!("{what} nothing that was acknowledged is lost (log.flush.interval.messages=1)")
+        }
+        (i64::MAX, i64::MAX) => format!(
+            "{what} records of about the last half minute are lost, those of acks=all too (log.flush.before.ack=false)"
+        ),
+        (messages, i64::MAX) => format!(
+            "{what} up to {messages} records of each partition are lost (log.flush.interval.messages)"
+        ),
+        (_, ms) => format!("{what} records of up to {ms} ms are lost (log.flush.interval.ms)"),
+    }
+}
+
+/// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
+fn old_log_dir_warnings(config: &KafkaConfig) -> Vec<String> {
+    let text = config
+        .key_of_log_dirs()
+        .and_then(|key| config.settings.text(key));
+    let dirs = text.map_or("", |(text, _)| text).split(',');
+    let renamed = dirs
+        .map(|dir| (dir.trim(), trim(dir)))
+        .filter(|(former, dir)| former != dir);
+    let has_data = |former: &str| Path::new(former).join("meta.properties").exists();
+    let found = renamed.filter(|(former, _)| has_data(former)).map(|(former, dir)| {
+        format!(
+            "{}: {dir:?} is a folder of log.dirs, and an earlier version of this broker kept its data in {former:?}: to go \
+             on with that, stop this broker and put what is in there into the other folder, but for partitions that are in both",
+            config.place_of_log_dirs()
+        )
+    });
+    found.collect()
+}
+
+/// A warning about a log directory that does not last.
+fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<String> {
+    let why = if is_tmpfs(Path::new(dir)) {
+        "is in memory (tmpfs) and lost when the machine stops"
+    } else if ["/tmp", "/var/tmp"]
+        .iter()
+        .any(|tmp| Path::new(dir).starts_with(tmp))
+    {
+        "is in a folder that the system empties, at the next boot at the latest"
+    } else {
+        return None;
+    };
+    let place = config.place_of_log_dirs();
+    Some(match config.key_of_log_dirs() {
+        Some(key) => {
+            format!("{place}: {key}={dir} {why}, and all data with it: name a folder that lasts")
+        }
+        None => format!(
+            "{place}: log.dirs is not set, and its default {dir} {why}, and all data with it: set log.dirs \
+             to a folder that lasts"
+        ),
+    })
+}
+
+/// An error with the line to change.
+fn error_at(place: String) -> impl Fn(broker_storage::shard::StartError) -> StartError {
+    move |error| StartError(format!("{place}: {error}"))
+}
+
+/// Runs a broker on threads of its own until a signal stops it. The program calls nothing else: each task that it ran itself
+/// would be compiled with it once more.
+pub fn serve(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = usize::try_from(config.background_threads).unwrap_or(1);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(threads.clamp(1, cores))
+        .thread_name("background")
+        .enable_all()
+        .build()
+        .map_err(to_start_error)?;
+    let done = runtime.block_on(run(config, dump));
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    done
+}
+
+/// Runs a broker until a signal stops it, which may be before it serves.
+async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
+    let mut signals = StopSignals::listen().map_err(to_start_error)?;
+    let prepared = tokio::select! {
+        prepared = prepare(config) => prepared?,
+        signal = signals.wait() => {
+            info!("Terminating process due to signal {signal}");
+            return Ok(());
+        }
+    };
+    let PreparedBroker {
+        broker,
+        net,
+        membership,
+        events,
+        stop,
+        is_started,
+        failures,
+        doubtful,
+    } = prepared;
+    let described = Arc::downgrade(&broker);
+    dump.describe(move |out| match described.upgrade() {
+        Some(broker) => monitor::overview::write(&broker, out),
+        None => Ok(()),
+    });
+    let (net_stop, net_stopped) = watch::channel(false);
+    // other brokers and the controller may call as soon as the registration is seen
+    net.serve(&broker, &net_stopped);
+    let membership = tokio::spawn(membership.run(events));
+    let end = tokio::select! {
+        started = wait_until_started(&broker, is_started) => {
+            started?;
+            let config = Arc::clone(&broker.config());
+            tokio::spawn(dial_advertised(config, broker.cluster_id.clone(), doubtful));
+            tokio::select! {
+                signal = signals.wait() => Ok(signal),
+                why = watch_dir_failures(&broker, failures) => Err(why),
+            }
+        }
+        signal = signals.wait() => Ok(signal),
+    };
+    if let Ok(signal) = &end {
+        info!("Terminating process due to signal {signal}");
+    }
+    shut_down(&broker, &stop, &net_stop, membership).await;
+    info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={}] shut down completed", broker.id);
+    end.map(drop)
+}
+
+/// Reports each log directory that fails to the controller; returns when none is left
+/// (ReplicaManager.handleLogDirFailure, LogManager.handleLogDirFailure).
+async fn watch_dir_failures(
+    broker: &Arc<Broker>,
+    mut failures: watch::Receiver<BTreeSet<PathBuf>>,
+) -> StartError {
+    let mut reported = 0;
+    loop {
+        let failed = failures.borrow_and_update().len();
+        let dirs = &broker.config().log_dirs.clone();
+        if failed >= dirs.len() {
+            return StartError(format!(
+                "{}: Shutdown broker because all log dirs in {} have failed: look at the disk (full? \
+                 read-only? worn out?), then start again",
+                broker.config().place_of_log_dirs(),
+                dirs.join(", ")
+            ));
+        }
+        let report = async {
+            if reported >= failed {
+                std::future::pending::<()>().await;
+            }
+            match broker.zk.report_log_dir_failure(broker.id).await {
+                Ok(()) => reported += 1,
+                Err(e) => {
+                    warn!("the controller cannot be notified of a failed log directory: {e}");
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        };
+        // the next one may be the last, and ZooKeeper away
+        tokio::select! {
+            changed = failures.changed() => if changed.is_err() {
+                std::future::pending::<()>().await;
+            },
+            () = report => {}
+        }
+    }
+}
+
+/// A broker that has its data and a session, and serves no client yet.
+struct PreparedBroker {
+    broker: Arc<Broker>,
+    net: Net,
+    membership: ClusterMembership,
+    events: ZkEvents,
+    stop: watch::Sender<bool>,
+    is_started: oneshot::Receiver<Result<(), String>>,
+    failures: watch::Receiver<BTreeSet<PathBuf>>,
+    /// advertised addresses that do not lead straight to a listener
+    doubtful: Vec<EndPoint>,
+}
+
+/// Locks the log directories. The previous process holds them and its ports until it has exited. Operators are used to
+/// starting a broker right after its stop, because a JVM takes longer to start than to stop.
+async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
+    const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+    let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
+    let begun = Instant::now();
+    let mut warned = false;
+    loop {
+        let error = match LogDirs::open(&paths) {
+            Ok(dirs) => return Ok(dirs),
+            Err(error) => error,
+        };
+        let is_held = matches!(error, broker_storage::shard::StartError::Locked { .. });
+        if !is_held || begun.elapsed() >= SHUTDOWN_TIMEOUT {
+            return Err(error_at(config.place_of_log_dirs())(error));
+        }
+        if !warned {
+            warn!(
+                "{error} Waiting {} s for it to end",
+                SHUTDOWN_TIMEOUT.as_secs()
+            );
+            warned = true;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
+    warn_of(&config);
+    info!("starting");
+    let mut log_dirs = open_dirs(&config).await?;
+    let mut net = Net::bind_ports(&config).map_err(to_start_error)?;
+    let mut doubtful = check_advertised(&config, &net).await?;
+    let first_dir = log_dirs
+        .paths()
+        .next()
+        .map(Path::to_owned)
+        .unwrap_or_default();
+    let client_config = client_config(&config).map_err(StartError)?;
+    for warning in certificate_warnings(&client_config) {
+        tracing::warn!(target: proto_runtime::logging::STARTUP, "{warning}");
+    }
+    if let Some(tls) = &client_config.tls {
+        tls.live().spawn_reloader();
+    }
+    let (client, events) = tokio::select! {
+        joined = join_cluster(&config, &client_config, &first_dir) => joined?,
+        why = is_no_zookeeper(&config, &net) => return Err(why),
+        why = stored::mistake_in_file(&config) => return Err(why),
+    };
+    let mut info = broker_info(&config, &net)?;
+    let Identity {
+        cluster_id,
+        id,
+        ids,
+        was_other,
+    } = resolve_identity(&config, &client, &mut log_dirs, &info).await?;
+    let of_file = config;
+    let config = stored::load(&of_file, &client, id).await?;
+    if config.listeners != of_file.listeners
+        || config.advertised_listeners != of_file.advertised_listeners
+    {
+        drop(net);
+        net = Net::bind_ports(&config).map_err(to_start_error)?;
+        doubtful = check_advertised(&config, &net).await?;
+        info = broker_info(&config, &net)?;
+    }
+    let net = net.protect(&config).map_err(to_start_error)?;
+    check_end_points(&config, &client, (id, &info)).await?;
+    info!("{}", power_cut_line(&config));
+    let overrides = configs::load_topics(&client)
+        .await
+        .map_err(to_start_error)?;
+    let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
+    let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
+    if was_other {
+        boot.assume_lost_records();
+    }
+    let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
+    proto_status::history::open(&first_dir, &format!("broker {id}"));
+    let failures = logs.watch_failed_dirs();
+    boot.set_failed_dirs(failures.clone());
+    let (sender, commands) = mpsc::channel(16);
+    let broker = Arc::new(Broker::new(
+        id,
+        cluster_id,
+        config,
+        (logs.shards().clone(), Some(logs)),
+        sender,
+    ));
+    let shards = broker.shards().threads().runtime_metrics();
+    broker.metrics.handlers.set_runtimes(shards);
+    let _ = broker
+        .metrics
+        .zookeeper_latency
+        .set(client_config.latency.clone());
+    broker.set_all_topic_overrides(overrides);
+    users::set_users(&broker, &quotas);
+    if let Some(line) = open_secrets(&broker.config(), &client).await {
+        warn!(target: proto_runtime::logging::STARTUP, "{line}");
+    }
+    if let Some(line) = users::unknown_own_user_warning(&broker) {
+        warn!(target: proto_runtime::logging::STARTUP, "{line}");
+    }
+    for (entity, config) in &quotas {
+        configs::set_quotas(&broker, entity, config).await;
+    }
+    acls::load(&broker, &client).await?;
+    tokens::load(&broker, &client)
+        .await
+        .map_err(to_start_error)?;
+    let access = broker.clone();
+    let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
+    let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
+    let (groups, transactions) = (attach_groups(&broker), attach_transactions(&broker));
+    broker
+        .replicas
+        .set_listeners(vec![Box::new(groups), Box::new(transactions)]);
+    let fetchers = Fetchers::new(id, broker.clone(), broker.shards().clone(), net.threads());
+    broker.replicas.fetch_with(fetchers);
+    isr_sender::start(&broker);
+    crate::service::full_disk::start(&broker);
+    let recovering = broker.clone();
+    tokio::spawn(async move { recovering.serve_deferred().await });
+    let (stop, stopped) = watch::channel(false);
+    let (started, is_started) = oneshot::channel();
+    let membership = ClusterMembership {
+        broker: broker.clone(),
+        client,
+        client_config,
+        info,
+        log_dir: first_dir,
+        boot: Some(boot),
+        ids: Some(ids),
+        commands,
+        stop: stopped,
+        started: Some(started),
+    };
+    Ok(PreparedBroker {
+        broker,
+        net,
+        membership,
+        events,
+        stop,
+        is_started,
+        failures,
+        doubtful,
+    })
+}
+
+/// Waits for the registration, and logs that the broker serves.
+async fn wait_until_started(
+    broker: &Arc<Broker>,
+    is_started: oneshot::Receiver<Result<(), String>>,
+) -> Result<(), StartError> {
+    let id = broker.id;
+    match is_started.await {
+        Ok(Ok(())) => {}
+        Ok(Err(why)) => {
+            let place = broker.config().settings.location_of("broker.id");
+            return Err(StartError(format!("{place}: broker.id={id}: {why}")));
+        }
+        Err(_) => return Err(StartError("the session with ZooKeeper was lost".into())),
+    }
+    broker.metrics.state.set(BrokerState::Running);
+    info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={id}] started");
+    monitor::serve::start(broker).await;
+    if let Some(ids) = broker.producer_ids.get() {
+        ids.prefetch_block().await;
+    }
+    warn_of_internal_topics(broker).await;
+    Ok(())
+}
+
+/// A session, after the former run's is closed and the chroot is there.
+async fn join_cluster(
+    config: &KafkaConfig,
+    client_config: &ClientConfig,
+    first_dir: &Path,
+) -> Result<(ZkClient, ZkEvents), StartError> {
+    let limit = Duration::from_millis(
+        u64::try_from(config.zookeeper_connect_timeout_ms()).unwrap_or(18_000),
+    );
+    let unreachable = |why: ConnectError| {
+        let place = config.settings.location_of("zookeeper.connect");
+        let remedy = match why {
+            ConnectError::Login(_) => {
+                "correct the section Client of the JAAS file in KAFKA_OPTS, or its keytab"
+            }
+            ConnectError::Unreachable(_) => {
+                "start ZooKeeper, or name the servers that run; a start waits zookeeper.connection.timeout.ms for them"
+            }
+        };
+        StartError(format!("{place}: {why}: {remedy}"))
+    };
+    let begun = Instant::now();
+    let left = || limit.saturating_sub(begun.elapsed());
+    info!("Connecting to zookeeper on {}", config.zookeeper_connect);
+    if let Some((servers, chroot)) = config.zookeeper_connect.split_once('/') {
+        let rooted = ClientConfig {
+            connect: servers.to_owned(),
+            ..client_config.clone()
+        };
+        let (client, _events) = connect::connect(&rooted, left())
+            .await
+            .map_err(unreachable)?;
+        access::create_all(&client, &format!("/{chroot}"), None)
+            .await
+            .map_err(to_start_error)?;
+        client.close().await;
+    }
+    connect::close_old(client_config, first_dir, left())
+        .await
+        .map_err(unreachable)?;
+    connect::connect(client_config, left())
+        .await
+        .map_err(unreachable)
+}
+
+/// Identity of this broker.
+struct Identity {
+    cluster_id: String,
+    id: i32,
+    /// to be written once the broker has registered
+    ids: IdNotes,
+    /// a log directory belonged to another broker or to none, and that one's place is not taken over
+    was_other: bool,
+}
+
+/// Cluster and broker id, checked against what the log directories remember.
+async fn resolve_identity(
+    config: &KafkaConfig,
+    client: &ZkClient,
+    log_dirs: &mut LogDirs,
+    info: &BrokerInfo,
+) -> Result<Identity, StartError> {
+    let own = match log_dirs.check_broker_id(config.broker_id, config.broker_id_former) {
+        Err(error) => {
+            let place = config.settings.location_of("broker.id");
+            let why = former_id::explain_id_mismatch(client, error, info).await;
+            return Err(StartError(format!("{place}: {why}")));
+        }
+        Ok(own) => own,
+    };
+    let new = crate::controller::driver::new_topic_id().to_string();
+    let known = log_dirs.cluster_id().map_err(to_start_error)?;
+    let had = access::get(client, paths::CLUSTER_ID, false)
+        .await
+        .map_err(to_start_error)?;
+    let is_new = known.is_none();
+    if let (None, Some(known)) = (had, known) {
+        // Java makes a new id, and then refuses because it differs
+        return Err(StartError(format!(
+            "{}: zookeeper.connect={}: there is no cluster at all (no /cluster/id), but log.dirs hold \
+             {} partitions of cluster {known}. The new side is ZooKeeper: was its data folder emptied, \
+             or does zookeeper.connect name another ensemble or chroot? (If new members of the ensemble elected one of \
+             themselves, dropped.* in the old one's dataDir has what was there.) If what \
+             ZooKeeper had is lost for good, copy log.dirs to a safe place first. Without meta.properties in them and \
+             partition.metadata in their folders they begin a new cluster, in which topics have to be created again",
+            config.settings.location_of("zookeeper.connect"),
+            config.zookeeper_connect,
+            log_dirs.partition_count(),
+        )));
+    }
+    access::create_all(
+        client,
+        paths::CLUSTER_ID,
+        Some(&json::encode_cluster_id(&new)),
+    )
+    .await
+    .map_err(to_start_error)?;
+    let node = access::get(client, paths::CLUSTER_ID, false)
+        .await
+        .map_err(to_start_error)?;
+    let (data, stat) =
+        node.ok_or_else(|| StartError("/cluster/id is gone right after it was made".into()))?;
+    let cluster_id = json::decode_cluster_id(&data).map_err(to_start_error)?;
+    info!("Cluster ID = {cluster_id}");
+    log_dirs
+        .check_cluster_id(&cluster_id, stat.ctime)
+        .map_err(error_at(config.settings.location_of("zookeeper.connect")))?;
+    let former = config.broker_id_former;
+    let heir = own.filter(|id| *id != former && log_dirs.has_partitions_of(former));
+    if let Some(id) = heir {
+        let taken = former_id::take_over_replicas(client, former, id, log_dirs, info).await;
+        taken.map_err(|why| {
+            let place = config.settings.location_of("broker.id.former");
+            StartError(format!("{place}: broker.id.former={former}: {why}"))
+        })?;
+    } else if former >= 0 && is_new {
+        warn!(
+            target: proto_runtime::logging::STARTUP,
+            "{}: broker.id.former={former} has no effect: log.dirs hold nothing of broker {former}. To keep what it has, \
+             stop this broker, and name the folders of that one",
+            config.settings.location_of("broker.id.former")
+        );
+    }
+    let id = match own {
+        Some(id) => id,
+        None if config.broker_id_generation_enable => generate_broker_id(config, client).await?,
+        None => {
+            return Err(StartError(
+                "broker.id is missing: give each broker a number of its own".into(),
+            ));
+        }
+    };
+    let ids = log_dirs.ids_to_store(&cluster_id, id);
+    Ok(Identity {
+        cluster_id,
+        id,
+        was_other: ids.is_new_broker && heir.is_none(),
+        ids,
+    })
+}
+
+/// The version of /brokers/seqid counts (KafkaZkClient.generateBrokerSequenceId).
+async fn generate_broker_id(config: &KafkaConfig, client: &ZkClient) -> Result<i32, StartError> {
+    access::create_all(client, paths::BROKER_SEQUENCE, None)
+        .await
+        .map_err(to_start_error)?;
+    let stat = client
+        .set_data(paths::BROKER_SEQUENCE, Some(b""), -1)
+        .await
+        .map_err(to_start_error)?;
+    Ok(config.reserved_broker_max_id.saturating_add(stat.version))
+}
+
+async fn open_logs(
+    log_dirs: LogDirs,
+    (id, config): (i32, &KafkaConfig),
+    overrides: &BTreeMap<String, TopicOverrides>,
+) -> Result<LogManager, StartError> {
+    let settings = LogManagerSettings::from_config(config, id);
+    let (config, overrides) = (config.clone(), overrides.clone());
+    let opening = tokio::task::spawn_blocking(move || {
+        LogManager::start(log_dirs, &settings, |topic| {
+            let values = overrides
+                .get(topic)
+                .map(|overrides| config.topic_config(overrides));
+            let values = values.as_ref().unwrap_or(&config.topic_defaults);
+            LogConfig::from_topic(values, config.producer_id_expiration_ms.into())
+        })
+    });
+    opening
+        .await
+        .map_err(to_start_error)?
+        .map_err(to_start_error)
+}
+
+/// Warns the operator if an internal topic cannot be created. Groups wait until their topic exists.
+async fn warn_of_internal_topics(broker: &Arc<Broker>) {
+    let Ok(client) = broker.zk.client() else {
+        return;
+    };
+    let made = client.exists(&paths::topic(OFFSETS_TOPIC), false).await;
+    let live = client.get_children(paths::BROKER_IDS, false).await;
+    let (Ok(None), Ok((live, _))) = (made, live) else {
+        return;
+    };
+    let config = broker.config();
+    let factor = config.offsets_topic_replication_factor;
+    let place = config
+        .settings
+        .location_of("offsets.topic.replication.factor");
+    let needed = usize::try_from(factor / 2 + 1).unwrap_or(1);
+    if needed > live.len() {
+        warn!(
+            target: proto_runtime::logging::STARTUP,
+            "{place}: offsets.topic.replication.factor={factor}, but brokers that live: {}; until there \
+             are {needed}, consumer groups wait (COORDINATOR_NOT_AVAILABLE): start more, or set it to 1",
+            live.len()
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,141 @@
+//! Records of `__transaction_state` and their bytes, as a broker in ZooKeeper mode writes them (Java: `TransactionLog`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use bytes::Bytes;
+use proto::buf::ReadError;
+use proto::kafka::Str;
+use proto::kafka::encode::EncodeError;
+use proto::kafka::internal::transactions::{
+    PartitionsSchema, TransactionLogKey, TransactionLogValue,
+};
+use proto::kafka::internal::{StoredError, from_versioned, to_versioned, version_of};
+
+use super::state::{Record, State, Status};
+use crate::coordinator::{KeyValue, Producer};
+
+const KEY_VERSION: i16 = 0;
+/// Version 1 needs the feature `transaction.version`, which KRaft has.
+const VALUE_VERSION: i16 = 0;
+
+pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
+    let key = TransactionLogKey {
+        transactional_id: Str::from(&*record.transactional_id),
+        ..TransactionLogKey::default()
+    };
+    let value = record.state.as_ref().map(encode_state).transpose()?;
+    Ok((to_versioned(&key, KEY_VERSION)?, value))
+}
+
+/// `None` for keys of kinds that a later Kafka added.
+pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, StoredError> {
+    if version_of(key).is_ok_and(|version| version > KEY_VERSION) {
+        return Ok(None);
+    }
+    let key: TransactionLogKey = from_versioned(key)?;
+    Ok(Some(Record {
+        // a copy, so that what is kept does not hold the log's read buffer
+        transactional_id: Arc::from(key.transactional_id.as_str()),
+        state: value.map(decode_state).transpose()?,
+    }))
+}
+
+fn encode_state(state: &State) -> Result<Bytes, EncodeError> {
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for at in &state.partitions {
+        topics.entry(&at.topic).or_default().push(at.partition);
+    }
+    let partitions = topics
+        .into_iter()
+        .map(|(topic, partition_ids)| PartitionsSchema {
+            topic: Str::from(topic),
+            partition_ids,
+            ..PartitionsSchema::default()
+        });
+    let value = TransactionLogValue {
+        producer_id: state.producer.id,
+        producer_epoch: state.producer.epoch,
+        transaction_timeout_ms: state.timeout_ms,
+        transaction_status: state.status.id(),
+        transaction_partitions: (state.status != Status::Empty).then(|| partitions.collect()),
+        transaction_last_update_timestamp_ms: state.updated_ms,
+        transaction_start_timestamp_ms: state.started_ms,
+        ..TransactionLogValue::default()
+    };
+    to_versioned(&value, VALUE_VERSION)
+}
+
+fn decode_state(bytes: &Bytes) -> Result<State, StoredError> {
+    let value: TransactionLogValue = from_versioned(bytes)?;
+    let id = value.transaction_status;
+    let status = Status::ALL.into_iter().find(|status| status.id() == id);
+    let status = status.ok_or(StoredError::Read {
+        message: "TransactionLogValue",
+        error: ReadError::Invalid("transaction status"),
+    })?;
+    let mut state = State::new(
+        value.producer_id,
+        value.transaction_timeout_ms,
+        value.transaction_last_update_timestamp_ms,
+    );
+    state.producer = Producer {
+        id: value.producer_id,
+        epoch: value.producer_epoch,
+    };
+    state.status = status;
+    state.started_ms = value.transaction_start_timestamp_ms;
+    for topic in value.transaction_partitions.into_iter().flatten() {
+        let name: Arc<str> = topic.topic.as_str().into();
+        let all = topic.partition_ids.into_iter();
+        state.partitions.extend(all.map(|partition| TopicPartition {
+            topic: name.clone(),
+            partition,
+        }));
+    }
+    Ok(state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn written_records_are_read_back() {
+        let partitions = [("a", 0), ("a", 3), ("b", 1)];
+        let partitions = partitions.map(|(topic, partition)| TopicPartition::new(topic, partition));
+        let mut states = Status::ALL.map(|status| State {
+            producer: Producer { id: 7, epoch: 2 },
+            timeout_ms: 60_000,
+            status,
+            partitions: partitions.clone().into(),
+            updated_ms: 99,
+            started_ms: 88,
+        });
+        // an empty one has none
+        states[0].partitions.clear();
+        for state in states.map(Some).into_iter().chain([None]) {
+            let record = Record {
+                transactional_id: "t".into(),
+                state,
+            };
+            let (key, value) = encode(&record).unwrap();
+            assert_eq!(decode(&key, value.as_ref()).unwrap(), Some(record));
+        }
+    }
+
+    #[test]
+    fn foreign_txn_records_are_refused_or_skipped() {
+        let later = Bytes::from_static(&[0, 1, 0, 1, b't']);
+        assert_eq!(decode(&later, None).unwrap(), None);
+        let record = Record {
+            transactional_id: "t".into(),
+            state: Some(State::new(1, 1, 1)),
+        };
+        let (key, value) = encode(&record).unwrap();
+        let mut value = value.unwrap().to_vec();
+        value[2 + 8 + 2 + 4] = 7;
+        decode(&key, Some(&value.into())).unwrap_err();
+    }
+}

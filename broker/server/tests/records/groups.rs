@@ -1,0 +1,218 @@
+//! Committed offsets go to the offsets topic and come back from it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::coordinator::storage::{Loader, follow_partition_count};
+use broker::group::Groups;
+use broker::group::coordinator::GroupCoordinator;
+use broker::group::driver::start as start_groups;
+use broker::replication::replica_manager::LeadershipListener;
+use broker_storage::log::LogConfig;
+use broker_storage::metadata::OFFSETS_TOPIC;
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
+
+use super::support::{Client, Server, TEST_TIMEOUT, minutes_ago, start, start_with, wait_until};
+
+fn commit_request(offset: i64) -> OffsetCommitRequest {
+    OffsetCommitRequest {
+        group_id: "g".into(),
+        generation_id_or_member_epoch: -1,
+        topics: vec![OffsetCommitRequestTopic {
+            name: "t".into(),
+            partitions: vec![OffsetCommitRequestPartition {
+                committed_offset: offset,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    }
+}
+
+async fn commit(client: &mut Client, offset: i64) -> ErrorCode {
+    client.call(8, &commit_request(offset)).await.topics[0].partitions[0].error_code
+}
+
+async fn fetch(client: &mut Client) -> (ErrorCode, i64) {
+    fetch_of(client, "g").await
+}
+
+async fn fetch_of(client: &mut Client, group: &str) -> (ErrorCode, i64) {
+    let request = OffsetFetchRequest {
+        group_id: group.into(),
+        topics: Some(vec![OffsetFetchRequestTopic {
+            name: "t".into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        }]),
+        ..Default::default()
+    };
+    let response = client.call(5, &request).await;
+    if response.error_code != ErrorCode::NONE {
+        return (response.error_code, -1);
+    }
+    let found = &response.topics[0].partitions[0];
+    (found.error_code, found.committed_offset)
+}
+
+fn loader(server: &Server, groups: &Arc<Groups>) -> Loader<GroupCoordinator> {
+    Loader {
+        coordinator: groups.clone(),
+        shards: server.logs.shards().clone(),
+        runtime: tokio::runtime::Handle::current(),
+        buffer: 5 << 20,
+    }
+}
+
+/// Leads the partition of the group until its records are read.
+async fn lead(server: &Server, groups: &Arc<Groups>, epoch: i32) {
+    loader(server, groups).leads(OFFSETS_TOPIC, 0, epoch);
+    let is_loading = || groups.with_machine(|c, _| c.list(&[]).0) != ErrorCode::NONE;
+    while is_loading() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+/// The coordinator of a server, which leads no partition of the offsets topic yet. `sole`: that has no
+/// other replica in sync.
+async fn coordinator(server: &Server, sole: bool) -> Arc<Groups> {
+    server.topic("t", 1, LogConfig::default(), true).await;
+    server
+        .topic(OFFSETS_TOPIC, 1, LogConfig::default(), sole)
+        .await;
+    let config = server.broker.config().clone();
+    let groups = start_groups(&config, server.logs.shards().clone());
+    let _ = server.broker.groups.set(groups.clone());
+    let broker = server.broker.clone();
+    let following = groups.clone();
+    tokio::spawn(async move { follow_partition_count(following, &broker.metadata).await });
+    while groups.with_machine(|c, _| c.partition_for("g")) != Some(0) {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    groups
+}
+
+#[tokio::test]
+async fn commits_outlive_the_coordinator() {
+    let server = start();
+    let groups = coordinator(&server, true).await;
+    let mut client = server.client().await;
+    assert_eq!(commit(&mut client, 5).await, ErrorCode::NOT_COORDINATOR);
+    lead(&server, &groups, 3).await;
+    for offset in [5, 6, 7] {
+        assert_eq!(commit(&mut client, offset).await, ErrorCode::NONE);
+    }
+    assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
+    loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, 0);
+    assert_eq!(fetch(&mut client).await.0, ErrorCode::NOT_COORDINATOR);
+    lead(&server, &groups, 4).await;
+    assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
+}
+
+/// A consumer commits asynchronously, and asks for its offsets on the same connection.
+#[tokio::test]
+async fn offset_fetch_sees_the_commit_sent_before_it() {
+    let server = start();
+    let groups = coordinator(&server, true).await;
+    lead(&server, &groups, 3).await;
+    let mut client = server.client().await;
+    let all = OffsetFetchRequest {
+        group_id: "g".into(),
+        topics: None,
+        ..Default::default()
+    };
+    for offset in 0..200 {
+        client.send(8, &commit_request(offset)).await;
+        client.send(5, &all).await;
+        client.receive::<OffsetCommitRequest>(8).await;
+        let (_, fetched) = client.receive::<OffsetFetchRequest>(5).await;
+        let found = fetched
+            .topics
+            .first()
+            .map(|t| t.partitions[0].committed_offset);
+        assert_eq!(found, Some(offset));
+    }
+}
+
+/// A batch that is damaged on the disk takes no commits with it but its own.
+#[tokio::test]
+async fn damage_in_the_offsets_topic_costs_no_group_its_coordinator() {
+    let server = start();
+    let groups = coordinator(&server, true).await;
+    lead(&server, &groups, 3).await;
+    let mut client = server.client().await;
+    for offset in 0..9 {
+        assert_eq!(commit(&mut client, offset).await, ErrorCode::NONE);
+    }
+    let partition = server.dir.path().join(format!("{OFFSETS_TOPIC}-0"));
+    let data = partition.join("00000000000000000000.log");
+    let sound = std::fs::read(&data).unwrap();
+    let size = sound.len() / 9;
+    // in a header of 61 bytes: offset, size, checksum; then the records
+    for (epoch, at) in (4..).zip([0, 8, 17, size - 20, size - 2]) {
+        loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, 0);
+        let mut bytes = sound.clone();
+        bytes[5 * size + at] ^= 0x40;
+        std::fs::write(&data, bytes).unwrap();
+        lead(&server, &groups, epoch).await;
+        assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 8), "byte {at}");
+    }
+    // the last commit itself: the one before counts
+    loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, 0);
+    let mut bytes = sound.clone();
+    bytes[9 * size - 20] ^= 0x40;
+    std::fs::write(&data, bytes).unwrap();
+    lead(&server, &groups, 9).await;
+    assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
+}
+
+/// The other replica takes nothing: a commit is given up after its time, which is 5 s by default.
+#[tokio::test]
+async fn a_commit_waits_for_replicas_no_longer_than_configured() {
+    let server = start_with("offsets.commit.timeout.ms=10");
+    let groups = coordinator(&server, false).await;
+    lead(&server, &groups, 3).await;
+    let mut client = server.client().await;
+    let commits = async {
+        for offset in 0..20 {
+            assert_ne!(commit(&mut client, offset).await, ErrorCode::NONE);
+        }
+    };
+    tokio::time::timeout(TEST_TIMEOUT, commits).await.unwrap();
+}
+
+/// Of half an hour and of two hours ago, while one hour is kept.
+#[tokio::test]
+async fn offsets_are_kept_as_long_as_configured() {
+    let interval = "offsets.retention.check.interval.ms=10";
+    let server = start_with(&format!("offsets.retention.minutes=60\n{interval}"));
+    let groups = coordinator(&server, true).await;
+    lead(&server, &groups, 3).await;
+    let mut client = server.client().await;
+    for (group, minutes) in [("young", 30), ("old", 120)] {
+        let request = OffsetCommitRequest {
+            group_id: group.into(),
+            generation_id_or_member_epoch: -1,
+            topics: vec![OffsetCommitRequestTopic {
+                name: "t".into(),
+                partitions: vec![OffsetCommitRequestPartition {
+                    committed_offset: 5,
+                    commit_timestamp: minutes_ago(minutes),
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let answer = client.call(1, &request).await;
+        assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    }
+    let offset = async |group| fetch_of(&mut server.client().await, group).await.1;
+    wait_until(async || offset("old").await == -1).await;
+    assert_eq!(offset("young").await, 5);
+}

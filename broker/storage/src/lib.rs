@@ -1,0 +1,10 @@
+//! The broker's partitions: their logs on disk, the threads that own them, and fetch sessions.
+
+pub mod fetch;
+pub mod log;
+pub mod metadata;
+pub mod metrics;
+pub mod mutants;
+pub mod partition;
+pub mod shard;
+pub mod threads;

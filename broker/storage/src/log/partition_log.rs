@@ -1,0 +1,625 @@
+//! The log of one partition: its state, what is known of its offsets, rolling and flushing.
+//! Mirrors Java's `UnifiedLog`.
+//!
+//! **After a failed write or fsync the log takes no append until it is opened again**
+//! (KAFKA-10778): what is on the disk is no longer known.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+use proto::records::BatchHeader;
+use proto_runtime::metrics::Latency;
+
+use super::EpochEntry;
+use super::config::LogConfig;
+use super::epoch::{EpochFile, EpochWrite, LeaderEpochs};
+use super::error::LogError;
+use super::file::{self, WriteBack};
+use super::known_producers::KnownProducers;
+use super::producer::{Producer, ProducerState};
+use super::room::Room;
+use super::segment::{Segment, file_name};
+use super::sole_isr::Alone;
+use crate::mutants::{self, Mutant};
+
+/// The offsets of a partition that others ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Offsets {
+    pub log_start: i64,
+    pub last_stable: i64,
+    pub high_watermark: i64,
+    pub log_end: i64,
+    pub recovery_point: i64,
+}
+
+/// A log at one time: another may get its name, and its end may be cut off.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Lineage {
+    log: Arc<()>,
+    /// how often it was truncated since it was opened
+    pub(super) truncations: u64,
+}
+
+impl Lineage {
+    fn is_same_log(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.log, &other.log)
+    }
+}
+
+impl PartialEq for Lineage {
+    fn eq(&self, other: &Self) -> bool {
+        self.is_same_log(other) && self.truncations == other.truncations
+    }
+}
+
+#[derive(Debug)]
+pub struct Log {
+    pub(super) name: String,
+    pub(super) dir: PathBuf,
+    pub(super) config: LogConfig,
+    /// in the order of their base offsets, never empty; the last one is active
+    pub(super) segments: VecDeque<Segment>,
+    pub(super) producers: ProducerState,
+    pub(super) epochs: LeaderEpochs,
+    pub(super) epoch_file: EpochFile,
+    pub(super) log_start: i64,
+    pub(super) log_end: i64,
+    pub(super) high_watermark: i64,
+    /// everything below is on stable storage
+    pub(super) recovery_point: i64,
+    pub(super) poisoned: bool,
+    pub(super) room: Room,
+    pub(super) last_flush_ms: i64,
+    /// renamed to `.deleted`, to be removed by others
+    pub(super) doomed: Vec<FileToDelete>,
+    /// files came or went since the directory was last synced
+    pub(super) dir_changed: bool,
+    /// what its tickets know it by
+    pub(super) lineage: Lineage,
+    /// everything below was compacted once
+    pub(super) cleaned_to: Option<i64>,
+    pub(super) alone: Alone,
+    /// a flush of everything below this offset was requested
+    pub(super) flush_asked: i64,
+    /// flushes that rolling and `flush.ms` asked for
+    pub(super) flush_jobs: Vec<FlushJob>,
+    /// how long flushes take, for the metrics
+    pub(super) flush_times: Option<Arc<Latency>>,
+}
+
+/// Whether a producer's transaction is open in a log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProducerTxnStatus {
+    InTransaction,
+    /// with where its last one ended
+    Outside(Option<i64>),
+}
+
+/// A file without further use, to be removed away from the log's owner: giving back the blocks of a large one takes long. A
+/// file that is left over is removed when the log is opened again.
+#[derive(Debug)]
+pub struct FileToDelete {
+    path: PathBuf,
+    /// `file.delete.delay.ms`: lets a connection finish sending the file's bytes
+    pub delay_ms: i64,
+}
+
+impl FileToDelete {
+    pub(super) fn new(path: PathBuf, delay_ms: i64) -> Self {
+        Self { path, delay_ms }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Removes the file if it is there.
+    pub fn remove(&self) {
+        match file::remove_if_exists(&self.path) {
+            Ok(_) => tracing::debug!("Removed {}", self.path.display()),
+            Err(e) => tracing::warn!("{e}; it stays until the next start"),
+        }
+    }
+}
+
+/// An fsync to be done away from the log's owner; its end is reported with [`Log::on_flush_done`].
+#[derive(Debug)]
+pub struct FlushJob {
+    files: Vec<Arc<File>>,
+    epochs: Option<EpochWrite>,
+    snapshot: Option<PathBuf>,
+    /// only when files came or went since it was last synced
+    dir: Option<PathBuf>,
+    ticket: FlushTicket,
+    times: Option<Arc<Latency>>,
+}
+
+/// Range that a flush job has made durable; ignored if the log was truncated meanwhile.
+#[derive(Debug, Clone)]
+pub struct FlushTicket {
+    lineage: Lineage,
+    up_to: i64,
+}
+
+impl FlushJob {
+    pub fn ticket(&self) -> FlushTicket {
+        self.ticket.clone()
+    }
+
+    /// Blocks until all of it is on stable storage. Never to be retried when it failed.
+    #[allow(clippy::disallowed_methods, reason = "measures the disk")]
+    pub fn run(&self) -> io::Result<()> {
+        let begun = Instant::now();
+        for handle in &self.files {
+            // a sync that fails has lost data, for want of room too
+            file::sync(handle).map_err(|e| io::Error::other(e.to_string()))?;
+        }
+        self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
+        if let Some(path) = &self.snapshot {
+            file::sync_path(path)?;
+        }
+        self.dir.as_deref().map_or(Ok(()), file::sync_dir)?;
+        if let Some(times) = &self.times {
+            times.record(begun.elapsed());
+        }
+        Ok(())
+    }
+}
+
+impl Log {
+    /// `topic-partition`.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    pub fn config(&self) -> &LogConfig {
+        &self.config
+    }
+
+    pub fn set_config(&mut self, config: LogConfig) {
+        self.config = config;
+    }
+
+    pub fn is_poisoned(&self) -> bool {
+        self.poisoned
+    }
+
+    pub fn log_end(&self) -> i64 {
+        self.log_end
+    }
+
+    pub fn log_start(&self) -> i64 {
+        self.log_start
+    }
+
+    pub fn high_watermark(&self) -> i64 {
+        self.high_watermark
+    }
+
+    /// End of the records that read_committed consumers may read.
+    pub fn last_stable(&self) -> i64 {
+        match self.producers.first_unstable_offset() {
+            Some(_) if mutants::is_active(Mutant::ReadUndecided) => self.high_watermark,
+            Some(first) => first.max(self.log_start).min(self.high_watermark),
+            None => self.high_watermark,
+        }
+    }
+
+    pub fn offsets(&self) -> Offsets {
+        Offsets {
+            log_start: self.log_start,
+            last_stable: self.last_stable(),
+            high_watermark: self.high_watermark,
+            log_end: self.log_end,
+            recovery_point: self.recovery_point,
+        }
+    }
+
+    /// Bytes in all segments.
+    pub fn size(&self) -> u64 {
+        self.segments.iter().map(Segment::size).sum()
+    }
+
+    /// Base offset of the first segment.
+    pub fn first_segment(&self) -> i64 {
+        self.segments
+            .front()
+            .map_or(self.log_start, |s| s.base_offset)
+    }
+
+    pub fn segment_count(&self) -> usize {
+        self.segments.len()
+    }
+
+    pub fn leader_epochs(&self) -> &[EpochEntry] {
+        self.epochs.entries()
+    }
+
+    pub fn latest_epoch(&self) -> Option<i32> {
+        self.epochs.latest().map(|e| e.epoch)
+    }
+
+    /// The epoch that wrote the last record: a leader that has written nothing leaves none here.
+    pub(super) fn last_record_epoch(&self) -> Option<i32> {
+        (self.log_end > self.log_start).then(|| self.epochs.epoch_for(self.log_end - 1))?
+    }
+
+    /// OffsetForLeaderEpoch: the largest epoch at or below this one, and the offset it ends at.
+    pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
+        self.epochs.end_offset_for(epoch, self.log_end)
+    }
+
+    /// Producers with state here (DescribeProducers).
+    pub fn active_producers(&self) -> impl Iterator<Item = (i64, &Producer)> {
+        self.producers.producers().iter().map(|(id, p)| (*id, p))
+    }
+
+    /// Transaction status of a producer in this log.
+    pub fn txn_status(&self, producer_id: i64) -> ProducerTxnStatus {
+        let producer = self.producers.producers().get(&producer_id);
+        match producer.and_then(|producer| producer.txn_first_offset) {
+            Some(_) => ProducerTxnStatus::InTransaction,
+            None => ProducerTxnStatus::Outside(producer.and_then(|producer| producer.last_marker)),
+        }
+    }
+
+    /// Transaction status of a producer whose batch waits for the coordinator's verification, unless its
+    /// transaction is open.
+    pub fn begin_verification(&mut self, header: &BatchHeader) -> ProducerTxnStatus {
+        let id = header.producer_id;
+        let standing = self.txn_status(id);
+        if standing != ProducerTxnStatus::InTransaction {
+            let (epoch, first) = (header.producer_epoch, header.base_sequence);
+            self.producers.begin_verification(id, epoch, first);
+        }
+        standing
+    }
+
+    /// A new leader records where its epoch begins.
+    pub fn start_epoch(&mut self, epoch: i32) -> Result<(), LogError> {
+        self.check_usable()?;
+        self.epochs.assign(epoch, self.log_end);
+        Ok(())
+    }
+
+    /// Sets the high watermark, within the log; returns it.
+    pub fn set_high_watermark(&mut self, offset: i64) -> i64 {
+        self.high_watermark = offset.clamp(self.log_start, self.log_end);
+        self.producers.on_high_watermark(self.high_watermark);
+        self.assert_offsets();
+        self.high_watermark
+    }
+
+    /// Checks the order of the log's offsets, under debug assertions.
+    pub(super) fn assert_offsets(&self) {
+        debug_assert!(
+            self.log_start <= self.high_watermark && self.high_watermark <= self.log_end,
+            "{}: {:?}",
+            self.name,
+            self.offsets()
+        );
+        debug_assert!(!self.segments.is_empty(), "{}: no segment", self.name);
+    }
+
+    /// Adjusts to a wall clock that was set forward by `by_ms`.
+    pub fn on_clock_jump(&mut self, by_ms: i64, now_ms: i64) {
+        self.producers.on_clock_jump(by_ms, now_ms);
+    }
+
+    pub fn expire_producers(&mut self, now_ms: i64) {
+        self.producers
+            .expire(now_ms, self.config.producer_id_expiration_ms);
+    }
+
+    pub(super) fn active_segment(&mut self) -> &mut Segment {
+        let last = self.segments.len() - 1;
+        &mut self.segments[last]
+    }
+
+    /// Index of the segment that an offset falls into.
+    pub(super) fn segment_index_of(&self, offset: i64) -> Option<usize> {
+        self.segments
+            .partition_point(|s| s.base_offset <= offset)
+            .checked_sub(1)
+    }
+
+    /// Passes a result on; an I/O error stops all further appends.
+    pub(super) fn poison_on_error<T>(&mut self, result: io::Result<T>) -> Result<T, LogError> {
+        result.map_err(|e| {
+            self.poisoned = true;
+            tracing::error!(
+                "{} in {}: it takes no further appends: {e}",
+                self.name,
+                self.dir.display()
+            );
+            LogError::Io(e)
+        })
+    }
+
+    /// Refuses further appends, because the log's directory has failed.
+    pub fn poison(&mut self) {
+        self.poisoned = true;
+    }
+
+    /// Whether appends are still taken.
+    pub fn check_usable(&self) -> Result<(), LogError> {
+        if self.poisoned {
+            let dir = self.dir.display().to_string();
+            return Err(LogError::Poisoned {
+                partition: self.name.clone(),
+                dir,
+            });
+        }
+        Ok(())
+    }
+
+    /// Spreads time-based rolls: a fixed share of `segment.jitter.ms` for each segment.
+    fn roll_jitter_ms(&self, base_offset: i64) -> i64 {
+        let max = self.config.segment_jitter_ms.min(self.config.segment_ms);
+        if max <= 0 {
+            return 0;
+        }
+        let seed = crc32c::crc32c_append(
+            crc32c::crc32c(self.name.as_bytes()),
+            &base_offset.to_be_bytes(),
+        );
+        i64::from(seed) % max
+    }
+
+    /// Rolls if the active segment cannot or should not take a batch of this size.
+    pub(super) fn maybe_roll(
+        &mut self,
+        size: usize,
+        first_offset: i64,
+        last_offset: i64,
+        max_timestamp: i64,
+        now_ms: i64,
+    ) -> io::Result<()> {
+        let (max_bytes, max_index) = (self.config.segment_bytes, self.config.segment_index_bytes);
+        let max_ms = self.config.max_segment_ms();
+        let jitter = self.roll_jitter_ms(self.segments[self.segments.len() - 1].base_offset);
+        let active = self.active_segment();
+        let full = active.size() + size as u64 > max_bytes;
+        let due = active.size() > 0
+            && active.age_for_roll(now_ms, max_timestamp)? > max_ms.saturating_sub(jitter);
+        if full && active.size() > 0
+            || due
+            || active.is_index_full(max_index)
+            || !active.can_hold(last_offset)
+        {
+            self.roll(first_offset, now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Closes the active segment and starts a new one at `offset`, or at the log's end if that is
+    /// higher.
+    pub(super) fn roll(&mut self, offset: i64, now_ms: i64) -> io::Result<()> {
+        let base = offset.max(self.log_end);
+        let old_base = self.segments[self.segments.len() - 1].base_offset;
+        if base == old_base {
+            // Only an empty segment ends where it began: its indexes are too small to hold an
+            // entry. It is good enough as it is.
+            return Ok(());
+        }
+        for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
+            let path = self.dir.join(file_name(base, suffix));
+            if file::remove_if_exists(&path)? {
+                tracing::warn!(
+                    "Newly rolled segment file {} already exists; deleting it first",
+                    path.display()
+                );
+            }
+        }
+        let next = Segment::create(&self.dir, base, now_ms)?;
+        let files = match self.seal_segments() {
+            Ok(files) => files,
+            // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
+            Err(error) => return next.remove().and(Err(error)),
+        };
+        self.flush_asked = base;
+        self.segments.push_back(next);
+        self.producers.set_map_end_offset(base);
+        let snapshot = self.producers.take_snapshot()?;
+        let ticket = self.flush_ticket(base);
+        self.flush_jobs.push(FlushJob {
+            files,
+            epochs: self.epoch_file.to_write(&self.epochs),
+            snapshot,
+            dir: Some(self.dir.clone()),
+            ticket,
+            times: self.flush_times.clone(),
+        });
+        // A flush that overtakes this job must see to the directory as well.
+        self.dir_changed = true;
+        tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
+        Ok(())
+    }
+
+    /// Seals the active segment. Returns the files that no flush has been asked for.
+    fn seal_segments(&mut self) -> io::Result<Vec<Arc<File>>> {
+        self.active_segment().seal()?;
+        // After a crash there are older ones that were not flushed either.
+        let first = self.segment_index_of(self.flush_asked).unwrap_or(0);
+        let mut files = Vec::new();
+        for segment in self.segments.range_mut(first..) {
+            files.extend(segment.files_to_sync()?);
+            segment.close_handles();
+        }
+        Ok(files)
+    }
+
+    /// Returns the flush jobs of rolled segments.
+    pub fn take_flush_jobs(&mut self) -> Vec<FlushJob> {
+        std::mem::take(&mut self.flush_jobs)
+    }
+
+    /// Returns the part of the active segment that is due to be written back.
+    pub fn take_write_back(&mut self) -> Option<WriteBack> {
+        self.active_segment().take_write_back()
+    }
+
+    /// A job for everything that is not yet on stable storage; `None` if all is.
+    pub fn flush_job(&mut self) -> Result<Option<FlushJob>, LogError> {
+        self.check_usable()?;
+        if self.recovery_point >= self.log_end {
+            return Ok(None);
+        }
+        self.flush_jobs.clear(); // this one covers them
+        let from = self.segment_index_of(self.recovery_point).unwrap_or(0);
+        let active = self.segments.len() - 1;
+        let mut files = Vec::new();
+        for i in from..active {
+            let more = self.segments[i].files_to_sync();
+            files.extend(self.poison_on_error(more)?);
+        }
+        // The active segment's indexes are rebuilt after a crash, so its data is enough.
+        let data = self.segments[active].handle();
+        files.push(self.poison_on_error(data)?);
+        let ticket = self.flush_ticket(self.log_end);
+        let dir = std::mem::take(&mut self.dir_changed).then(|| self.dir.clone());
+        Ok(Some(FlushJob {
+            files,
+            epochs: self.epoch_file.to_write(&self.epochs),
+            snapshot: None,
+            dir,
+            ticket,
+            times: self.flush_times.clone(),
+        }))
+    }
+
+    fn flush_ticket(&self, up_to: i64) -> FlushTicket {
+        FlushTicket {
+            lineage: self.lineage.clone(),
+            up_to,
+        }
+    }
+
+    /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
+    pub fn on_flush_done(
+        &mut self,
+        ticket: FlushTicket,
+        result: io::Result<()>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        if !ticket.lineage.is_same_log(&self.lineage) {
+            // of a log that was deleted, and whose files may be gone
+            return Ok(());
+        }
+        if let Some(refused) = self.disk_full_flush_error(&result) {
+            return Err(refused);
+        }
+        self.poison_on_error(result)?;
+        self.check_usable()?;
+        if ticket.lineage == self.lineage {
+            self.recovery_point = self.recovery_point.max(ticket.up_to);
+            self.last_flush_ms = now_ms;
+        }
+        Ok(())
+    }
+
+    /// Flushes here and now.
+    pub fn flush(&mut self, now_ms: i64) -> Result<(), LogError> {
+        match self.flush_job()? {
+            Some(job) => self.on_flush_done(job.ticket(), job.run(), now_ms),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether unflushed records have waited longer than `flush.ms`. Also true if the clock was set back: they would
+    /// otherwise wait until it has caught up.
+    pub fn is_flush_due(&self, now_ms: i64) -> bool {
+        let waited = now_ms - self.last_flush_ms;
+        self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)
+    }
+
+    /// Leaves a flush to be taken away where `flush.ms` is over.
+    pub fn queue_due_flush(&mut self, now_ms: i64) -> Result<(), LogError> {
+        if self.is_flush_due(now_ms) {
+            let job = self.flush_job()?;
+            self.flush_jobs.extend(job);
+            // the next one is due a while after this one began, however long it takes
+            self.last_flush_ms = now_ms;
+        }
+        Ok(())
+    }
+
+    /// Counts this log's producers together with those of other logs.
+    pub fn set_producer_counter(&mut self, all: Arc<KnownProducers>) {
+        self.producers.count_with(all);
+    }
+
+    /// Flushes are measured from now on.
+    pub fn set_flush_metric(&mut self, times: Arc<Latency>) {
+        self.flush_times = Some(times);
+    }
+
+    /// Flushes and closes all files, with a producer snapshot at the end.
+    pub fn close(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.check_usable()?;
+        let closed = self.close_files();
+        self.poison_on_error(closed)?;
+        self.recovery_point = self.log_end;
+        self.last_flush_ms = now_ms;
+        Ok(())
+    }
+
+    fn close_files(&mut self) -> io::Result<()> {
+        if let Some(path) = self.producers.take_snapshot()? {
+            file::sync_path(&path)?;
+        }
+        self.active_segment().seal()?;
+        for i in self.segment_index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
+            self.segments[i]
+                .files_to_sync()?
+                .iter()
+                .try_for_each(|f| file::sync(f))?;
+        }
+        self.segments.iter_mut().for_each(Segment::close_handles);
+        self.epoch_file.write(&self.epochs)?;
+        file::sync_dir(&self.dir)
+    }
+
+    /// Takes the place of a log whose records it has: what they do not tell goes over.
+    pub fn inherit_state_from(&mut self, other: &Self) -> Result<(), LogError> {
+        self.config = other.config.clone();
+        self.flush_times = other.flush_times.clone();
+        self.alone = other.alone;
+        self.producers.count_as(&other.producers);
+        for entry in other.epochs.entries() {
+            // a leader that wrote nothing in its epoch has left an entry
+            if self.latest_epoch().is_none_or(|own| own < entry.epoch) {
+                self.epochs.assign(entry.epoch, entry.start_offset);
+            }
+        }
+        self.room.broker = other.room.broker;
+        self.set_high_watermark(other.high_watermark);
+        self.advance_log_start(other.log_start)?;
+        Ok(())
+    }
+
+    /// The directory was renamed; open files go with it, and what is to be synced or removed has another name.
+    pub fn set_dir(&mut self, dir: &Path) {
+        self.dir = dir.to_owned();
+        self.segments.iter_mut().for_each(|s| s.set_dir(dir));
+        self.producers.set_dir(dir);
+        self.epoch_file.set_dir(dir);
+        for doomed in &mut self.doomed {
+            doomed.path = dir.join(doomed.path.file_name().unwrap_or_default());
+        }
+        if !std::mem::take(&mut self.flush_jobs).is_empty() {
+            self.dir_changed = true;
+            // where that fails, the log takes nothing more and says so
+            let job = self.flush_job().ok().flatten();
+            self.flush_jobs.extend(job);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Known bugs of Kafka's, put in on purpose: tests switch one on and show that the simulator of brokers finds it. They
+//! are there under debug assertions only, which no program that ships has.
+
+/// A bug, named after what it does; the issue where Kafka had it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mutant {
+    /// a follower cuts its log to the high watermark, not where its leader's parts from it (KIP-101)
+    CutToHighWatermark,
+    /// a follower takes the end of an epoch that it does not have for the place where the logs part (KIP-279)
+    TrustOtherEpoch,
+    /// a follower that is about to cut its log counts as having what is in it (KAFKA-13141)
+    CountDiverging,
+    /// a follower joins the ISR before it has what was there when the leader's epoch began
+    JoinBeforeEpochStart,
+    /// replicas that leave the ISR stop counting before the controller has written the change
+    ShrinkAtOnce,
+    /// a leader that has missed an epoch believes that followers have what they had fetched
+    TrustFormerPositions,
+    /// a controller writes even after another has replaced it (KAFKA-6082)
+    WriteUnfenced,
+    /// a broker obeys a controller of the past (KAFKA-3083)
+    ObeyFormerController,
+    /// a broker obeys what was meant for its former run (KAFKA-7235)
+    ObeyForFormerRun,
+    /// a broker that is stopping joins the ISR (KAFKA-14140)
+    LetStoppingJoin,
+    /// any live replica may lead
+    LeadOutsideIsr,
+    /// a broker that does not answer is taken for an ended process
+    SilenceIsDeath,
+    /// a broker behind a firewall that rejects is taken for an ended process
+    RefusalIsDeath,
+    /// a suspected broker is replaced at once, while it holds its lease
+    ReplaceWithoutChallenge,
+    /// a broker acknowledges and coordinates after its lease has ended
+    ServeWithoutLease,
+    /// a broker that has registered again leads its former partitions before it is sent their state
+    ResumeBeforeLeaderAndIsr,
+    /// a broker takes over from one that its vouch still covers
+    IgnoreOwnVouch,
+    /// an early replacement leads to an unclean election
+    ElectUncleanEarly,
+    /// an early replacement leaves a partition without a leader
+    DropLeaderEarly,
+    /// an append with acks=all is answered when the leader has it
+    AcknowledgeAtOnce,
+    /// of an offset that was committed several times a new coordinator knows the first (KAFKA-5600)
+    LoadFirstCommit,
+    /// a consumer does not learn that the log was truncated where it had read (KIP-320)
+    ForgetReadersEpoch,
+    /// a commit is answered before it is in the log
+    CommitAtOnce,
+    /// a record that arrives after its transaction's end opens a transaction that never ends (KIP-890)
+    TakeLateRecords,
+    /// readers of committed records get what is in open transactions
+    ReadUndecided,
+    /// a commit is acknowledged to the producer before it is in the log
+    DecideAtOnce,
+    /// a new coordinator of transactions does not end what the last one has decided
+    ForgetDecided,
+    /// a leader on a full disk keeps its partitions
+    FullLeaderKeepsLeading,
+    /// a follower on a full disk stays in the ISR for replica.lag.time.max.ms
+    FullFollowerStaysInIsr,
+    /// a follower on a full disk learns neither the high watermark nor the start of its leader's log
+    FullFollowerLearnsNothing,
+    /// a leader on a full disk hands over to a follower that does not have all of its records
+    HandOverBeforeCaughtUp,
+}
+
+#[cfg(debug_assertions)]
+thread_local! {
+    static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+}
+
+/// Puts a bug into whatever runs on this thread from now on, or takes it out.
+#[cfg(debug_assertions)]
+pub fn set(mutant: Option<Mutant>) {
+    ACTIVE.set(mutant);
+}
+
+/// Whether this bug is in.
+#[cfg(debug_assertions)]
+pub fn is_active(mutant: Mutant) -> bool {
+    ACTIVE.get() == Some(mutant)
+}
+
+/// Never.
+#[cfg(not(debug_assertions))]
+#[inline(always)]
+pub(crate) const fn is_active(_: Mutant) -> bool {
+    false
+}

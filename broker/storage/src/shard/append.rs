@@ -1,0 +1,141 @@
+//! Appends that came together are written together, one call for a partition: the system keeps what it is given at once in
+//! few large pieces, which cost it far less than many small ones. An append is neither answered nor visible to readers
+//! before it is written.
+
+use std::time::Duration;
+
+use broker_common::clock::now_ms;
+use proto::records::Origin;
+use tokio::time::Instant;
+
+use super::command::{AppendItem, AppendReply, Appended};
+use super::commit_wait::WaitingRequest;
+use super::worker::{Worker, finish_operation, not_here_error};
+use crate::log::{AppendInfo, LogError, Offsets};
+
+/// Bytes, and appends, at which the staged ones are written before more are accepted. Bounds the wait of the first.
+const ENOUGH_BYTES: usize = 512 * 1024;
+const ENOUGH_APPENDS: usize = 64;
+
+/// Appends that their logs have taken but not written.
+#[derive(Default)]
+pub(super) struct StagedAppends {
+    appends: Vec<Taken>,
+    bytes: usize,
+}
+
+struct Taken {
+    items: Vec<AppendItem>,
+    /// for each the result of its log, and how long that took
+    results: Vec<(Result<AppendInfo, LogError>, Duration)>,
+    commit_within: Option<Duration>,
+    reply: AppendReply,
+}
+
+impl Worker {
+    /// Has the logs check and number records.
+    pub(super) fn stage_appends(
+        &mut self,
+        mut items: Vec<AppendItem>,
+        origin: Origin,
+        commit_within: Option<Duration>,
+        reply: AppendReply,
+    ) {
+        let now = now_ms();
+        let mut results = Vec::with_capacity(items.len());
+        for item in &mut items {
+            let Some(partition) = self.partitions.get_mut(&item.partition) else {
+                results.push((Err(not_here_error(&item.partition)), Duration::ZERO));
+                continue;
+            };
+            let checked = item.checked.as_ref().map(|checked| checked.took);
+            let begun = (checked.is_none() && may_be_converted(&item.records)).then(Instant::now);
+            let needs_all = commit_within.is_some();
+            let result = partition.stage_append(item, origin, needs_all, now, &mut self.scratch);
+            let took = checked.or_else(|| Some(begun?.elapsed()));
+            results.push((result, took.unwrap_or_default()));
+            self.unwritten.bytes += item.records.len();
+        }
+        self.trim_scratch();
+        self.unwritten.appends.push(Taken {
+            items,
+            results,
+            commit_within,
+            reply,
+        });
+        let StagedAppends { appends, bytes } = &self.unwritten;
+        if *bytes >= ENOUGH_BYTES || appends.len() >= ENOUGH_APPENDS {
+            self.write_staged();
+        }
+    }
+
+    /// Writes what was taken, and answers, or has it wait for other replicas.
+    pub(super) fn write_staged(&mut self) {
+        if self.unwritten.appends.is_empty() {
+            return;
+        }
+        let now = now_ms();
+        let mut appends = std::mem::take(&mut self.unwritten.appends);
+        self.unwritten.bytes = 0;
+        for taken in appends.drain(..) {
+            let waiter = taken.commit_within.map(|_| self.waiting_appends.next_id());
+            let each = taken.items.into_iter().zip(taken.results).enumerate();
+            let done = each.map(|(at, (item, (result, took)))| {
+                let place = waiter.map(|waiter| (waiter, at));
+                self.finish_append(&item, result, took, place, now)
+            });
+            // the records' memory is free before the connection gets the result
+            let done: Vec<Appended> = done.collect();
+            match taken.commit_within {
+                Some(limit) if done.iter().any(Appended::is_open) => {
+                    let waiting = WaitingRequest::new(done, taken.reply, &self.context);
+                    self.park_appends(waiting, limit);
+                }
+                _ => self.finished_appends.push((taken.reply, done)),
+            }
+        }
+        // with its room, for the next ones
+        self.unwritten.appends = appends;
+        self.wake_waiters();
+    }
+
+    /// The first of a log has all of it written.
+    fn finish_append(
+        &mut self,
+        item: &AppendItem,
+        result: Result<AppendInfo, LogError>,
+        took: Duration,
+        place: Option<(u64, usize)>,
+        now: i64,
+    ) -> Appended {
+        let Some(partition) = self.partitions.get_mut(&item.partition) else {
+            return Appended {
+                result,
+                uncommitted: None,
+                offsets: Offsets::default(),
+                took,
+                waited: Duration::ZERO,
+            };
+        };
+        let result = result.and_then(|info| partition.write_staged(now).map(|()| info));
+        let appended = partition.append_result(result, took, place);
+        finish_operation(
+            partition,
+            &self.flusher,
+            &self.own,
+            &self.events,
+            &mut self.to_wake,
+        );
+        appended
+    }
+}
+
+/// Whether the append is worth timing: records in old formats and compressed records may be rewritten.
+fn may_be_converted(records: &[u8]) -> bool {
+    const MAGIC: usize = 16;
+    const CODEC: usize = 22;
+    records.get(MAGIC).is_some_and(|magic| *magic < 2)
+        || records
+            .get(CODEC)
+            .is_some_and(|attributes| attributes & 7 > 0)
+}

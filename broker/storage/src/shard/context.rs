@@ -1,0 +1,143 @@
+//! State that the partitions of all shards share: the clock of followers' delays, the brokers that live,
+//! and the way to the controller for their ISRs.
+
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use broker_common::clock::Clock;
+use broker_common::names::TopicPartition;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::cleaner::Cleaner;
+use super::recovery::Recovery;
+use super::space::FullDirs;
+use super::throttle::Throttles;
+use crate::log::KnownProducers;
+use crate::metrics::WaitMeter;
+use crate::partition::isr::{IsrChange, ReplicaLag};
+
+/// A leader of ours wants another ISR. The answer goes to [`super::Partition::on_isr_answer`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestedIsrChange {
+    pub partition: TopicPartition,
+    pub proposal: IsrChange,
+}
+
+/// Event of an ISR, as reported by a leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IsrEvent {
+    Wanted(RequestedIsrChange),
+    /// the controller has taken these out by itself, as their brokers are gone
+    Left(TopicPartition, Vec<ReplicaLag>),
+}
+
+#[derive(Debug)]
+pub(super) struct ShardContext {
+    clock: Clock,
+    /// replica.lag.time.max.ms
+    pub(super) max_lag_ms: i64,
+    /// `log.flush.before.ack`
+    pub(super) syncs_first: bool,
+    /// in order
+    pub(super) live: ArcSwap<Vec<i32>>,
+    /// a few for a partition at most: one change is on its way, and the controller makes few
+    events: UnboundedSender<IsrEvent>,
+    listener: Mutex<Option<UnboundedReceiver<IsrEvent>>>,
+    /// appends that wait for followers
+    pub(super) uncommitted: WaitMeter,
+    pub(super) throttles: Throttles,
+    pub(super) cleaner: Cleaner,
+    pub(super) recovery: Recovery,
+    pub(super) full: Arc<FullDirs>,
+    /// of all partitions
+    pub(super) producers: Arc<KnownProducers>,
+    /// a high watermark may have moved since the last checkpoint
+    has_commits: AtomicBool,
+    /// when a pause of this broker was last logged
+    pause_logged_ms: AtomicI64,
+}
+
+impl ShardContext {
+    pub(super) fn new(
+        max_lag: Duration,
+        syncs_first: bool,
+        clock: Clock,
+        throttles: Throttles,
+    ) -> Self {
+        let (events, listener) = unbounded_channel();
+        Self {
+            clock,
+            max_lag_ms: i64::try_from(max_lag.as_millis()).unwrap_or(i64::MAX),
+            syncs_first,
+            live: ArcSwap::default(),
+            events,
+            listener: Mutex::new(Some(listener)),
+            uncommitted: WaitMeter::default(),
+            throttles,
+            cleaner: Cleaner::default(),
+            recovery: Recovery::default(),
+            full: Arc::default(),
+            producers: Arc::default(),
+            has_commits: AtomicBool::new(true),
+            pause_logged_ms: AtomicI64::new(i64::MIN / 2),
+        }
+    }
+
+    /// Makes the next checkpoint of high watermarks due.
+    pub(super) fn note_commit(&self) {
+        // all shards share the flag, and a read leaves it in their caches
+        if !self.has_commits.load(Ordering::Relaxed) {
+            self.has_commits.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether a high watermark may have moved since the last call.
+    pub(super) fn take_has_commits(&self) -> bool {
+        self.has_commits.swap(false, Ordering::Relaxed)
+    }
+
+    /// Tells the operator that a shard stood still. All do when the process does: one line is enough.
+    pub(super) fn report_pause(&self, pause_ms: i64) {
+        const WORTH_A_LINE_MS: i64 = 1000;
+        let now_ms = self.now_ms();
+        let since = now_ms - self.pause_logged_ms.load(Ordering::Relaxed);
+        if pause_ms < WORTH_A_LINE_MS || since < pause_ms {
+            return;
+        }
+        self.pause_logged_ms.store(now_ms, Ordering::Relaxed);
+        tracing::warn!(
+            "The logs of this broker stood still for {} s: the process was paused, its disk did not answer, or other programs had the memory or the processors. No broker is declared dead for that time",
+            pause_ms / 1000
+        );
+    }
+
+    /// Reads a monotonic clock: a jump of the wall clock would make followers seem dead.
+    pub(super) fn now_ms(&self) -> i64 {
+        self.clock.uptime_ms() as i64
+    }
+
+    pub(super) fn send_isr_change(&self, partition: &TopicPartition, proposal: Option<IsrChange>) {
+        if let Some(proposal) = proposal {
+            let partition = partition.clone();
+            // without a sender (a broker in a test) the ISR stays as it is
+            let _ = self.events.send(IsrEvent::Wanted(RequestedIsrChange {
+                partition,
+                proposal,
+            }));
+        }
+    }
+
+    pub(super) fn report_left_isr(&self, partition: &TopicPartition, gone: Vec<ReplicaLag>) {
+        if !gone.is_empty() {
+            let _ = self.events.send(IsrEvent::Left(partition.clone(), gone));
+        }
+    }
+
+    /// Returns the ISR events for the task that asks the controller. Later calls return `None`.
+    pub(super) fn take_events(&self) -> Option<UnboundedReceiver<IsrEvent>> {
+        let mut listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner);
+        listener.take()
+    }
+}

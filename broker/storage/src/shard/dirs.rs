@@ -1,0 +1,506 @@
+//! The log directories as a whole: their locks and their `meta.properties`. Mirrors Java's
+//! `FileLock`, `BrokerMetadataCheckpoint` and the checks of `KafkaServer.startup`.
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use broker_common::names::TopicPartition;
+use broker_common::names::{RESTORE_COPIED, RESTORE_COPYING};
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc;
+use proto::java::properties::Properties;
+use proto::java::text::trim;
+
+use crate::log::file;
+
+const META: &str = "meta.properties";
+
+/// Key of `meta.properties` in folders that were copied from a broker that has run since, with that broker's id. Copying
+/// them again takes it away.
+const OUTDATED_COPY_OF: &str = "outdated.copy.of";
+
+/// Why the logs cannot be opened, for the operator.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error("log.dirs: {0}")]
+    Io(#[from] io::Error),
+    #[error("log directory {dir} cannot be used: {error}: {}", advice_for(.error))]
+    Unusable { dir: String, error: io::Error },
+    #[error(
+        "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process{by} is using this directory: stop it, or give this broker log.dirs of its own."
+    )]
+    Locked { dir: String, by: String },
+    #[error("{0}")]
+    Meta(String),
+    #[error(
+        "Configured broker.id {configured} doesn't match stored broker.id {stored} in meta.properties. If you moved your data, make sure your configured broker.id matches. If broker {stored} was this broker and is to go on as broker {configured}, with its data and its partitions, add the line broker.id.former={stored}. For a new broker, name folders of its own in log.dirs."
+    )]
+    OtherBroker { configured: i32, stored: i32 },
+    #[error("{0}")]
+    Load(String),
+}
+
+/// Advice for a directory that cannot be used.
+pub(super) fn advice_for(error: &io::Error) -> &'static str {
+    // EMFILE has no kind, and comes with the file's name around it
+    if error.to_string().contains("(os error 24)") {
+        return "raise the limit of open files (ulimit -n, LimitNOFILE= of a systemd unit): a partition needs one or more";
+    }
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            "start this broker as the user to whom the folder belongs (a service with systemctl start). Files that another \
+             user's run has left there are given back to that user; a new broker may have another folder"
+        }
+        io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
+            "a file is in the way: name a folder"
+        }
+        io::ErrorKind::ReadOnlyFilesystem => {
+            "mount it for writing (the system does so after errors of the disk: see dmesg)"
+        }
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+            "remove other files from that disk, and nothing below log.dirs"
+        }
+        _ => "look at the disk (dmesg tells of its errors); a new broker may have another folder",
+    }
+}
+
+/// Content of a log directory's `meta.properties`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MetaProperties {
+    pub cluster_id: Option<String>,
+    pub broker_id: Option<i32>,
+    /// keys that we have no use for are kept: `directory.id` and what a later version writes
+    pub other: Vec<(String, String)>,
+}
+
+impl MetaProperties {
+    fn parse(path: &Path, bytes: &[u8]) -> Result<Self, StartError> {
+        let name = path.display().to_string();
+        let properties =
+            Properties::parse(&name, bytes).map_err(|e| StartError::Meta(e.to_string()))?;
+        let mut meta = Self::default();
+        for property in properties.iter() {
+            let (key, value) = (property.key.as_str(), trim(&property.value));
+            match key {
+                "cluster.id" => meta.cluster_id = Some(value.to_owned()),
+                "broker.id" => {
+                    let id = value.parse().map_err(|_| {
+                        StartError::Meta(format!("{name}: broker.id={value} is no number"))
+                    })?;
+                    meta.broker_id = Some(id);
+                }
+                "version" if value != "0" => {
+                    return Err(StartError::Meta(format!(
+                        "Found unexpected version in {name}. ZK-based brokers that are not migrating only support version 0 (which is implicit when the `version` field is missing). This directory belongs to a broker in KRaft mode."
+                    )));
+                }
+                "version" => {}
+                _ => meta.other.push((key.to_owned(), value.to_owned())),
+            }
+        }
+        Ok(meta)
+    }
+
+    fn to_text(&self) -> String {
+        let mut lines = vec!["version=0".to_owned()];
+        lines.extend(
+            self.cluster_id
+                .as_ref()
+                .map(|id| format!("cluster.id={id}")),
+        );
+        lines.extend(self.broker_id.map(|id| format!("broker.id={id}")));
+        lines.extend(
+            self.other
+                .iter()
+                .map(|(key, value)| format!("{key}={value}")),
+        );
+        lines.sort();
+        format!("#\n{}\n", lines.join("\n"))
+    }
+}
+
+/// The directories of `log.dirs`, locked for this process.
+#[derive(Debug)]
+pub struct LogDirs {
+    dirs: Vec<(PathBuf, MetaProperties)>,
+    /// those that the disk does not give
+    offline: Vec<PathBuf>,
+    /// real path, and the configured one from the root on
+    names: Vec<(PathBuf, PathBuf)>,
+    /// POSIX locks end with the process or when the file is closed
+    locks: Vec<File>,
+}
+
+impl LogDirs {
+    /// Creates what is missing, locks all, and reads each `meta.properties`. One whose disk fails is left
+    /// out, as long as there are others (Java: `LogManager.createAndValidateLogDirs`).
+    pub fn open(paths: &[PathBuf]) -> Result<Self, StartError> {
+        let mut this = Self {
+            dirs: Vec::new(),
+            offline: Vec::new(),
+            names: Vec::new(),
+            locks: Vec::new(),
+        };
+        let mut failures = Vec::new();
+        for path in paths {
+            let added = this.add(path);
+            let real = path.canonicalize().unwrap_or_else(|_| path.clone());
+            let name = std::path::absolute(path).unwrap_or_else(|_| real.clone());
+            this.names.push((real, name));
+            match added {
+                Ok(()) => {}
+                Err(StartError::Io(error)) => {
+                    let dir = path.display().to_string();
+                    this.offline
+                        .push(path.canonicalize().unwrap_or_else(|_| path.clone()));
+                    failures.push(StartError::Unusable { dir, error });
+                }
+                Err(other) => return Err(other),
+            }
+        }
+        if this.dirs.is_empty() && !failures.is_empty() {
+            return Err(failures.swap_remove(0));
+        }
+        for failure in failures {
+            tracing::error!("{failure}. The broker runs without it, and without its partitions");
+        }
+        Ok(this)
+    }
+
+    fn add(&mut self, path: &Path) -> Result<(), StartError> {
+        file::create_dir(path)?;
+        let path = path.canonicalize()?;
+        if self.dirs.iter().any(|(other, _)| *other == path) {
+            return Err(StartError::Meta(format!(
+                "Duplicate log directory found: {} (log.dirs)",
+                path.display()
+            )));
+        }
+        if [RESTORE_COPYING, RESTORE_COPIED]
+            .iter()
+            .any(|name| path.join(name).is_dir())
+        {
+            return Err(StartError::Load(format!(
+                "{} has an unfinished restore. Run kafka-backup.sh --restore-logs again to finish it",
+                path.display()
+            )));
+        }
+        let lock = lock(&path)?;
+        let meta = match file::read_if_exists(&path.join(META))? {
+            Some(bytes) => MetaProperties::parse(&path.join(META), &bytes)?,
+            None => MetaProperties::default(),
+        };
+        self.locks.push(lock);
+        self.dirs.push((path, meta));
+        Ok(())
+    }
+
+    /// Usable directories.
+    pub fn paths(&self) -> impl Iterator<Item = &Path> {
+        self.dirs.iter().map(|(path, _)| path.as_path())
+    }
+
+    /// Directories that could not be opened.
+    pub(super) fn offline(&self) -> impl Iterator<Item = &Path> {
+        self.offline.iter().map(PathBuf::as_path)
+    }
+
+    /// Number of configured directories.
+    pub fn count(&self) -> usize {
+        self.names.len()
+    }
+
+    /// As the configuration has it, from the root on: so it is shown to operators, as by Java.
+    pub fn configured_path(&self, dir: &Path) -> PathBuf {
+        let known = self.names.iter().find(|(real, _)| real == dir);
+        known.map_or_else(|| dir.to_owned(), |(_, name)| name.clone())
+    }
+
+    /// The directory that an operator names.
+    pub fn find(&self, named: &Path) -> Option<&Path> {
+        let mut names = self.names.iter();
+        let known = names.find(|(real, name)| name == named || real == named);
+        known.map(|(real, _)| real.as_path())
+    }
+
+    /// The cluster that these directories belong to; they must agree.
+    pub fn cluster_id(&self) -> Result<Option<String>, StartError> {
+        self.common_value("cluster.id", |_, meta| meta.cluster_id.clone())
+    }
+
+    fn common_value<T: PartialEq + std::fmt::Display>(
+        &self,
+        key: &str,
+        get: impl Fn(&Path, &MetaProperties) -> Option<T>,
+    ) -> Result<Option<T>, StartError> {
+        let mut found: Option<(T, &Path)> = None;
+        for (path, meta) in &self.dirs {
+            let Some(value) = get(path, meta) else {
+                continue;
+            };
+            if let Some((first, at)) = found.as_ref().filter(|(first, _)| *first != value) {
+                return Err(StartError::Meta(format!(
+                    "BrokerMetadata is not consistent across log.dirs. This could happen if multiple brokers shared a log directory (log.dirs) or partial data was manually copied from another broker. {} has {key}={first}, {} has {key}={value}",
+                    at.join(META).display(),
+                    path.join(META).display(),
+                )));
+            }
+            found.get_or_insert((value, path));
+        }
+        Ok(found.map(|f| f.0))
+    }
+
+    /// Whether partitions here were written under this broker id.
+    pub fn has_partitions_of(&self, broker_id: i32) -> bool {
+        let mut dirs = self.dirs.iter();
+        dirs.any(|(path, meta)| meta.broker_id == Some(broker_id) && has_partitions(path))
+    }
+
+    /// Whether one of these directories has no partitions.
+    pub fn has_empty_dir(&self) -> bool {
+        self.paths().any(|path| !has_partitions(path))
+    }
+
+    /// Compares with the configured broker id (negative: none configured); returns the one to use,
+    /// if known. Data of the broker `former` counts as this one's. The id in a directory without partitions means
+    /// nothing: a start that was refused may have left it.
+    pub fn check_broker_id(&self, configured: i32, former: i32) -> Result<Option<i32>, StartError> {
+        let stored = self.common_value("broker.id", |path, meta| {
+            let stored = meta.broker_id?;
+            match configured >= 0 && stored != configured {
+                true if !has_partitions(path) => None,
+                true if stored == former => Some(configured),
+                _ => Some(stored),
+            }
+        })?;
+        match stored {
+            Some(stored) if configured >= 0 && stored != configured => {
+                Err(StartError::OtherBroker { configured, stored })
+            }
+            Some(stored) => Ok(Some(stored)),
+            None => Ok((configured >= 0).then_some(configured)),
+        }
+    }
+
+    /// Whether [`Self::mark_outdated`] was called for data of this broker.
+    pub fn is_outdated_copy_of(&self, broker_id: i32) -> bool {
+        let id = broker_id.to_string();
+        let is_mark = |(key, value): &(String, String)| key == OUTDATED_COPY_OF && *value == id;
+        let mut dirs = self.dirs.iter();
+        dirs.any(|(_, meta)| meta.other.iter().any(is_mark))
+    }
+
+    /// Marks the directories as an outdated copy: their broker runs elsewhere, and its new writes are missing here.
+    pub fn mark_outdated(&mut self, broker_id: i32) -> io::Result<()> {
+        let dirs = self.dirs.iter_mut();
+        for (path, meta) in dirs.filter(|(_, meta)| meta.broker_id == Some(broker_id)) {
+            meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
+            let mark = (OUTDATED_COPY_OF.to_owned(), broker_id.to_string());
+            meta.other.push(mark);
+            file::write_atomically(&path.join(META), meta.to_text().as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Compares with ZooKeeper's /cluster/id, created at that time (milliseconds since 1970).
+    pub fn check_cluster_id(&self, cluster_id: &str, created_ms: i64) -> Result<(), StartError> {
+        let Some(stored) = self.cluster_id()?.filter(|stored| stored != cluster_id) else {
+            return Ok(());
+        };
+        let partitions = self.partition_count();
+        let since = self
+            .paths()
+            .filter_map(|p| modified_ms(&p.join(META)))
+            .min()
+            .unwrap_or(i64::MAX);
+        let newer = if created_ms >= since {
+            format!(
+                "The new side is ZooKeeper: its /cluster/id was made after this broker's meta.properties, which come with {partitions} partitions of data. Was ZooKeeper's data folder emptied, or does zookeeper.connect name another ensemble or chroot?"
+            )
+        } else {
+            format!(
+                "The new side are the log directories: their meta.properties are younger than ZooKeeper's /cluster/id and come with {partitions} partitions. Do log.dirs name another broker's folders?"
+            )
+        };
+        Err(StartError::Meta(format!(
+            "The Cluster ID {cluster_id} doesn't match stored clusterId Some({stored}) in meta.properties. The broker is trying to join the wrong cluster. Configured zookeeper.connect may be wrong. {newer}"
+        )))
+    }
+
+    /// Partitions that lie in these directories.
+    pub fn partition_count(&self) -> usize {
+        let count = |p: &Path| {
+            file::list(p, true).map_or(0, |names| {
+                names.iter().filter(|n| parse_dir(n).is_some()).count()
+            })
+        };
+        self.paths().map(count).sum()
+    }
+
+    /// The partitions whose logs lie in these directories.
+    pub fn partitions(&self) -> io::Result<HashSet<TopicPartition>> {
+        let mut partitions = HashSet::new();
+        for dir in self.paths() {
+            let names = file::list(dir, true)?;
+            partitions.extend(names.iter().filter_map(|name| match parse_dir(name) {
+                Some(DirKind::Partition(partition)) => Some(partition),
+                _ => None,
+            }));
+        }
+        Ok(partitions)
+    }
+
+    /// Whether all directories of the configuration can be used.
+    pub fn are_all_online(&self) -> bool {
+        self.offline.is_empty()
+    }
+
+    /// Content of `meta.properties` to write once the broker has registered: the ids, where they are not stored yet. One that is refused
+    /// leaves nothing (Java: `KafkaServer.checkpointBrokerMetadata`).
+    pub fn ids_to_store(&self, cluster_id: &str, broker_id: i32) -> IdNotes {
+        let differs = |meta: &MetaProperties| {
+            meta.cluster_id.as_deref() != Some(cluster_id) || meta.broker_id != Some(broker_id)
+        };
+        let due = self.dirs.iter().filter(|(_, meta)| differs(meta));
+        let is_new_broker = due
+            .clone()
+            .any(|(_, meta)| meta.broker_id != Some(broker_id));
+        let notes = due.map(|(path, meta)| {
+            let mut meta = meta.clone();
+            meta.cluster_id = Some(cluster_id.to_owned());
+            meta.broker_id = Some(broker_id);
+            meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
+            (path.join(META), meta.to_text())
+        });
+        IdNotes {
+            notes: notes.collect(),
+            is_new_broker,
+        }
+    }
+}
+
+/// `meta.properties` files to be written.
+#[derive(Debug, Clone)]
+pub struct IdNotes {
+    notes: Vec<(PathBuf, String)>,
+    /// a directory was not this broker's before
+    pub is_new_broker: bool,
+}
+
+impl IdNotes {
+    pub fn write(&self) -> io::Result<()> {
+        let mut notes = self.notes.iter();
+        notes.try_for_each(|(path, text)| file::write_atomically(path, text.as_bytes()))
+    }
+}
+
+/// One that cannot be read may have some.
+fn has_partitions(dir: &Path) -> bool {
+    let is_partition = |name: &String| matches!(parse_dir(name), Some(DirKind::Partition(_)));
+    file::list(dir, true).map_or(true, |names| names.iter().any(is_partition))
+}
+
+fn modified_ms(path: &Path) -> Option<i64> {
+    let modified = std::fs::metadata(path).ok()?.modified().ok()?;
+    Some(
+        modified
+            .duration_since(std::time::UNIX_EPOCH)
+            .ok()?
+            .as_millis() as i64,
+    )
+}
+
+/// Takes the lock that Java's `FileChannel.tryLock` takes, so that the two keep each other out.
+fn lock(dir: &Path) -> Result<File, StartError> {
+    let path = dir.join(".lock");
+    let lock = std::fs::OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .read(true)
+        .write(true)
+        .open(&path)?;
+    let whole = libc::flock {
+        l_type: libc::F_WRLCK as _,
+        l_whence: libc::SEEK_SET as _,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    };
+    match fcntl(&lock, FcntlArg::F_SETLK(&whole)) {
+        Ok(_) => Ok(lock),
+        Err(nix::errno::Errno::EACCES | nix::errno::Errno::EAGAIN) => {
+            let mut holder = whole;
+            let asked = fcntl(&lock, FcntlArg::F_GETLK(&mut holder));
+            // a process of another namespace has no number here
+            let known = asked.is_ok() && holder.l_pid > 0;
+            Err(StartError::Locked {
+                dir: dir.display().to_string(),
+                by: if known {
+                    format!(" (process {})", holder.l_pid)
+                } else {
+                    String::new()
+                },
+            })
+        }
+        Err(e) => Err(io::Error::from(e).into()),
+    }
+}
+
+/// Kind of a subdirectory of a log directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum DirKind {
+    Partition(TopicPartition),
+    /// `-delete`: to be removed
+    Deleted,
+    /// `-future`: a copy on its way, which an end of the broker has interrupted
+    Future(TopicPartition),
+    /// `-stray` and a partition's number in another form: left alone
+    Other,
+}
+
+/// Parses the name of a partition's directory. Returns `None` for any other name.
+pub(super) fn parse_dir(name: &str) -> Option<DirKind> {
+    if name.ends_with("-delete") {
+        return Some(DirKind::Deleted);
+    }
+    if let Some((partition, _)) = name
+        .strip_suffix("-future")
+        .and_then(|n| n.rsplit_once('.'))
+    {
+        return match parse_dir(partition) {
+            Some(DirKind::Partition(partition)) => Some(DirKind::Future(partition)),
+            _ => Some(DirKind::Other),
+        };
+    }
+    if name.ends_with("-future") || name.ends_with("-stray") {
+        return Some(DirKind::Other);
+    }
+    let (topic, partition) = name.rsplit_once('-')?;
+    let number: i32 = partition.parse().ok().filter(|p| *p >= 0)?;
+    if topic.is_empty() {
+        return None;
+    }
+    // "t-00" must not take the place of "t-0".
+    if number.to_string() != partition {
+        return Some(DirKind::Other);
+    }
+    Some(DirKind::Partition(TopicPartition::new(topic, number)))
+}
+
+/// The name under which a partition's directory waits for its removal; at most 255 bytes.
+pub(super) fn delete_name(partition: &TopicPartition) -> String {
+    let suffix = format!(
+        "-{}.{}-delete",
+        partition.partition,
+        uuid::Uuid::new_v4().simple()
+    );
+    let keep = partition.topic.len().min(255 - suffix.len());
+    format!("{}{suffix}", &partition.topic[..keep])
+}
+
+/// The name under which a partition's copy grows (Java: `UnifiedLog.logFutureDirName`).
+pub(super) fn future_name(partition: &TopicPartition) -> String {
+    format!("{partition}.{}-future", uuid::Uuid::new_v4().simple())
+}

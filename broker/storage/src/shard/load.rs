@@ -1,0 +1,449 @@
+//! Loads every partition found in the log directories, with `num.recovery.threads.per.data.dir` threads for each
+//! directory, and hands each to its shard. Where a crash has left much to be checked, that is left to `recovery`.
+//! Mirrors `LogManager.loadLogs` of Java.
+
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError, mpsc};
+use std::time::{Duration, Instant};
+
+use broker_common::clock::now_ms;
+use broker_common::names::TopicPartition;
+
+use super::boot;
+use super::command::{Command, LogCheckpoint};
+use super::control::Event;
+use super::dirs::{DirKind, StartError, advice_for, delete_name, parse_dir};
+use super::manager::Dirs;
+use super::moves::REPLACED_BY;
+use super::settings::LogManagerSettings;
+use super::shards::Shards;
+use crate::log::checkpoint::{self, Offsets};
+use crate::log::{LoadOptions, Log, LogConfig, LogError, Observer, Offsets as LogOffsets, file};
+
+fn millis_since(start: Instant) -> u128 {
+    start.elapsed().as_millis()
+}
+
+/// One partition to load.
+pub(super) struct Job {
+    pub(super) partition: TopicPartition,
+    dir: PathBuf,
+    /// bytes from the segment on that has the recovery point
+    pub(super) to_check: u64,
+    log_start: i64,
+    recovery_point: i64,
+    high_watermark: i64,
+    cleaned_to: Option<i64>,
+    sole_isr_epoch: Option<i32>,
+    clean: bool,
+    whole: bool,
+}
+
+impl Job {
+    pub(super) fn log_dir(&self) -> &Path {
+        self.dir.parent().unwrap_or(&self.dir)
+    }
+
+    /// Reads the checkpoints of the directory.
+    pub(super) fn read_checkpointed(&self) -> std::io::Result<LogCheckpoint> {
+        Ok(LogCheckpoint {
+            partition: self.partition.clone(),
+            dir: self.dir.clone(),
+            offsets: LogOffsets {
+                log_start: self.log_start,
+                high_watermark: self.high_watermark,
+                recovery_point: self.recovery_point,
+                ..LogOffsets::default()
+            },
+            first_segment: 0,
+            cleaned_to: self.cleaned_to,
+            sole_isr_epoch: self.sole_isr_epoch,
+            size: file::size_of_logs(&self.dir, 0)?,
+            is_assigned: false,
+            sound: false,
+        })
+    }
+}
+
+/// Bytes of each log directory whose check the start waits for: a few seconds on a memory card.
+pub(super) const CHECKED_BEFORE: u64 = 64 << 20;
+
+/// For how many logs the start waits, of those in one directory. They are in the order of what is to be checked.
+fn count_before(to_check: impl Iterator<Item = u64>, limit: u64) -> usize {
+    let sums = to_check.scan(0u64, |sum, bytes| {
+        *sum = sum.saturating_add(bytes);
+        Some(*sum)
+    });
+    sums.take_while(|sum| *sum <= limit).count()
+}
+
+fn read_checkpoint(dir: &Path, name: &str, otherwise: &str) -> std::io::Result<Offsets> {
+    Ok(checkpoint::read_offsets(dir, name)?.unwrap_or_else(|what| {
+        tracing::warn!("{}: {what}; {otherwise}", dir.join(name).display());
+        Offsets::new()
+    }))
+}
+
+/// A partition whose log was on its way to another log directory, and the folder of the copy there.
+pub(super) type InterruptedMove = (TopicPartition, PathBuf);
+
+/// Finds the partitions of all directories. One that cannot be read is left out from here on.
+fn find_jobs(
+    dirs: &Dirs,
+    events: &mpsc::Sender<Event>,
+) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
+    let mut jobs: Vec<Job> = Vec::new();
+    let mut interrupted = Vec::new();
+    for dir in dirs.log_dirs.paths() {
+        match jobs_for_dir(dir, events, &mut interrupted) {
+            Ok(found) => {
+                found.iter().for_each(|job| dirs.count(&job.dir, 1));
+                jobs.extend(found);
+            }
+            Err(error) => {
+                let text = format!("Error while loading log dir {}: {error}", dir.display());
+                take_dir_offline(dirs, dir, text)?;
+            }
+        }
+    }
+    remove_replaced(&mut jobs, &interrupted, dirs, events)?;
+    refuse_duplicates(&jobs)?;
+    Ok((jobs, interrupted))
+}
+
+/// A broker that stopped between the last two steps of a move has left both the old log and the new one. A note of a move
+/// that did not get so far must not stay: another folder may have its name one day.
+fn remove_replaced(
+    jobs: &mut Vec<Job>,
+    interrupted: &[InterruptedMove],
+    dirs: &Dirs,
+    events: &mpsc::Sender<Event>,
+) -> std::io::Result<()> {
+    let all: HashSet<PathBuf> = jobs.iter().map(|job| job.dir.clone()).collect();
+    let mut count: HashMap<TopicPartition, usize> = HashMap::new();
+    let moved = interrupted.iter().map(|(partition, _)| partition);
+    for partition in jobs.iter().map(|job| &job.partition).chain(moved) {
+        *count.entry(partition.clone()).or_default() += 1;
+    }
+    let mut left = Vec::with_capacity(jobs.len());
+    for job in jobs.drain(..) {
+        if count.get(&job.partition) == Some(&1) {
+            left.push(job);
+            continue;
+        }
+        let note = job.dir.join(REPLACED_BY);
+        let Some(by) = file::read_if_exists(&note)? else {
+            left.push(job);
+            continue;
+        };
+        let by = String::from_utf8(by).map(PathBuf::from).unwrap_or_default();
+        if !all.contains(&by) {
+            file::remove_if_exists(&note)?;
+            left.push(job);
+            continue;
+        }
+        tracing::info!("Log of {} has moved to {}", job.partition, by.display());
+        let to = job.dir.with_file_name(delete_name(&job.partition));
+        file::rename_dir(&job.dir, &to)?;
+        dirs.count(&job.dir, -1);
+        let _ = events.send(Event::RemoveDir(to));
+    }
+    *jobs = left;
+    Ok(())
+}
+
+/// Java recommends to delete what lies on the disk that has failed. Without replication that may be all records: the
+/// partition restarted empty while its disk was away.
+fn refuse_duplicates<'a>(jobs: &'a [Job]) -> Result<(), StartError> {
+    let mut seen: HashMap<&TopicPartition, &Job> = HashMap::new();
+    let other = |job: &'a Job| Some((seen.insert(&job.partition, job)?, job));
+    let twice: Vec<(&Job, &Job)> = jobs.iter().filter_map(other).collect();
+    let Some((one, two)) = twice.first() else {
+        return Ok(());
+    };
+    let more = match twice.len() - 1 {
+        0 => String::new(),
+        more => format!(", and {more} more partitions are there twice"),
+    };
+    let [one, two] = [one, two].map(|job| {
+        let bytes = file::size_of_logs(&job.dir, 0)?;
+        let dir = job.dir.display();
+        Ok::<_, std::io::Error>(format!("{dir} ({bytes} bytes of records)"))
+    });
+    Err(StartError::Load(format!(
+        "Duplicate log directories for {} are found in both {} and {}{more}. A partition is created again when its disk is away at a start: move the folder whose records you can do without out of log.dirs.",
+        twice[0].0.partition, one?, two?
+    )))
+}
+
+/// A directory's disk has failed: the others are served, if there are any.
+fn take_dir_offline(dirs: &Dirs, dir: &Path, text: String) -> Result<(), StartError> {
+    tracing::error!("{text}");
+    dirs.mark_failed(dir);
+    if dirs.log_dirs.paths().all(|dir| dirs.has_failed(dir)) {
+        return Err(StartError::Load(text));
+    }
+    Ok(())
+}
+
+fn jobs_for_dir(
+    dir: &Path,
+    events: &mpsc::Sender<Event>,
+    interrupted: &mut Vec<InterruptedMove>,
+) -> std::io::Result<Vec<Job>> {
+    let mut jobs = Vec::new();
+    let clean = checkpoint::take_clean_shutdown(dir)?;
+    let whole = boot::is_same_boot(dir)?;
+    let recovery = read_checkpoint(
+        dir,
+        checkpoint::RECOVERY_POINT,
+        "all its logs are recovered from their start",
+    )?;
+    let starts = read_checkpoint(
+        dir,
+        checkpoint::LOG_START,
+        "logs start at their first segment",
+    )?;
+    let marks = read_checkpoint(
+        dir,
+        checkpoint::HIGH_WATERMARK,
+        "high watermarks start at the logs' start",
+    )?;
+    let cleaned = read_checkpoint(dir, checkpoint::CLEANED, "all logs are compacted again")?;
+    let alone = read_checkpoint(
+        dir,
+        checkpoint::ALONE,
+        "after a power cut, brokers that were in sync before this one was alone may lead",
+    )?;
+    for name in file::list(dir, true)? {
+        match parse_dir(&name) {
+            Some(DirKind::Partition(partition)) => {
+                let of = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
+                let (log_start, recovery_point) = (of(&starts), of(&recovery));
+                let high_watermark = of(&marks);
+                let cleaned_to = cleaned.get(&partition).copied();
+                let sole_isr_epoch = alone.get(&partition).map(|epoch| *epoch as i32);
+                let folder = dir.join(&name);
+                let to_check = match clean {
+                    true => 0,
+                    false => file::size_of_logs(&folder, recovery_point)?,
+                };
+                jobs.push(Job {
+                    partition,
+                    dir: folder,
+                    to_check,
+                    log_start,
+                    recovery_point,
+                    high_watermark,
+                    cleaned_to,
+                    sole_isr_epoch,
+                    clean,
+                    whole,
+                });
+            }
+            Some(DirKind::Deleted) => {
+                let _ = events.send(Event::RemoveDir(dir.join(&name)));
+            }
+            Some(DirKind::Future(partition)) => {
+                interrupted.push((partition, dir.join(&name)));
+            }
+            Some(DirKind::Other) => tracing::warn!("Leaving {} alone", dir.join(&name).display()),
+            None => {}
+        }
+    }
+    let (found, at) = (jobs.len(), dir.display());
+    match (found, clean) {
+        (0, _) => tracing::info!("No logs found to be loaded in {at}"),
+        (_, true) => tracing::info!(
+            "Skipping recovery of {found} logs from {at} since clean shutdown file was found"
+        ),
+        (_, false) => tracing::info!(
+            "Recovering {found} logs from {at} since no clean shutdown file was found"
+        ),
+    }
+    Ok(jobs)
+}
+
+/// Which logs have a line of their own: all of them, as in Java, unless there are thousands. Then it is one a second, and
+/// those that take long.
+struct Progress {
+    total: usize,
+    told: Mutex<Instant>,
+}
+
+impl Progress {
+    const REPORTED_LOG_COUNT: usize = 1000;
+    const REPORTED_LOAD_TIME: Duration = Duration::from_secs(1);
+
+    fn new(total: usize) -> Self {
+        let told = Mutex::new(Instant::now());
+        Self { total, told }
+    }
+
+    fn should_log(&self, took: Duration, done: usize) -> bool {
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let tells = self.total <= Self::REPORTED_LOG_COUNT
+            || took >= Self::REPORTED_LOAD_TIME
+            || told.elapsed() >= Self::REPORTED_LOAD_TIME
+            || done == self.total;
+        if tells {
+            *told = Instant::now();
+        }
+        tells
+    }
+}
+
+/// Loads partitions and hands each to its shard. Gives those whose logs are still to be recovered, and the moves that were
+/// interrupted.
+pub(super) fn load_all(
+    dirs: &Dirs,
+    shards: &Shards,
+    events: &mpsc::Sender<Event>,
+    config: &(impl Fn(&str) -> LogConfig + Sync),
+    settings: &LogManagerSettings,
+) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError> {
+    let start = Instant::now();
+    let (found, interrupted) = find_jobs(dirs, events)?;
+    let (jobs, later) = split_deferred(found, settings.checked_before);
+    let finished = AtomicUsize::new(0);
+    let progress = Progress::new(jobs.len());
+    let refused: Mutex<Option<StartError>> = Mutex::new(None);
+    let refuse = |error: StartError| {
+        let mut refused = refused.lock().unwrap_or_else(PoisonError::into_inner);
+        refused.get_or_insert(error);
+    };
+    let work = |of_dir: &[Job], next: &AtomicUsize| {
+        while let Some(job) = of_dir.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let log_dir = job.log_dir();
+            if dirs.has_failed(log_dir) {
+                continue;
+            }
+            let began = Instant::now();
+            let loaded = load_one(job, dirs, shards, config(&job.partition.topic), &|_| true);
+            let done = finished.fetch_add(1, Ordering::Relaxed) + 1;
+            match loaded {
+                Ok(description) if progress.should_log(began.elapsed(), done) => tracing::info!(
+                    "Completed load of {description} in {}ms ({done}/{} completed)",
+                    millis_since(began),
+                    jobs.len()
+                ),
+                Ok(_) => {}
+                Err(error) => {
+                    let (text, is_disk) = describe(job, &error);
+                    if !is_disk {
+                        tracing::error!("Error while loading log dir {text}");
+                        refuse(StartError::Load(text));
+                    } else if let Err(none_left) = take_dir_offline(dirs, log_dir, text) {
+                        refuse(none_left);
+                    }
+                }
+            }
+        }
+    };
+    // those of one directory are next to each other
+    let by_dir: Vec<&[Job]> = jobs
+        .chunk_by(|a, b| a.dir.parent() == b.dir.parent())
+        .collect();
+    let nexts: Vec<AtomicUsize> = by_dir.iter().map(|_| AtomicUsize::new(0)).collect();
+    std::thread::scope(|scope| {
+        for (of_dir, next) in by_dir.iter().zip(&nexts) {
+            for _ in 0..settings.recovery_threads.clamp(1, of_dir.len()) {
+                scope.spawn(|| work(of_dir, next));
+            }
+        }
+    });
+    if let Some(error) = refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        return Err(error);
+    }
+    // what was loaded before its directory failed
+    for dir in dirs.log_dirs.paths().filter(|dir| dirs.has_failed(dir)) {
+        for sender in shards.senders() {
+            let _ = sender.blocking_send(Command::FailDir(dir.to_owned()));
+        }
+    }
+    tracing::info!("Loaded {} logs in {}ms", jobs.len(), millis_since(start));
+    Ok((later, interrupted))
+}
+
+/// Divides the logs into those that the start loads and those that it leaves for later. In both, those of one directory
+/// stay next to each other.
+fn split_deferred(mut jobs: Vec<Job>, limit: u64) -> (Vec<Job>, Vec<Job>) {
+    let (mut now, mut later) = (Vec::with_capacity(jobs.len()), Vec::new());
+    while let Some(first) = jobs.first() {
+        let log_dir = first.log_dir();
+        let count = jobs.iter().take_while(|job| job.log_dir() == log_dir);
+        let count = count.count();
+        let mut of_dir: Vec<Job> = jobs.drain(..count).collect();
+        of_dir.sort_by_key(|job| job.to_check);
+        let before = count_before(of_dir.iter().map(|job| job.to_check), limit);
+        later.extend(of_dir.drain(before..));
+        now.append(&mut of_dir);
+    }
+    (now, later)
+}
+
+/// Returns the message for an error, and whether the disk caused it.
+pub(super) fn describe(job: &Job, error: &LogError) -> (String, bool) {
+    let text = format!("{}: {error}", job.dir.display());
+    match error {
+        LogError::Io(source) => (format!("{text}: {}", advice_for(source)), true),
+        _ => (text, false),
+    }
+}
+
+pub(super) fn load_one(
+    job: &Job,
+    dirs: &Dirs,
+    shards: &Shards,
+    config: LogConfig,
+    observer: Observer<'_>,
+) -> Result<String, LogError> {
+    let options = LoadOptions {
+        name: job.partition.to_string(),
+        config,
+        log_start: job.log_start,
+        recovery_point: job.recovery_point,
+        clean: job.clean,
+        whole: job.whole,
+        now_ms: now_ms(),
+    };
+    let mut log = Log::load_observed(&job.dir, options, observer)?;
+    log.set_cleaned_to(job.cleaned_to);
+    log.set_sole_isr_epoch(job.sole_isr_epoch);
+    let description = format!(
+        "{} with {} segments, log-start-offset {} and log-end-offset {}",
+        job.partition,
+        log.segment_count(),
+        log.log_start(),
+        log.log_end()
+    );
+    // a fault in the file is reported when the log gets its role
+    if let Ok(topic_id) = checkpoint::read_partition_metadata(&job.dir)? {
+        dirs.loaded().insert(job.partition.clone(), topic_id);
+    }
+    // any later command to the shard finds the log there
+    let command = Command::Host {
+        partition: job.partition.clone(),
+        log: Box::new(log),
+        high_watermark: job.high_watermark,
+    };
+    let _ = shards.senders()[shards.shard_index(&job.partition)].blocking_send(command);
+    Ok(description)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_waits_for_what_is_checked_quickly() {
+        let count = |to_check: &[u64]| count_before(to_check.iter().copied(), 10);
+        assert_eq!(count(&[]), 0);
+        // clean ones, however many
+        assert_eq!(count(&[0; 1000]), 1000);
+        assert_eq!(count(&[0, 1, 4, 5, 6]), 4);
+        assert_eq!(count(&[0, 0, 11, u64::MAX, u64::MAX]), 2);
+    }
+}

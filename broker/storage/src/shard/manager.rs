@@ -1,0 +1,679 @@
+//! Opens all logs, keeps their checkpoints and timers, closes them. Mirrors Java's `LogManager`.
+//!
+//! The one owner of the log directories' checkpoint files; the logs themselves belong to the shards.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread::JoinHandle;
+
+use broker_common::clock::{Clock, now_ms};
+use broker_common::names::TopicPartition;
+use proto_runtime::metrics::Latency;
+use proto_runtime::process::disk_space::Shortage;
+use tokio::sync::{oneshot, watch};
+
+use super::boot;
+use super::command::{Command, LogCheckpoint};
+use super::context::ShardContext;
+use super::control::{
+    Event, Written, collect_checkpoints, query_shards, run_control_loop, spawn_follower_checks,
+    write_checkpoints,
+};
+use super::dirs::{LogDirs, StartError, delete_name};
+use super::flusher;
+use super::load::load_all;
+use super::moves::Moves;
+use super::recovery;
+use super::removal::Removals;
+use super::settings::LogManagerSettings;
+use super::shards::{ShardGone, Shards};
+use super::space::{FullDirs, SpaceWatch};
+use super::throttle::Throttles;
+use super::worker::Worker;
+use crate::log::{LoadOptions, LogConfig, LogError, checkpoint, file};
+use crate::threads::{Purpose, Threads};
+
+/// Commands that may wait in a shard's queue.
+const MAX_QUEUED_COMMANDS: usize = 1024;
+
+/// The threads that shards run on. Their blocking threads read what is not in memory, and are enough to fill a disk's queue.
+const THREADS: Purpose = Purpose {
+    name: "log-shard",
+    sockets: false,
+    blocking: 8,
+};
+
+/// A log directory and what lies in it, for operators.
+#[derive(Debug)]
+pub struct LogDir {
+    pub name: PathBuf,
+    pub has_failed: bool,
+    /// bytes of its volume, and those that are free
+    pub space: Option<(u64, u64)>,
+    /// `None`: it is not full
+    pub shortage: Option<Shortage>,
+    pub logs: Vec<LogInDir>,
+}
+
+#[derive(Debug, Clone)]
+pub struct LogInDir {
+    pub partition: TopicPartition,
+    pub size: u64,
+    /// committed records that are missing here, or in the copy of a log that is being moved here. -1: unknown
+    pub lag: i64,
+    /// it will take the place of the partition's log in another directory
+    pub is_future: bool,
+}
+
+/// Why a log does not move.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MoveRefused {
+    /// this broker has no such directory
+    NoDir,
+    /// the disk of one has failed
+    Failed,
+    /// there is no log
+    NoLog,
+}
+
+/// All logs of this broker.
+pub struct LogManager {
+    shards: Shards,
+    dirs: Arc<Dirs>,
+    moves: Moves,
+    events: mpsc::Sender<Event>,
+    control: Option<JoinHandle<()>>,
+    flusher: Option<JoinHandle<()>>,
+    has_begun_with_empty_dir: bool,
+}
+
+/// The log directories and how many partitions each has.
+pub(super) struct Dirs {
+    pub(super) log_dirs: LogDirs,
+    counts: Mutex<BTreeMap<PathBuf, usize>>,
+    /// where operators want logs that are not there yet
+    preferred: Mutex<HashMap<String, PathBuf>>,
+    /// logs that the start has opened and no request has claimed yet, with the ids of their topics
+    loaded: Mutex<HashMap<TopicPartition, Option<String>>>,
+    /// those that could not be written
+    failed: watch::Sender<BTreeSet<PathBuf>>,
+    pub(super) full: Arc<FullDirs>,
+}
+
+impl LogManager {
+    /// Starts the shards and loads the partitions found in the directories. `config` gives a
+    /// topic's settings. Progress is logged. Blocks while logs are recovered: not for async code
+    /// (`spawn_blocking`). Those with much to be checked get ready later ([`Shards::recovery`]).
+    pub fn start(
+        log_dirs: LogDirs,
+        settings: &LogManagerSettings,
+        config: impl Fn(&str) -> LogConfig + Sync,
+    ) -> Result<Self, StartError> {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let has_begun_with_empty_dir = log_dirs.has_empty_dir();
+        let (events, inbox) = mpsc::channel();
+        let (flushes, flusher) = flusher::start(settings.syncs_first)?;
+        let flush_times = Arc::<Latency>::default();
+        let throttles = Throttles::new(settings.replication_window, settings.log_dirs_window);
+        let context = Arc::new(ShardContext::new(
+            settings.replica_lag_max,
+            settings.syncs_first,
+            Clock::start(),
+            throttles,
+        ));
+        let full = context.full.clone();
+        if let Some(broker) = settings.broker_id {
+            full.enable(broker);
+        }
+        let threads = Threads::start(THREADS, settings.io_threads.clamp(1, cores))?;
+        let mut senders = Vec::new();
+        for i in 0..cores {
+            let (sender, commands) = tokio::sync::mpsc::channel(MAX_QUEUED_COMMANDS);
+            let (own, events) = (sender.downgrade(), events.clone());
+            let (times, context) = (flush_times.clone(), context.clone());
+            let worker = Worker::new(flushes.clone(), own, events, times, context);
+            if let Some(seat) = threads.slot_at(i) {
+                worker.start(commands, seat);
+            }
+            senders.push(sender);
+        }
+        let counts = log_dirs.paths().map(|p| (p.to_owned(), 0)).collect();
+        let offline = log_dirs.offline().map(Path::to_owned).collect();
+        let dirs = Arc::new(Dirs {
+            log_dirs,
+            counts: Mutex::new(counts),
+            preferred: Mutex::default(),
+            loaded: Mutex::default(),
+            failed: watch::Sender::new(offline),
+            full: full.clone(),
+        });
+        let shards = Shards::new(senders, threads, flush_times, context);
+        let (later, interrupted) = load_all(&dirs, &shards, &events, &config, settings)?;
+        let later = later.into_iter().map(|job| {
+            let config = config(&job.partition.topic);
+            (job, config)
+        });
+        recovery::recover(later.collect(), &dirs, &shards, settings.recovery_threads)?;
+        let threads = settings.move_threads.unwrap_or(dirs.log_dirs.count());
+        let moves = Moves::new(shards.clone(), dirs.clone(), events.clone(), threads);
+        let control = {
+            let (dirs, shards, settings) = (dirs.clone(), shards.clone(), settings.clone());
+            let thread = std::thread::Builder::new().name("log-control".into());
+            let removals = Removals::start()?;
+            let space = SpaceWatch::new(settings.min_free_bytes, full);
+            thread.spawn(move || {
+                run_control_loop(&inbox, &dirs, &shards, &settings, (removals, space))
+            })?
+        };
+        spawn_follower_checks(&shards, settings.replica_lag_max)?;
+        shards.configure_cleaner(settings.cleaner)?;
+        for (partition, copy) in interrupted {
+            let source = dirs.dir_of(&partition.to_string());
+            let to = copy.parent().filter(|to| !dirs.has_failed(to));
+            let to = to.filter(|to| source.is_some_and(|source| source.parent() != Some(to)));
+            if let Some(Err(error)) = to.map(|to| moves.begin(&partition, to)) {
+                tracing::error!("{partition} cannot be moved: {error}; the next start tries again");
+                continue;
+            }
+            let _ = events.send(Event::RemoveCopy(copy));
+        }
+        Ok(Self {
+            shards,
+            dirs,
+            moves,
+            events,
+            control: Some(control),
+            flusher: Some(flusher),
+            has_begun_with_empty_dir,
+        })
+    }
+
+    /// Whether a log directory had no partition at the start.
+    pub fn has_begun_with_empty_dir(&self) -> bool {
+        self.has_begun_with_empty_dir
+    }
+
+    /// Interface for handlers.
+    pub fn shards(&self) -> &Shards {
+        &self.shards
+    }
+
+    /// The directories that have failed, as that changes.
+    pub fn watch_failed_dirs(&self) -> watch::Receiver<BTreeSet<PathBuf>> {
+        self.dirs.failed.subscribe()
+    }
+
+    /// The log directories.
+    pub fn paths(&self) -> Vec<PathBuf> {
+        let dirs = &self.dirs.log_dirs;
+        let all = dirs.paths().chain(dirs.offline());
+        all.map(Path::to_owned).collect()
+    }
+
+    /// All log directories with what lies in them.
+    pub async fn describe(&self) -> Result<Vec<LogDir>, ShardGone> {
+        let (dirs, shards, moves) = (self.dirs.clone(), self.shards.clone(), self.moves.clone());
+        run_blocking(move || dirs.describe(&collect_checkpoints(&shards), &moves)).await
+    }
+
+    /// Moves a partition's log to the directory that an operator names, while it serves. `exists`: where there is no
+    /// log yet it may come, and begins there.
+    pub async fn move_to(
+        &self,
+        partition: &TopicPartition,
+        dir: &str,
+        exists: bool,
+    ) -> Result<(), MoveRefused> {
+        let found = self.dirs.log_dirs.find(Path::new(dir));
+        let to = found.ok_or(MoveRefused::NoDir)?.to_owned();
+        // a partition may have other logs where a disk has failed
+        if self.dirs.any_has_failed() {
+            return Err(MoveRefused::Failed);
+        }
+        let name = partition.to_string();
+        match self.dirs.dir_of(&name) {
+            None => {
+                if exists {
+                    self.dirs.set_preferred_dir(name, &to);
+                }
+                Err(MoveRefused::NoLog)
+            }
+            Some(source) => {
+                let (moves, partition) = (self.moves.clone(), partition.clone());
+                let begun = run_blocking(move || {
+                    if source.parent() == Some(&to) {
+                        moves.cancel(&partition);
+                        return Ok(());
+                    }
+                    moves.begin(&partition, &to).map_err(|error| {
+                        tracing::error!("{partition} cannot be moved: {error}");
+                        MoveRefused::Failed
+                    })
+                });
+                begun.await.unwrap_or(Err(MoveRefused::Failed))
+            }
+        }
+    }
+
+    /// Moves that were begun or called off are not forgotten by a power cut from now on.
+    pub async fn sync_moves(&self) {
+        let dirs = self.dirs.clone();
+        if let Ok(Err(error)) = run_blocking(move || dirs.sync()).await {
+            tracing::warn!("{error}: a power cut may forget which logs move");
+        }
+    }
+
+    /// Number of shards.
+    pub fn shard_count(&self) -> usize {
+        self.shards.senders().len()
+    }
+
+    /// Makes a partition's log, in the directory that has the fewest, if it is not there. The topic
+    /// id goes into `partition.metadata`. One that is not new may lie in a directory that has failed.
+    pub async fn create(
+        &self,
+        partition: TopicPartition,
+        topic_id: Option<&str>,
+        is_new: bool,
+        config: LogConfig,
+    ) -> Result<Result<(), LogError>, ShardGone> {
+        // two would write to its folder
+        self.shards.recovery().wait_for(&partition).await;
+        let prepared = {
+            let (dirs, events) = (self.dirs.clone(), self.events.clone());
+            let (name, topic_id) = (partition.to_string(), topic_id.map(str::to_owned));
+            run_blocking(move || {
+                dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new, &events)
+            })
+            .await?
+        };
+        let dir = match prepared {
+            Ok(dir) => dir,
+            Err(e) => return Ok(Err(e)),
+        };
+        let (reply, answer) = oneshot::channel();
+        let options = LoadOptions {
+            name: partition.to_string(),
+            config,
+            log_start: 0,
+            recovery_point: 0,
+            clean: false,
+            whole: false,
+            now_ms: now_ms(),
+        };
+        let shard = self.shards.shard_index(&partition);
+        self.shards
+            .send(
+                shard,
+                Command::Open {
+                    partition,
+                    dir,
+                    options: Box::new(options),
+                    reply,
+                },
+            )
+            .await?;
+        answer.await.map_err(|_| ShardGone)
+    }
+
+    /// Returns the partitions out of these that have no log here.
+    pub async fn filter_without_log<T: Send + 'static>(
+        &self,
+        mut partitions: Vec<(TopicPartition, T)>,
+    ) -> Result<Vec<(TopicPartition, T)>, ShardGone> {
+        {
+            let loaded = self.dirs.loaded();
+            partitions.retain(|(partition, _)| !loaded.contains_key(partition));
+        }
+        if partitions.is_empty() {
+            return Ok(partitions);
+        }
+        let dirs = self.dirs.clone();
+        let look = move || {
+            partitions.retain(|(partition, _)| dirs.dir_of(&partition.to_string()).is_none());
+            partitions
+        };
+        run_blocking(look).await
+    }
+
+    /// Whether the start has opened this log, for a topic with this id: then [`Self::create`] has nothing to do. Says so
+    /// once. A new controller assigns thousands of partitions together, and this asks neither the disk nor a shard.
+    pub fn take_loaded(&self, partition: &TopicPartition, topic_id: Option<&str>) -> bool {
+        let stored = self.dirs.loaded().remove(partition);
+        stored.is_some_and(|stored| topic_id.is_none() || stored.as_deref() == topic_id)
+    }
+
+    /// The topic id stored with a partition's log. Waits for the disk.
+    pub fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {
+        self.dirs.stored_topic_id(partition)
+    }
+
+    /// Reads a topic id without blocking this thread.
+    pub async fn read_topic_id(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<Option<String>, ShardGone> {
+        let (dirs, partition) = (self.dirs.clone(), partition.clone());
+        run_blocking(move || dirs.stored_topic_id(&partition)).await
+    }
+
+    /// Takes a partition's log away: its directory is renamed at once and removed after
+    /// `file.delete.delay.ms`. False if there was none. It is durable after [`Self::forget_deleted`].
+    pub async fn delete(
+        &self,
+        partition: TopicPartition,
+    ) -> Result<Result<bool, LogError>, ShardGone> {
+        self.moves.cancel(&partition);
+        self.shards.recovery().cancel(&partition).await;
+        self.dirs.loaded().remove(&partition);
+        let (reply, answer) = oneshot::channel();
+        let shard = self.shards.shard_index(&partition);
+        self.shards
+            .send(
+                shard,
+                Command::Evict {
+                    partition: partition.clone(),
+                    reply,
+                },
+            )
+            .await?;
+        let log = answer.await.map_err(|_| ShardGone)?;
+        // an earlier caller may have been cancelled after the log was closed, and before its folder was removed
+        let left = || {
+            let parent_is_fine =
+                |dir: &PathBuf| dir.parent().is_some_and(|p| !self.dirs.has_failed(p));
+            let dir = self.dirs.dir_of(&partition.to_string());
+            dir.filter(parent_is_fine)
+        };
+        let Some(dir) = log.map(|log| log.dir().to_owned()).or_else(left) else {
+            // it may lie where the disk has failed, and would be back with it
+            return Ok(match self.dirs.any_has_failed() {
+                true => Err(LogError::Offline {
+                    partition: partition.to_string(),
+                }),
+                false => Ok(false),
+            });
+        };
+        let (dirs, events) = (self.dirs.clone(), self.events.clone());
+        let away = move || {
+            let to = dir.with_file_name(delete_name(&partition));
+            // an earlier, cancelled caller has requested the same rename
+            if !file::rename_if_exists(&dir, &to)? {
+                return Ok(false);
+            }
+            dirs.count(&to, -1);
+            tracing::info!(
+                "Log for partition {partition} is renamed to {} and is scheduled for deletion",
+                to.display()
+            );
+            let _ = events.send(Event::RemoveDir(to));
+            Ok(true)
+        };
+        run_blocking(away).await
+    }
+
+    /// Takes logs that were deleted out of the checkpoints, which know them by their names: after a crash others of
+    /// the same names would begin where the old ones did. Before the deletion is answered.
+    pub async fn forget_deleted(&self) {
+        let (done, written) = oneshot::channel();
+        let _ = self.events.send(Event::Deleted(done));
+        // at the end of this broker all of them are written anyway
+        let _ = written.await;
+    }
+
+    /// Flushes and closes all logs, writes the checkpoints and, where all went well, the marker of a
+    /// clean shutdown. Blocks: not for async code (`spawn_blocking`).
+    pub fn close(mut self, broker_epoch: i64) {
+        self.shards.recovery().close();
+        self.shards.cleaner().close();
+        self.moves.close();
+        let _ = self.events.send(Event::Stop);
+        if let Some(control) = self.control.take() {
+            let _ = control.join();
+        }
+        let mut logs = query_shards(&self.shards, |reply| Command::Close { reply });
+        logs.extend(self.shards.recovery().checkpoints());
+        self.shards.threads().join();
+        if let Some(flusher) = self.flusher.take() {
+            let _ = flusher.join();
+        }
+        let alive = |dir: &&Path| !self.dirs.has_failed(dir);
+        for dir in self.dirs.log_dirs.paths().filter(alive) {
+            let sound = logs
+                .iter()
+                .filter(|l| l.dir.parent() == Some(dir))
+                .all(|l| l.sound);
+            let written = write_checkpoints(
+                dir,
+                &logs,
+                &[
+                    checkpoint::RECOVERY_POINT,
+                    checkpoint::LOG_START,
+                    checkpoint::HIGH_WATERMARK,
+                    checkpoint::CLEANED,
+                    checkpoint::ALONE,
+                ],
+                &mut Written::new(),
+            );
+            let marked = written.and_then(|_| {
+                if sound {
+                    checkpoint::write_clean_shutdown(dir, broker_epoch)
+                } else {
+                    Ok(())
+                }
+            });
+            if let Err(e) = marked {
+                tracing::error!(
+                    "{} is not closed cleanly, its logs will be recovered: {e}",
+                    dir.display()
+                );
+            }
+        }
+        tracing::info!("Shutdown complete.");
+    }
+}
+
+/// Waits for the disk on a thread that may: the threads of connections and of the session with ZooKeeper continue.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ShardGone> {
+    let work = tokio::task::spawn_blocking(work);
+    work.await.map_err(|_| ShardGone)
+}
+
+impl Dirs {
+    /// The directory of a partition, made where it is not there.
+    fn ensure_partition_dir(
+        &self,
+        name: &str,
+        topic_id: Option<&str>,
+        is_new: bool,
+        events: &mpsc::Sender<Event>,
+    ) -> Result<PathBuf, LogError> {
+        let existing = self.dir_of(name);
+        let offline = || LogError::Offline {
+            partition: name.to_owned(),
+        };
+        let dir = match existing {
+            Some(dir) if dir.parent().is_some_and(|p| self.has_failed(p)) => {
+                return Err(offline());
+            }
+            Some(dir) => dir,
+            None if !is_new && self.any_has_failed() => return Err(offline()),
+            None => self.make_dir(name, events)?.ok_or_else(offline)?,
+        };
+        let stored = checkpoint::read_partition_metadata(&dir)?.unwrap_or_else(|what| {
+            // A power cut may leave it empty. The records are more than their topic's id, which is known.
+            tracing::warn!("{what}; it is written again");
+            None
+        });
+        match (stored, topic_id) {
+            (None, Some(id)) => checkpoint::write_partition_metadata(&dir, id)?,
+            (Some(stored), Some(id)) if stored != id => {
+                return Err(LogError::Damaged(format!(
+                    "Tried to assign topic ID {id} to log for topic partition {name}, but log already contained topic ID {stored}"
+                )));
+            }
+            _ => {}
+        }
+        Ok(dir)
+    }
+
+    fn describe(&self, logs: &[LogCheckpoint], moves: &Moves) -> Vec<LogDir> {
+        let moving = moves.all();
+        let dirs = self.log_dirs.paths().chain(self.log_dirs.offline());
+        let dirs = dirs.map(|dir| {
+            let has_failed = self.has_failed(dir);
+            let here = logs.iter().filter(|log| log.dir.parent() == Some(dir));
+            let here = here.map(|log| {
+                let lag = log.offsets.high_watermark - log.offsets.log_end;
+                LogInDir {
+                    partition: log.partition.clone(),
+                    size: log.size,
+                    lag: if log.is_assigned { lag.max(0) } else { -1 },
+                    is_future: false,
+                }
+            });
+            let coming = moving.iter().filter(|moving| moving.to == dir);
+            let coming = coming.map(|moving| {
+                let log = logs.iter().find(|log| log.partition == moving.partition);
+                LogInDir {
+                    partition: moving.partition.clone(),
+                    size: moving.size,
+                    lag: log.map_or(-1, |log| log.offsets.log_end - moving.end),
+                    is_future: true,
+                }
+            });
+            LogDir {
+                name: self.log_dirs.configured_path(dir),
+                has_failed,
+                space: file::volume_space(dir).ok(),
+                shortage: self.full.shortage(dir),
+                logs: match has_failed {
+                    true => Vec::new(),
+                    false => here.chain(coming).collect(),
+                },
+            }
+        });
+        dirs.collect()
+    }
+
+    /// A log that is to be made will be made there. Beyond this number it comes where there are the fewest.
+    fn set_preferred_dir(&self, partition: String, dir: &Path) {
+        const MAX_LISTED_PARTITIONS: usize = 10_000;
+        let mut preferred = self.preferred();
+        if preferred.len() < MAX_LISTED_PARTITIONS {
+            preferred.insert(partition, dir.to_owned());
+        }
+    }
+
+    fn preferred(&self) -> MutexGuard<'_, HashMap<String, PathBuf>> {
+        let preferred = self.preferred.lock();
+        preferred.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn loaded(&self) -> MutexGuard<'_, HashMap<TopicPartition, Option<String>>> {
+        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {
+        let dir = self.dir_of(&partition.to_string())?;
+        checkpoint::read_partition_metadata(&dir).ok()?.ok()?
+    }
+
+    pub(super) fn dir_of(&self, partition: &str) -> Option<PathBuf> {
+        let mut dirs = self.log_dirs.paths().map(|p| p.join(partition));
+        dirs.find(|d| d.is_dir())
+    }
+
+    /// Makes a partition's directory where an operator wants it, or where there are the fewest; where that fails, in
+    /// another one (Java: `LogManager.createLogDirectory`).
+    fn make_dir(
+        &self,
+        name: &str,
+        events: &mpsc::Sender<Event>,
+    ) -> Result<Option<PathBuf>, LogError> {
+        let preferred = self.preferred().remove(name);
+        let preferred = preferred.filter(|dir| !self.has_failed(dir));
+        let mut preferred = preferred.inspect(|dir| self.count(&dir.join(name), 1));
+        while let Some(parent) = preferred.take().or_else(|| self.pick_emptiest_dir()) {
+            let dir = parent.join(name);
+            let made = file::create_dir(&dir);
+            if made.is_err() {
+                self.count(&dir, -1);
+            }
+            match made {
+                Ok(()) => {
+                    tracing::info!("Created log for partition {name} in {}", parent.display());
+                    return Ok(Some(dir));
+                }
+                // Nothing is wrong with the disk (Java gives the log directory up, and ends without another).
+                Err(e) if e.kind() == std::io::ErrorKind::AlreadyExists => {
+                    return Err(LogError::Damaged(format!(
+                        "the file {} is in the way of the partition's folder: move it away and restart the broker",
+                        dir.display()
+                    )));
+                }
+                Err(e) if file::is_full(&e) && self.full.broker().is_some() => return Err(e.into()),
+                Err(e) => {
+                    tracing::error!("Error while creating log for {name}: {e}");
+                    // The control thread takes its logs out of use.
+                    self.exclude_dir(&parent);
+                    let _ = events.send(Event::DirFailed(parent));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes names that were given and taken durable.
+    pub(super) fn sync(&self) -> std::io::Result<()> {
+        let mut usable = self.log_dirs.paths().filter(|dir| !self.has_failed(dir));
+        usable.try_for_each(file::sync_dir)
+    }
+
+    /// A directory has failed; whether that is new.
+    pub(super) fn mark_failed(&self, dir: &Path) -> bool {
+        let fails = |failed: &mut BTreeSet<PathBuf>| failed.insert(dir.to_owned());
+        let is_new = self.failed.send_if_modified(fails);
+        if is_new {
+            boot::remove_boot_note(dir.to_owned());
+        }
+        is_new
+    }
+
+    pub(super) fn has_failed(&self, dir: &Path) -> bool {
+        self.failed.borrow().contains(dir)
+    }
+
+    fn any_has_failed(&self) -> bool {
+        !self.failed.borrow().is_empty()
+    }
+
+    /// Where the next partition goes. It is counted there at once, for others are made at the same time.
+    fn pick_emptiest_dir(&self) -> Option<PathBuf> {
+        let mut counts = self.counts();
+        let usable = counts.iter_mut().filter(|(dir, _)| !self.has_failed(dir));
+        let (dir, count) = usable.min_by_key(|(dir, count)| (self.full.contains(dir), **count))?;
+        *count += 1;
+        Some(dir.clone())
+    }
+
+    /// Nothing new is made there.
+    fn exclude_dir(&self, dir: &Path) {
+        self.counts().remove(dir);
+    }
+
+    fn counts(&self) -> MutexGuard<'_, BTreeMap<PathBuf, usize>> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A partition's directory came or went.
+    pub(super) fn count(&self, dir: &Path, change: isize) {
+        let mut counts = self.counts();
+        if let Some(n) = dir.parent().and_then(|p| counts.get_mut(p)) {
+            *n = n.saturating_add_signed(change);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Log shards: threads that own the partitions' logs, and the log directories around them.
+//!
+//! **A partition lives in one shard, and only that shard's thread touches its log.** Which one is a
+//! function of its name, so no lookup is needed.
+//!
+//! Hops. A produce is one message to the shard and one answer back. A fetch is one message to each shard that has a
+//! partition to read, and none for idle partitions. The append that completes a waiting fetch delivers its records.
+//! Queues are bounded: a slow disk makes only the callers of its shard wait. Reads of what is not in
+//! memory make only their own caller wait.
+//!
+//! `shards` is what handlers call, `command` what travels, `worker` the thread, `append` what it writes
+//! together, `commit_wait` appends that wait for other replicas, `fetch_wait` standing reads, `subscription` their results,
+//! `partition` one partition in it, `context` what all of them share, `flusher`
+//! the fsyncs, `throttle` limits on replication, `dirs` locks and `meta.properties`, `each_partition` the same for many
+//! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
+//! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
+//! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
+//! full, `room` a partition on one, `cleaner` compaction, `sim` a shard for simulators.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the driver of the logs reads clocks and starts threads"
+)]
+
+mod append;
+mod boot;
+mod cleaner;
+mod command;
+mod commit_wait;
+mod context;
+mod control;
+mod dirs;
+mod each_partition;
+mod fetch_wait;
+mod flusher;
+mod load;
+mod manager;
+mod moves;
+mod partition;
+mod recovery;
+mod removal;
+mod room;
+mod settings;
+mod shards;
+mod sim;
+mod space;
+mod subscription;
+mod sync;
+#[cfg(test)]
+mod tests;
+mod throttle;
+mod worker;
+
+pub use boot::BootNotes;
+pub use boot::boot_id;
+pub use cleaner::{CleanerMetrics, CleanerSettings};
+pub use command::{
+    AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,
+    ReadItem, ReadResults, ReadWait, WhenAppended,
+};
+pub use context::{IsrEvent, RequestedIsrChange};
+pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
+pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
+pub use partition::{InSync, Partition, Role};
+pub use recovery::Recovery;
+pub use settings::LogManagerSettings;
+pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
+pub use sim::SimShard;
+pub use subscription::{Found, Round, Slot, Subscription};
+pub use throttle::{Throttle, Throttles, Window};

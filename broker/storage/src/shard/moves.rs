@@ -1,0 +1,524 @@
+//! Moves of logs between the log directories, while they serve. A copy grows in the new directory, in a folder that ends in
+//! `-future`. When the copy is complete, the shard switches the partition to it. Mirrors
+//! kafka.server.ReplicaAlterLogDirsThread and the future logs of kafka.log.LogManager.
+//!
+//! The folder is there before the move is acknowledged, however many wait. What ends a broker before a move is over leaves
+//! it, and the next start begins the move again.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use broker_common::clock::now_ms;
+use broker_common::names::TopicPartition;
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::command::{Command, ReadItem, Tries};
+use super::control::Event;
+use super::dirs::{delete_name, future_name};
+use super::manager::Dirs;
+use super::partition::Partition;
+use super::shards::Shards;
+use super::worker::not_here_error;
+use crate::log::{
+    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, checkpoint, file,
+    valid_batch_prefix,
+};
+use crate::partition::follower::{EpochEnd, cut_by_epoch};
+
+/// Bytes that are read and written at once. A shard copies as many itself when it replaces a log, so that a busy
+/// partition does not run away from its copy.
+const COPY_CHUNK_BYTES: usize = 1 << 20;
+
+/// Pause of a move that is held back, or whose partition has no role for now.
+const THROTTLED_MOVE_PAUSE: Duration = Duration::from_millis(100);
+
+/// Written into a log's folder before its copy takes its place, with the copy's folder: a start that finds both removes
+/// this one.
+pub(super) const REPLACED_BY: &str = "replaced-by";
+
+/// Progress of a move.
+#[derive(Debug, Clone)]
+pub(super) struct MoveProgress {
+    pub(super) partition: TopicPartition,
+    /// the log directory
+    pub(super) to: PathBuf,
+    /// bytes of the copy
+    pub(super) size: u64,
+    /// its end
+    pub(super) end: i64,
+}
+
+/// All moves of this broker. Threads copy, and end when there is nothing to copy.
+#[derive(Clone)]
+pub(super) struct Moves(Arc<Shared>);
+
+struct Shared {
+    shards: Shards,
+    dirs: Arc<Dirs>,
+    events: mpsc::Sender<Event>,
+    /// `num.replica.alter.log.dirs.threads`
+    most_threads: usize,
+    state: Mutex<State>,
+    /// a move was called off, or this broker ends
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    moves: BTreeMap<TopicPartition, Entry>,
+    next_id: u64,
+    /// threads that look for work
+    copying: usize,
+    threads: Vec<JoinHandle<()>>,
+    is_over: bool,
+}
+
+struct Entry {
+    id: u64,
+    is_begun: bool,
+    /// of the copy
+    folder: PathBuf,
+    moving: MoveProgress,
+}
+
+/// Why a move came to nothing.
+#[derive(Debug, thiserror::Error)]
+enum MoveError {
+    #[error("it was called off")]
+    CalledOff,
+    #[error("this broker stops")]
+    Over,
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
+
+impl From<io::Error> for MoveError {
+    fn from(error: io::Error) -> Self {
+        Self::Log(error.into())
+    }
+}
+
+impl Moves {
+    pub(super) fn new(
+        shards: Shards,
+        dirs: Arc<Dirs>,
+        events: mpsc::Sender<Event>,
+        most_threads: usize,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            shards,
+            dirs,
+            events,
+            most_threads: most_threads.max(1),
+            state: Mutex::default(),
+            changed: Condvar::new(),
+        }))
+    }
+
+    /// Moves a partition's log into another log directory. One that is on its way elsewhere is called off. The caller
+    /// syncs the directories ([`Dirs::sync`]).
+    pub(super) fn begin(&self, partition: &TopicPartition, to: &Path) -> io::Result<()> {
+        let mut state = self.0.lock();
+        let known = state.moves.get(partition);
+        if state.is_over || known.is_some_and(|entry| entry.moving.to == to) {
+            return Ok(());
+        }
+        let folder = to.join(future_name(partition));
+        file::create_dir(&folder)?;
+        state.next_id += 1;
+        let entry = Entry {
+            id: state.next_id,
+            is_begun: false,
+            folder,
+            moving: MoveProgress {
+                partition: partition.clone(),
+                to: to.to_owned(),
+                size: 0,
+                end: 0,
+            },
+        };
+        if let Some(former) = state.moves.insert(partition.clone(), entry) {
+            self.0.discard_copy(&former);
+        }
+        self.0.changed.notify_all();
+        state.threads.retain(|thread| !thread.is_finished());
+        if state.copying < self.0.most_threads {
+            let shared = self.0.clone();
+            let thread = std::thread::Builder::new().name("log-move".into());
+            state
+                .threads
+                .push(thread.spawn(move || shared.run_moves())?);
+            state.copying += 1;
+        }
+        Ok(())
+    }
+
+    /// The partition stays where it is, or goes altogether.
+    pub(super) fn cancel(&self, partition: &TopicPartition) {
+        let removed = self.0.lock().moves.remove(partition);
+        if let Some(entry) = removed {
+            self.0.discard_copy(&entry);
+            self.0.changed.notify_all();
+        }
+    }
+
+    pub(super) fn all(&self) -> Vec<MoveProgress> {
+        let state = self.0.lock();
+        let all = state.moves.values();
+        all.map(|entry| entry.moving.clone()).collect()
+    }
+
+    /// Ends all threads. An unfinished move starts over at the next start.
+    pub(super) fn close(&self) {
+        let threads = {
+            let mut state = self.0.lock();
+            state.is_over = true;
+            std::mem::take(&mut state.threads)
+        };
+        self.0.changed.notify_all();
+        for thread in threads {
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Moves one log after the other until there are none.
+    fn run_moves(&self) {
+        while let Some((id, moving, folder)) = self.next_move() {
+            let MoveProgress { partition, to, .. } = &moving;
+            let place = to.display();
+            match self.run_move(id, partition, to, &folder) {
+                Ok(()) => tracing::info!("Log of {partition} has moved to {place}"),
+                Err(MoveError::Log(error)) => tracing::error!(
+                    "Log of {partition} cannot be moved to {place} and stays where it is: {error}"
+                ),
+                Err(why) => tracing::info!("Log of {partition} is not moved to {place}: {why}"),
+            }
+            let mut state = self.lock();
+            if state.moves.get(partition).is_some_and(|e| e.id == id) {
+                state.moves.remove(partition);
+            }
+        }
+    }
+
+    /// A start that finds the copy's folder would begin the move again.
+    fn discard_copy(&self, entry: &Entry) {
+        let to = entry
+            .folder
+            .with_file_name(delete_name(&entry.moving.partition));
+        match file::rename_if_exists(&entry.folder, &to) {
+            Ok(true) => drop(self.events.send(Event::RemoveCopy(to))),
+            // the copy has become the log
+            Ok(false) => {}
+            Err(error) => tracing::warn!("{error}: the next start removes it"),
+        }
+    }
+
+    fn next_move(&self) -> Option<(u64, MoveProgress, PathBuf)> {
+        let mut state = self.lock();
+        let waits = |entry: &&mut Entry| !entry.is_begun;
+        let next = match state.is_over {
+            true => None,
+            false => state.moves.values_mut().find(waits),
+        };
+        let next = next.map(|entry| {
+            entry.is_begun = true;
+            (entry.id, entry.moving.clone(), entry.folder.clone())
+        });
+        if next.is_none() {
+            state.copying -= 1;
+        }
+        next
+    }
+
+    fn check_wanted(
+        &self,
+        state: &State,
+        id: u64,
+        partition: &TopicPartition,
+    ) -> Result<(), MoveError> {
+        if state.is_over {
+            return Err(MoveError::Over);
+        }
+        let entry = state.moves.get(partition).filter(|entry| entry.id == id);
+        entry.map(|_| ()).ok_or(MoveError::CalledOff)
+    }
+
+    /// Waits a moment, unless the move is not wanted any more.
+    fn pause(&self, id: u64, partition: &TopicPartition) -> Result<(), MoveError> {
+        let state = self.lock();
+        self.check_wanted(&state, id, partition)?;
+        let waited = self.changed.wait_timeout(state, THROTTLED_MOVE_PAUSE);
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        self.check_wanted(&state, id, partition)
+    }
+
+    fn record_progress(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        copy: &Log,
+    ) -> Result<(), MoveError> {
+        let mut state = self.lock();
+        self.check_wanted(&state, id, partition)?;
+        if let Some(entry) = state.moves.get_mut(partition) {
+            (entry.moving.size, entry.moving.end) = (copy.size(), copy.log_end());
+        }
+        Ok(())
+    }
+
+    fn run_move(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        to: &Path,
+        folder: &Path,
+    ) -> Result<(), MoveError> {
+        let why = match self.copy_and_replace(id, partition, to, folder) {
+            Ok(old) => {
+                if let Err(error) = self.remove(partition, &old) {
+                    tracing::warn!("{error}: the next start removes {}", old.dir().display());
+                }
+                return Ok(());
+            }
+            Err(why) => why,
+        };
+        if matches!(why, MoveError::Over) {
+            // the next start finds the folder, and starts the move over
+            return Err(why);
+        }
+        if let Some(source) = self.dirs.dir_of(&partition.to_string()) {
+            file::remove_if_exists(&source.join(REPLACED_BY))?;
+        }
+        if folder.is_dir() {
+            file::remove_dir(folder)?;
+        }
+        // its partition may have gone, which is no fault
+        self.check_wanted(&self.lock(), id, partition)?;
+        Err(why)
+    }
+
+    /// Gives the log that was replaced.
+    fn copy_and_replace(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        to: &Path,
+        folder: &Path,
+    ) -> Result<Box<Log>, MoveError> {
+        let (copy, cleaned_to) = self.begin_copy(id, partition, folder)?;
+        let mut copy = Box::new(copy);
+        loop {
+            self.record_progress(id, partition, &copy)?;
+            if self.shards.throttles().log_dirs.is_exceeded() || self.dirs.full.contains(to) {
+                self.pause(id, partition)?;
+                continue;
+            }
+            match self.read(partition, &copy) {
+                Ok(plan) if plan.diverging.is_none() && plan.len == 0 => {
+                    let place = to.join(partition.to_string());
+                    match self.swap_in_copy(partition, copy, cleaned_to, &place)? {
+                        Replaced::Done(old) => return Ok(old),
+                        Replaced::NotYet(back) => copy = back,
+                    }
+                }
+                Ok(plan) => {
+                    let copied = apply_to_copy(&mut copy, &plan)?;
+                    self.shards.throttles().log_dirs.record(copied);
+                }
+                // it was deleted from the log's start, or cut to less than the copy has
+                Err(LogError::OffsetOutOfRange { start, .. }) => {
+                    copy.truncate_fully(start, now_ms())?;
+                }
+                // nothing is assigned to this broker yet
+                Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// An empty log that begins where the partition's does, and up to where that one is compacted.
+    fn begin_copy(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        folder: &Path,
+    ) -> Result<(Log, Option<i64>), MoveError> {
+        let (start, cleaned_to, config, source) = loop {
+            let asked = self.shards.blocking_run_on(partition, |hosted| {
+                let log = &hosted.log;
+                let (config, dir) = (log.config().clone(), log.dir().to_owned());
+                Ok((log.log_start(), log.cleaned_to(), config, dir))
+            });
+            let is_there = || self.dirs.dir_of(&partition.to_string()).is_some();
+            match asked {
+                // it is just being opened
+                Err(LogError::NotHere { .. }) if is_there() => self.pause(id, partition)?,
+                asked => break asked?,
+            }
+        };
+        // a move that was called off meanwhile has no folder, and gets none
+        if let Ok(Some(topic_id)) = checkpoint::read_partition_metadata(&source)? {
+            checkpoint::write_partition_metadata(folder, &topic_id)?;
+        }
+        let mut copy = Log::load(folder, empty_log_options(partition, config))?;
+        copy.truncate_fully(start, now_ms())?;
+        Ok((copy, cleaned_to))
+    }
+
+    /// Plans the read of the log from the end of its copy on.
+    fn read(&self, partition: &TopicPartition, copy: &Log) -> Result<ReadPlan, LogError> {
+        let is_empty = copy.log_start() == copy.log_end();
+        let item = ReadItem {
+            partition: partition.clone(),
+            offset: copy.log_end(),
+            max_bytes: COPY_CHUNK_BYTES,
+            isolation: Isolation::LogEnd,
+            leader_epoch: None,
+            last_fetched_epoch: copy.latest_epoch().filter(|_| !is_empty),
+            follower: None,
+            any_replica: true,
+            near: None,
+            min_one_batch: true,
+        };
+        let (reply, answer) = oneshot::channel();
+        let command = Command::Read {
+            items: vec![item],
+            reply,
+            tries: Tries::default(),
+        };
+        self.shards.blocking_send(partition, command)?;
+        let mut answers = answer.blocking_recv().unwrap_or_default();
+        answers
+            .pop()
+            .unwrap_or_else(|| Err(not_here_error(partition)))
+    }
+
+    fn swap_in_copy(
+        &self,
+        partition: &TopicPartition,
+        mut copy: Box<Log>,
+        cleaned_to: Option<i64>,
+        to: &Path,
+    ) -> Result<Replaced, MoveError> {
+        copy.flush(now_ms())?;
+        let source = self
+            .shards
+            .blocking_run_on(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
+        let text = to.display().to_string();
+        file::write_atomically(&source.join(REPLACED_BY), text.as_bytes())?;
+        let place = to.to_owned();
+        let replaced = self.shards.blocking_run_on(partition, move |hosted| {
+            swap_on_shard(hosted, copy, cleaned_to, &place)
+        })?;
+        if matches!(replaced, Replaced::Done(_)) {
+            self.dirs.count(to, 1);
+        }
+        Ok(replaced)
+    }
+
+    /// The old log is of no use any more.
+    fn remove(&self, partition: &TopicPartition, old: &Log) -> io::Result<()> {
+        self.dirs.count(old.dir(), -1);
+        let to = old.dir().with_file_name(delete_name(partition));
+        // after a crash the new place has to know where the log starts, and what of it is on the disk
+        let (done, written) = oneshot::channel();
+        let _ = self.events.send(Event::Deleted(done));
+        let _ = written.blocking_recv();
+        file::rename_dir(old.dir(), &to)?;
+        let _ = self.events.send(Event::RemoveDir(to));
+        Ok(())
+    }
+}
+
+fn empty_log_options(partition: &TopicPartition, config: LogConfig) -> LoadOptions {
+    LoadOptions {
+        name: partition.to_string(),
+        config,
+        log_start: 0,
+        recovery_point: 0,
+        clean: true,
+        whole: false,
+        now_ms: now_ms(),
+    }
+}
+
+/// Does to a copy what its log has had: more records, or a cut. Gives the bytes that were copied.
+fn apply_to_copy(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
+    if let Some(end) = plan.diverging {
+        let end = EpochEnd::from_wire(end.epoch, end.end_offset);
+        let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
+        let cut = cut_by_epoch(end, own_end, copy.log_end(), copy.log_start());
+        copy.truncate_to(cut.offset, now_ms())?;
+        return Ok(0);
+    }
+    let Some(source) = &plan.file else {
+        return Ok(0);
+    };
+    let mut bytes = vec![0; plan.len];
+    source.read_exact_at(&mut bytes, plan.position)?;
+    let records = valid_batch_prefix(&Bytes::from(bytes))?;
+    copy.append_as_follower(&records, now_ms())?;
+    Ok(records.len())
+}
+
+enum Replaced {
+    Done(Box<Log>),
+    /// the log has got more meanwhile
+    NotYet(Box<Log>),
+}
+
+/// On the shard's thread: the copy gets its final name and the partition, if it has everything. The few records of the
+/// last moment are copied here. Up to `cleaned_to` the log was compacted before it was copied.
+fn swap_on_shard(
+    hosted: &mut Partition,
+    mut copy: Box<Log>,
+    cleaned_to: Option<i64>,
+    to: &Path,
+) -> Result<Replaced, LogError> {
+    let log = &mut hosted.log;
+    log.check_usable()?;
+    if copy.log_end() < log.log_end() {
+        match log.read(
+            copy.log_end(),
+            COPY_CHUNK_BYTES,
+            Isolation::LogEnd,
+            true,
+            Disk::Never,
+        ) {
+            Ok(plan) => apply_to_copy(&mut copy, &plan)?,
+            Err(_) => return Ok(Replaced::NotYet(copy)),
+        };
+    }
+    if copy.log_end() != log.log_end() || has_diverged(log, &copy)? {
+        return Ok(Replaced::NotYet(copy));
+    }
+    copy.inherit_state_from(log)?;
+    // a log that was cut meanwhile is compacted to less
+    copy.set_cleaned_to(cleaned_to.min(log.cleaned_to()));
+    file::rename_dir(copy.dir(), to)?;
+    copy.set_dir(to);
+    let old = std::mem::replace(log, *copy);
+    Ok(Replaced::Done(Box::new(old)))
+}
+
+/// Whether a log that ends where its copy does was cut and written again meanwhile.
+fn has_diverged(log: &Log, copy: &Log) -> Result<bool, LogError> {
+    match copy.latest_epoch() {
+        Some(epoch) if copy.log_start() < copy.log_end() => {
+            Ok(log.find_divergence(epoch, copy.log_end())?.is_some())
+        }
+        _ => Ok(false),
+    }
+}

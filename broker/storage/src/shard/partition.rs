@@ -1,0 +1,628 @@
+//! One partition in its shard: its log, this broker's role in it, and the requests that wait for it. Mirrors
+//! kafka.cluster.Partition; what a leader concludes from its followers' fetches is decided in `partition/leader.rs`.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use broker_common::names::TopicPartition;
+use bytes::Bytes;
+use proto::kafka::ErrorCode;
+use proto::records::Origin;
+use tracing::warn;
+
+use super::command::{AppendCondition, AppendItem, OffsetQuery, OffsetsFound, ReadItem};
+use super::commit_wait::Uncommitted;
+use super::context::ShardContext;
+use super::fetch_wait::StandingReads;
+use super::room::ReplicaRoom;
+use super::subscription::StandingRead;
+use crate::log::{
+    AppendInfo, Disk, Isolation, Log, LogConfig, LogError, ProducerTxnStatus, ReadPlan,
+};
+use crate::mutants::{self, Mutant};
+use crate::partition::Assignment;
+use crate::partition::isr::{ConfirmedIsr, IsrChange, IsrChangeResult};
+use crate::partition::leader::{LagInputs, Leader, RejectedFetch, RoomInputs};
+
+/// Minimum interval between log lines about refused appends, for each partition.
+const SHORTAGE_LOGGED_MS: i64 = 60_000;
+
+/// Role of this broker for a partition.
+#[derive(Debug)]
+pub enum Role {
+    /// nothing is assigned yet
+    Unknown,
+    Leader(Leader),
+    Follower {
+        leader: i32,
+        epoch: i32,
+    },
+}
+
+/// The replica counts of a partition that is led here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InSync {
+    pub replicas: usize,
+    pub in_sync: usize,
+    /// min.insync.replicas, or all there are
+    pub least: usize,
+}
+
+#[derive(Debug)]
+pub struct Partition {
+    pub name: TopicPartition,
+    pub log: Log,
+    role: Role,
+    pub(super) context: Arc<ShardContext>,
+    pub(super) reads: StandingReads,
+    /// in the order of their ends
+    pub(super) uncommitted: VecDeque<Uncommitted>,
+    /// more was committed since the waiting requests were last checked
+    newly_committed: bool,
+    /// records were appended since
+    grown: bool,
+    /// a sync is in progress, and more may have been appended since it began
+    pub(super) is_syncing: bool,
+    /// the control thread knows that its directory has failed
+    pub(super) failure_reported: bool,
+    /// the same of its directory's lack of room
+    pub(super) lack_reported: bool,
+    pub(super) room: ReplicaRoom,
+    shortage_logged_ms: Option<i64>,
+}
+
+impl Partition {
+    pub(super) fn new(name: TopicPartition, log: Log, context: Arc<ShardContext>) -> Self {
+        context.note_commit();
+        Self {
+            name,
+            log,
+            role: Role::Unknown,
+            context,
+            reads: StandingReads::default(),
+            uncommitted: VecDeque::new(),
+            newly_committed: false,
+            grown: false,
+            is_syncing: false,
+            failure_reported: false,
+            lack_reported: false,
+            room: ReplicaRoom::default(),
+            shortage_logged_ms: None,
+        }
+    }
+
+    pub fn role(&self) -> &Role {
+        &self.role
+    }
+
+    /// Leads from now on, or continues to lead with what the controller has decided since.
+    pub fn become_leader(&mut self, assigned: &Assignment) -> Result<(), LogError> {
+        let (epoch, end) = (assigned.leader_epoch, self.log.log_end());
+        let now_ms = self.context.now_ms();
+        self.record_idle_followers();
+        match &mut self.role {
+            Role::Leader(leader) => {
+                if epoch > leader.epoch() {
+                    self.log.start_epoch(epoch)?;
+                    self.room.on_new_epoch();
+                }
+                let gone = leader.update_assignment(assigned, end, now_ms);
+                self.context.report_left_isr(&self.name, gone);
+            }
+            role => {
+                // recorded without any record in the log: followers may know later epochs than this log has
+                self.log.start_epoch(epoch)?;
+                self.room.on_new_epoch();
+                *role = Role::Leader(Leader::new(assigned, end, now_ms));
+            }
+        }
+        if assigned.isr == [assigned.leader] && assigned.replicas.len() > 1 {
+            self.log.mark_sole_isr(epoch)?;
+        }
+        self.mark_changed();
+        self.raise_high_watermark();
+        Ok(())
+    }
+
+    /// After a power cut: the last leader epoch in which this broker is known to have lived. If records count only once they
+    /// are on the disk, it has the records of every epoch.
+    pub fn last_active_epoch(&self) -> i32 {
+        match self.context.syncs_first {
+            true => i32::MAX,
+            false => self.log.last_active_epoch(),
+        }
+    }
+
+    pub fn become_follower(&mut self, assigned: &Assignment) {
+        let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
+        self.role = Role::Follower { leader, epoch };
+        self.room.on_new_epoch();
+        self.mark_changed(); // waiting requests must go elsewhere
+    }
+
+    /// The log moves out.
+    pub(super) fn clear_role(&mut self) {
+        self.role = Role::Unknown;
+        self.mark_changed();
+    }
+
+    /// Marks everything as changed, so that all waiting requests are checked.
+    pub(super) fn mark_changed(&mut self) {
+        (self.newly_committed, self.grown) = (true, true);
+        self.context.note_commit();
+    }
+
+    pub(super) fn leader(&self) -> Result<&Leader, LogError> {
+        match &self.role {
+            Role::Leader(leader) => Ok(leader),
+            _ => Err(self
+                .log
+                .check_usable()
+                .err()
+                .unwrap_or(self.not_here_error())),
+        }
+    }
+
+    fn not_here_error(&self) -> LogError {
+        LogError::NotHere {
+            partition: self.name.to_string(),
+        }
+    }
+
+    /// Applies a changed configuration. A lower min.insync.replicas may commit records.
+    pub fn set_config(&mut self, config: LogConfig) {
+        self.log.set_config(config);
+        self.raise_high_watermark();
+    }
+
+    /// Commits what all have that may be in sync, if they are as many as min.insync.replicas asks for. So no consumer
+    /// reads a record that fewer replicas have, as since Kafka 3.7.
+    pub(super) fn raise_high_watermark(&mut self) {
+        let (mut to, min_isr) = (self.local_end_offset(), self.min_isr());
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        if leader.has_followers() {
+            let live = self.context.live.load();
+            to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
+            leader.record_replicated(to);
+            if leader.isr().committed().len() < min_isr {
+                return;
+            }
+        }
+        debug_assert!(to <= self.log.log_end(), "{}: {to}", self.name);
+        if to > self.log.high_watermark() {
+            self.context.note_commit();
+            self.log.set_high_watermark(to);
+            self.newly_committed = true;
+        }
+    }
+
+    /// The offset up to which the whole ISR has the log, even if the ISR is too small to commit it.
+    pub fn replicated_end(&self) -> i64 {
+        let replicated = self.leader().map_or(-1, Leader::replicated_end);
+        replicated.max(self.log.high_watermark())
+    }
+
+    /// Checks and numbers records; they are in the log and readers see them after [`Self::write_staged`].
+    /// `needs_all`: the producer waits for all that are in sync, so there have to be enough.
+    pub(super) fn stage_append(
+        &mut self,
+        item: &mut AppendItem,
+        origin: Origin,
+        needs_all: bool,
+        now_ms: i64,
+        scratch: &mut Vec<u8>,
+    ) -> Result<AppendInfo, LogError> {
+        let leader = self.leader()?;
+        let epoch = leader.epoch();
+        match item.provided {
+            AppendCondition::LedSince(since) if since < leader.since() => {
+                return Err(self.not_here_error());
+            }
+            AppendCondition::InTransaction(producer_id, then) => {
+                let now = self.log.txn_status(producer_id);
+                if now != ProducerTxnStatus::InTransaction && now != then {
+                    return Err(LogError::InvalidTxnState(format!(
+                        "Record of producer {producer_id} was not part of an ongoing transaction in {}",
+                        self.name
+                    )));
+                }
+            }
+            AppendCondition::LedSince(_) | AppendCondition::Nothing => {}
+        }
+        if origin == Origin::Client {
+            self.check_room_for_producers()?;
+        }
+        if needs_all {
+            self.check_in_sync()?;
+        }
+        match item.checked.take() {
+            Some(checked) => {
+                let checked = checked.result?;
+                self.log.stage_validated(checked, origin, epoch, now_ms)
+            }
+            None => {
+                let records = &item.records;
+                self.log
+                    .stage_as_leader(records, origin, epoch, now_ms, scratch)
+            }
+        }
+    }
+
+    pub(super) fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.log.write_staged(now_ms)?;
+        self.grown = true;
+        self.raise_high_watermark();
+        Ok(())
+    }
+
+    fn check_in_sync(&mut self) -> Result<(), LogError> {
+        let Some(shortage) = self.isr_status().filter(|s| s.in_sync < s.least) else {
+            return Ok(());
+        };
+        let InSync {
+            replicas,
+            in_sync,
+            least,
+        } = shortage;
+        let now_ms = self.context.now_ms();
+        let logged = self.shortage_logged_ms;
+        if logged.is_none_or(|logged| now_ms - logged >= SHORTAGE_LOGGED_MS) {
+            self.shortage_logged_ms = Some(now_ms);
+            warn!(
+                "[{}] {in_sync} of {replicas} replicas in sync, and min.insync.replicas asks for {least}: \
+                 producers with acks=all are refused (NOT_ENOUGH_REPLICAS)",
+                self.name
+            );
+        }
+        Err(LogError::NotEnoughReplicas {
+            partition: self.name.to_string(),
+            replicas,
+            in_sync,
+            least,
+        })
+    }
+
+    /// Where the logs of all replicas that live have started.
+    pub fn low_watermark(&self) -> Result<i64, LogError> {
+        let live = self.context.live.load();
+        Ok(self.leader()?.low_watermark(self.log.log_start(), &live))
+    }
+
+    /// `None` where this broker does not lead.
+    pub fn isr_status(&self) -> Option<InSync> {
+        let leader = self.leader().ok()?;
+        let replicas = leader.replica_count();
+        Some(InSync {
+            replicas,
+            in_sync: leader.isr().committed().len(),
+            least: self.min_isr(),
+        })
+    }
+
+    /// min.insync.replicas of a partition that is led here, or all of its replicas.
+    pub(super) fn min_isr(&self) -> usize {
+        let replicas = self.leader().map_or(1, Leader::replica_count);
+        self.log.config().min_insync_replicas.min(replicas)
+    }
+
+    fn room_inputs(&self) -> RoomInputs {
+        RoomInputs {
+            has_room: self.has_room(),
+            min_isr: self.min_isr(),
+            log_end: self.log.log_end(),
+        }
+    }
+
+    /// Whether a request waits for what has changed.
+    pub(super) fn should_wake_waiters(&mut self) -> bool {
+        let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
+            || self.grown && self.reads.has_followers();
+        if !waits {
+            (self.newly_committed, self.grown) = (false, false);
+        }
+        waits
+    }
+
+    /// Moves the standing reads that the last changes concern to `out`. Followers are sent the high watermark too.
+    pub(super) fn take_concerned_reads(&mut self, out: &mut Vec<StandingRead>) {
+        if self.newly_committed || self.grown {
+            self.record_idle_followers();
+            self.reads.move_to(out, self.newly_committed);
+        }
+        (self.newly_committed, self.grown) = (false, false);
+    }
+
+    /// Has sessions read this partition with their next request.
+    pub(super) fn announce_change(&mut self) {
+        self.record_idle_followers();
+        self.reads.announce_change();
+    }
+
+    /// Counts the last request of each follower's session as a fetch of this partition, where the session did not read it
+    /// because it was idle.
+    pub(super) fn record_idle_followers(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            for (replica, offset, fetched_ms) in self.reads.idle_followers() {
+                leader.record_idle_fetch(replica, offset, fetched_ms);
+            }
+        }
+    }
+
+    /// Takes what the leader of this epoch has sent, with its high watermark and the start of its log. Gives the
+    /// log's new end. A replica without room takes only the two offsets.
+    pub fn append_as_follower(
+        &mut self,
+        records: &Bytes,
+        leader_epoch: i32,
+        high_watermark: i64,
+        log_start: i64,
+        now_ms: i64,
+    ) -> Result<i64, LogError> {
+        let Role::Follower { epoch, .. } = self.role else {
+            return Err(self.not_here_error());
+        };
+        self.check_epoch(leader_epoch, epoch)?;
+        self.append_or_drop(records, high_watermark, now_ms)?;
+        let end = self.log.log_end();
+        if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
+            return Ok(end);
+        }
+        self.grown = true;
+        if high_watermark > self.log.high_watermark() {
+            self.context.note_commit();
+            self.log.set_high_watermark(high_watermark);
+            self.newly_committed = true;
+        }
+        self.log
+            .advance_log_start(log_start.min(self.log.high_watermark()))?;
+        Ok(end)
+    }
+
+    fn check_epoch(&self, epoch: i32, current: i32) -> Result<(), LogError> {
+        let partition = || self.name.to_string();
+        match epoch.cmp(&current) {
+            std::cmp::Ordering::Equal => Ok(()),
+            std::cmp::Ordering::Less => Err(LogError::FencedEpoch {
+                partition: partition(),
+                epoch,
+                current,
+            }),
+            std::cmp::Ordering::Greater => Err(LogError::UnknownEpoch {
+                partition: partition(),
+                epoch,
+                current,
+            }),
+        }
+    }
+
+    /// The checks of `Partition.readRecords`: only a leader answers, and only to readers of its
+    /// epoch.
+    pub fn check_leader(&self, reader_epoch: Option<i32>) -> Result<(), LogError> {
+        let current = self.leader()?.epoch();
+        reader_epoch.map_or(Ok(()), |epoch| self.check_epoch(epoch, current))
+    }
+
+    /// Whether this replica answers such a reader.
+    pub(super) fn check_reader(
+        &self,
+        reader_epoch: Option<i32>,
+        any_replica: bool,
+    ) -> Result<(), LogError> {
+        match self.role {
+            Role::Follower { epoch, .. } if any_replica => {
+                reader_epoch.map_or(Ok(()), |asked| self.check_epoch(asked, epoch))
+            }
+            _ => self.check_leader(reader_epoch),
+        }
+    }
+
+    pub(super) fn read(&mut self, item: &mut ReadItem, disk: Disk) -> Result<ReadPlan, LogError> {
+        // a consumer without a leader epoch would wait for good at a follower that drops records
+        let is_consumer = item.isolation != Isolation::LogEnd;
+        let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());
+        self.check_reader(item.leader_epoch, any_replica)?;
+        if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
+            let nearest = leader.preferred_read_replica(near, item.offset);
+            if nearest.is_some() {
+                return Ok(ReadPlan {
+                    nearest,
+                    ..self.log.empty_plan(item.isolation)
+                });
+            }
+        }
+        if mutants::is_active(Mutant::CountDiverging) && item.follower.is_some() {
+            self.record_follower(item)?;
+        }
+        let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
+        if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
+            let diverging = self.log.find_divergence(epoch, item.offset)?;
+            if diverging.is_some() {
+                // this follower has other records than this log: its position is of no use
+                return Ok(ReadPlan {
+                    diverging,
+                    ..self.log.empty_plan(item.isolation)
+                });
+            }
+        }
+        if let Some(fetch) = item.follower {
+            self.record_follower(item)?;
+            let is_there = (self.log.log_start()..=self.log.log_end()).contains(&item.offset);
+            if is_there && self.is_throttled(fetch.broker) {
+                return Ok(self.log.empty_plan(item.isolation));
+            }
+        }
+        self.log.read(
+            item.offset,
+            item.max_bytes,
+            item.isolation,
+            item.min_one_batch,
+            disk,
+        )
+    }
+
+    /// Whether a follower gets nothing for now, as replication takes more than it may. One in sync always gets what
+    /// there is: it would leave the ISR.
+    fn is_throttled(&self, broker: i32) -> bool {
+        let throttle = &self.context.throttles.leader;
+        let Role::Leader(leader) = &self.role else {
+            return false;
+        };
+        throttle.applies_to(&self.name.topic, self.name.partition)
+            && !leader.isr().committed().contains(&broker)
+            && throttle.is_exceeded()
+    }
+
+    /// A follower's fetch counts once, when it comes.
+    fn record_follower(&mut self, item: &mut ReadItem) -> Result<(), LogError> {
+        let Some(fetch) = item.follower.as_mut().filter(|fetch| !fetch.is_recorded) else {
+            return Ok(());
+        };
+        let end = self.log.log_end();
+        if !(self.log.log_start()..=end).contains(&item.offset) {
+            return Ok(()); // the read gives the error
+        }
+        fetch.is_recorded = true;
+        let position = fetch.position(item.offset, item.max_bytes);
+        let room = (!position.has_room).then(|| self.room_inputs());
+        let Role::Leader(leader) = &mut self.role else {
+            return Ok(());
+        };
+        let live = self.context.live.load();
+        let moment = lag_inputs(&self.context, &live);
+        if let Err(stranger) = leader.record_fetch(&position, end, moment.now_ms) {
+            return Err(LogError::NotAReplica {
+                partition: self.name.to_string(),
+                broker: position.replica,
+                // with an epoch the follower knows more than this leader, and asks again
+                is_ahead: stranger == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
+            });
+        }
+        let change = match room.filter(|room| leader.is_barred(position.replica, room)) {
+            Some(room) => leader.propose_full_shrink(&room, moment.now_ms),
+            None => leader.propose_expand(position.replica, self.log.high_watermark(), &moment),
+        };
+        self.context.send_isr_change(&self.name, change);
+        self.raise_high_watermark();
+        Ok(())
+    }
+
+    /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
+    /// are followers at all.
+    pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
+        let room = self.room_inputs();
+        let Role::Leader(leader) = &mut self.role else {
+            return false;
+        };
+        if !leader.has_followers() {
+            return false;
+        }
+        let live = self.context.live.load();
+        let moment = lag_inputs(&self.context, &live);
+        leader.discount_pause(pause_ms, moment.now_ms);
+        let leave = leader.propose_shrink(self.log.log_end(), &moment);
+        let leave = leave.or_else(|| leader.propose_full_shrink(&room, moment.now_ms));
+        self.context.send_isr_change(&self.name, leave);
+        // one that was about to join may have held it back
+        self.raise_high_watermark();
+        true
+    }
+
+    /// The controller's answer to a proposal of this partition.
+    pub fn on_isr_answer(
+        &mut self,
+        proposal: &IsrChange,
+        answer: Result<ConfirmedIsr, ErrorCode>,
+    ) -> IsrChangeResult {
+        let now_ms = self.context.now_ms();
+        let Role::Leader(leader) = &mut self.role else {
+            return IsrChangeResult::Late;
+        };
+        let outcome = leader.on_isr_answer(proposal, answer, now_ms);
+        self.raise_high_watermark();
+        outcome
+    }
+
+    /// Where readers with this isolation see the end.
+    pub(super) fn visible_end(&self, isolation: Isolation) -> i64 {
+        match isolation {
+            Isolation::LogEnd => self.log.log_end(),
+            Isolation::HighWatermark => self.log.high_watermark(),
+            Isolation::TxnCommitted => self.log.last_stable(),
+        }
+    }
+
+    pub(super) fn find_offsets(
+        &mut self,
+        query: OffsetQuery,
+        reader_epoch: Option<i32>,
+        now_ms: i64,
+        scratch: &mut Vec<u8>,
+        disk: Disk,
+    ) -> Result<OffsetsFound, LogError> {
+        self.check_leader(reader_epoch)?;
+        let (found, isolation) = match query {
+            OffsetQuery::Earliest => {
+                return Ok(OffsetsFound::One(Some(self.log.earliest_offset())));
+            }
+            OffsetQuery::Latest(isolation) => {
+                self.check_settled(isolation)?;
+                return Ok(OffsetsFound::One(Some(self.log.latest_offset(isolation))));
+            }
+            OffsetQuery::Before { timestamp, max } => {
+                let found = self.log.offsets_before(timestamp, max, now_ms)?;
+                return Ok(OffsetsFound::Many(self.cap_at_high_watermark(found, max)));
+            }
+            OffsetQuery::MaxTimestamp(isolation) => {
+                (self.log.max_timestamp(scratch, disk), isolation)
+            }
+            OffsetQuery::At(timestamp, isolation) => {
+                let found = self.log.offset_for_timestamp(timestamp, scratch, disk);
+                (found, isolation)
+            }
+        };
+        let bound = self.visible_end(isolation);
+        // a deferred search cannot check this afterwards
+        if matches!(found, Err(LogError::DeferredSearch(_))) {
+            self.check_settled(isolation)?;
+        }
+        let found = found.map_err(|e| e.with_search_bound(bound))?;
+        let found = found.filter(|found| found.offset < bound);
+        if found.is_none() {
+            self.check_settled(isolation)?;
+        }
+        Ok(OffsetsFound::One(found))
+    }
+
+    /// Consumers must not be sent past what they may read.
+    fn cap_at_high_watermark(&self, mut found: Vec<i64>, max: usize) -> Vec<i64> {
+        let high_watermark = self.log.high_watermark();
+        if found.iter().any(|o| *o > high_watermark) {
+            found.retain(|o| *o < high_watermark);
+            found.insert(0, high_watermark);
+            found.truncate(max);
+        }
+        found
+    }
+
+    /// A new leader does not know yet how much the one before had committed: a consumer that asks for the end would
+    /// be sent back.
+    fn check_settled(&self, isolation: Isolation) -> Result<(), LogError> {
+        let is_behind = self.leader()?.epoch_start() > self.log.high_watermark();
+        if is_behind && isolation != Isolation::LogEnd {
+            return Err(LogError::OffsetNotAvailable {
+                partition: self.name.to_string(),
+            });
+        }
+        Ok(())
+    }
+}
+
+fn lag_inputs<'a>(context: &ShardContext, live: &'a [i32]) -> LagInputs<'a> {
+    LagInputs {
+        now_ms: context.now_ms(),
+        max_lag_ms: context.max_lag_ms,
+        live,
+    }
+}

@@ -1,0 +1,261 @@
+//! A shard without its thread: a simulator does one by one what the thread would do, and has the clock.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, mpsc as std_mpsc};
+use std::time::Duration;
+
+use broker_common::clock::Clock;
+use broker_common::names::TopicPartition;
+use proto::records::Origin;
+use proto_runtime::process::disk_space::Shortage;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::sync::oneshot;
+
+use super::command::{
+    AppendItem, AppendReply, Command, ReadItem, ReadResults, Tries, WhenAppended,
+};
+use super::context::{IsrEvent, ShardContext};
+use super::control::Event;
+use super::flusher::DiskTask;
+use super::partition::Partition;
+use super::subscription::{Round, Slot};
+use super::throttle::{Throttles, Window};
+use super::worker::{Worker, not_here_error};
+use crate::log::{Disk, FlushJob, FlushTicket, Log, LogError, Offsets};
+use crate::partition::Withdrawal;
+
+/// An append never times out by itself: the caller gives up instead.
+const FOR_EVER: Duration = Duration::from_secs(1 << 30);
+
+pub struct SimShard {
+    worker: Worker,
+    context: Arc<ShardContext>,
+    isr_events: Option<UnboundedReceiver<IsrEvent>>,
+    /// for the threads of a broker's logs
+    flushes: std_mpsc::Receiver<DiskTask>,
+    events: std_mpsc::Receiver<Event>,
+    was_cut: bool,
+    found_no_room: bool,
+}
+
+impl SimShard {
+    /// `max_lag`: replica.lag.time.max.ms; `syncs_first`: log.flush.before.ack
+    pub fn new(max_lag: Duration, syncs_first: bool, clock: Clock) -> Self {
+        let throttles = Throttles::new(Window::default(), Window::default());
+        let context = Arc::new(ShardContext::new(max_lag, syncs_first, clock, throttles));
+        let (flusher, flushes) = std_mpsc::channel();
+        let (control, events) = std_mpsc::channel();
+        let (own, _) = mpsc::channel(1);
+        let times = Arc::default();
+        let mut worker = Worker::new(flusher, own.downgrade(), control, times, context.clone());
+        worker.first_try = Tries::LAST;
+        Self {
+            worker,
+            isr_events: context.take_events(),
+            context,
+            flushes,
+            events,
+            was_cut: false,
+            found_no_room: false,
+        }
+    }
+
+    /// The brokers that live, in order.
+    pub fn set_live_brokers(&self, ids: Vec<i32>) {
+        self.context.live.store(Arc::new(ids));
+    }
+
+    pub fn add_partition(&mut self, partition: TopicPartition, log: Log, high_watermark: i64) {
+        self.worker.add_partition(partition, log, high_watermark);
+    }
+
+    pub fn has_partition(&self, partition: &TopicPartition) -> bool {
+        self.worker.partitions.contains_key(partition)
+    }
+
+    /// All partitions, in no order.
+    pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.worker.partitions.values()
+    }
+
+    /// A log, for reads that the shard is not to notice.
+    pub fn log_mut(&mut self, partition: &TopicPartition) -> Option<&mut Log> {
+        Some(&mut self.worker.partitions.get_mut(partition)?.log)
+    }
+
+    /// The log moves out.
+    pub fn remove(&mut self, partition: &TopicPartition) {
+        let (reply, _) = oneshot::channel();
+        self.handle(Command::Evict {
+            partition: partition.clone(),
+            reply,
+        });
+    }
+
+    /// Whether records count once they are on the disk.
+    pub fn syncs_first(&self) -> bool {
+        self.context.syncs_first
+    }
+
+    /// Whether a recovery point has fallen since this was last asked: checkpoints are to be written.
+    pub fn take_was_truncated(&mut self) -> bool {
+        std::mem::take(&mut self.was_cut)
+    }
+
+    /// Treats a disk without room as full, and not as failed. To be called before partitions are added.
+    pub fn tolerate_full_disk(&self, broker: i32) {
+        self.context.full.enable(broker);
+    }
+
+    /// Takes a check of the free space, for all logs. To be called at each change, and each second while the disk is full.
+    pub fn check_room(&mut self, is_full: bool) {
+        let logs = self.worker.partitions.values().filter(|_| is_full);
+        let dirs = logs.filter_map(|hosted| hosted.log.dir().parent());
+        let full = dirs.map(|dir| (dir.to_owned(), Shortage::Bytes(1)));
+        self.context.full.set(full.collect());
+        self.handle(Command::TryRoom);
+        self.context.full.next_generation();
+    }
+
+    /// Whether a write has found no room since this was last asked.
+    pub fn take_found_no_room(&mut self) -> bool {
+        std::mem::take(&mut self.found_no_room)
+    }
+
+    pub fn room_generation(&self) -> u64 {
+        self.context.full.generation()
+    }
+
+    /// Returns the offers of replicas without room to leave their ISRs, in the order of the partitions.
+    pub fn withdrawals(&mut self) -> Vec<(TopicPartition, Withdrawal)> {
+        let all = self.worker.partitions.iter_mut();
+        let offers =
+            all.filter_map(|(name, hosted)| Some((name.clone(), hosted.offer_withdrawal()?)));
+        let mut offers: Vec<_> = offers.collect();
+        offers.sort_by(|a, b| a.0.cmp(&b.0));
+        offers
+    }
+
+    /// Appends as leader. `done` may be called at any later moment; with `needs_all` once all that are in sync have it.
+    pub fn append(
+        &mut self,
+        item: AppendItem,
+        origin: Origin,
+        needs_all: bool,
+        done: WhenAppended,
+    ) {
+        let within = needs_all.then_some(FOR_EVER);
+        let reply = AppendReply::Call(done);
+        self.worker.stage_appends(vec![item], origin, within, reply);
+        self.worker.write_staged();
+        self.remove_files();
+    }
+
+    /// A follower's position counts the first time.
+    pub fn read(&mut self, items: &mut [ReadItem]) -> ReadResults {
+        let read = self.worker.read_all(items, Disk::Wait);
+        self.worker.wake_waiters();
+        read.unwrap_or_default()
+    }
+
+    /// Reads partitions for a round of a subscription, now and whenever they change.
+    pub fn subscribe(&mut self, round: &Round, items: Vec<(Slot, ReadItem)>, min_bytes: usize) {
+        self.handle(Command::Subscribe {
+            reads: round.issue_reads(items, min_bytes, self.context.now_ms()),
+            pending: Some(round.pending_shard()),
+            tries: Tries::LAST,
+        });
+    }
+
+    /// Does anything else to one partition.
+    pub fn run_on<T: Send + 'static>(
+        &mut self,
+        partition: &TopicPartition,
+        work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, LogError> {
+        let (reply, mut answer) = oneshot::channel();
+        let work = Box::new(move |hosted: Result<&mut Partition, LogError>| {
+            let _ = reply.send(hosted.and_then(work));
+        });
+        self.handle(Command::Run {
+            partition: partition.clone(),
+            work,
+        });
+        answer
+            .try_recv()
+            .unwrap_or_else(|_| Err(not_here_error(partition)))
+    }
+
+    /// To be called each eighth of `max_lag`.
+    pub fn check_followers(&mut self) {
+        self.handle(Command::CheckFollowers);
+    }
+
+    /// Returns the ISR events of leaders, in the order of the partitions.
+    pub fn take_isr_events(&mut self) -> Vec<IsrEvent> {
+        let mut found = Vec::new();
+        while let Some(Ok(event)) = self.isr_events.as_mut().map(UnboundedReceiver::try_recv) {
+            found.push(event);
+        }
+        found.sort_by_cached_key(|event| match event {
+            IsrEvent::Wanted(wanted) => wanted.partition.clone(),
+            IsrEvent::Left(partition, _) => partition.clone(),
+        });
+        found
+    }
+
+    /// Returns the pending flush jobs; then [`Self::on_flush_done`].
+    pub fn take_flushes(&mut self) -> Vec<(TopicPartition, FlushJob)> {
+        let flushes = self.flushes.try_iter().filter_map(|task| match task {
+            DiskTask::Flush(task) => Some((task.partition, task.job)),
+            DiskTask::WriteBack(_) => None,
+        });
+        flushes.collect()
+    }
+
+    pub fn on_flush_done(
+        &mut self,
+        partition: &TopicPartition,
+        ticket: FlushTicket,
+        result: io::Result<()>,
+    ) {
+        self.handle(Command::Flushed {
+            partition: partition.clone(),
+            ticket,
+            result,
+        });
+    }
+
+    /// Offsets for the checkpoints.
+    pub fn offsets(&self) -> BTreeMap<TopicPartition, Offsets> {
+        let all = self.worker.partitions.iter();
+        all.map(|(name, hosted)| (name.clone(), hosted.log.offsets()))
+            .collect()
+    }
+
+    /// Flushes and closes all logs; whether that went well for all.
+    pub fn close(&mut self) -> bool {
+        self.worker.close().iter().all(|closed| closed.sound)
+    }
+
+    fn handle(&mut self, command: Command) {
+        self.worker.handle(command);
+        self.worker.wake_waiters();
+        self.remove_files();
+    }
+
+    /// Removes files at once: no simulated reader uses a file after its request.
+    fn remove_files(&mut self) {
+        for event in self.events.try_iter() {
+            match event {
+                Event::RemoveFiles(files) => {
+                    files.iter().for_each(crate::log::FileToDelete::remove)
+                }
+                Event::CheckpointRecoveryPoints => self.was_cut = true,
+                Event::NoRoom(_) => self.found_no_room = true,
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! `log.flush.before.ack`: what is acknowledged with acks=all is on the disks of the brokers that acknowledge. A leader
+//! counts its own records once they are synced, and a follower fetches on from where it has synced, so both hold the
+//! high watermark back. While a partition is synced its next appends gather, and the next sync serves them all. Java has
+//! `flush.messages=1`, which syncs each append by itself.
+
+use broker_common::clock::now_ms;
+use broker_common::join_bounded::join_bounded;
+use broker_common::names::TopicPartition;
+
+use super::partition::{Partition, Role};
+use super::shards::{ShardGone, Shards};
+use crate::log::{FlushJob, LogError};
+
+impl Partition {
+    /// Where this replica ends for the high watermark.
+    pub(super) fn local_end_offset(&self) -> i64 {
+        match self.context.syncs_first {
+            true => self.log.offsets().recovery_point,
+            false => self.log.log_end(),
+        }
+    }
+
+    /// Returns the flush job that a leader needs before its records count. One at a time.
+    pub(super) fn sync_due(&mut self) -> Option<FlushJob> {
+        let leads = matches!(self.role(), Role::Leader(_));
+        if !self.context.syncs_first || self.is_syncing || !leads || self.log.is_disk_full() {
+            return None;
+        }
+        // a log that has failed says so itself
+        let job = self.log.flush_job().ok().flatten();
+        self.is_syncing = job.is_some();
+        job
+    }
+
+    /// Handles the end of a sync, whatever requested it.
+    pub(super) fn on_sync_ended(&mut self) {
+        self.is_syncing = false;
+        self.raise_high_watermark();
+    }
+}
+
+impl Shards {
+    /// Whether followers have to call [`Self::sync`] before they fetch on.
+    pub fn syncs_first(&self) -> bool {
+        self.context().syncs_first
+    }
+
+    /// Has all that these logs hold on the disk.
+    pub async fn sync(
+        &self,
+        partitions: Vec<TopicPartition>,
+    ) -> Result<Vec<Result<(), LogError>>, ShardGone> {
+        let items = partitions.iter().map(|name| (name.clone(), ())).collect();
+        let jobs = self.run_on_each(items, |partition, ()| partition.log.flush_job());
+        // the system writes those of several files together
+        let runs = jobs.await?.into_iter().map(async |job| {
+            let Some(job) = job? else { return Ok(None) };
+            let ticket = job.ticket();
+            let run = tokio::task::spawn_blocking(move || job.run());
+            let result = run.await.unwrap_or_else(|e| Err(std::io::Error::other(e)));
+            Ok(Some((ticket, result)))
+        });
+        let runs: Vec<Result<_, LogError>> = join_bounded(runs.collect()).await;
+        let (mut synced, mut reports) = (Vec::new(), Vec::new());
+        for (at, (partition, run)) in partitions.into_iter().zip(runs).enumerate() {
+            synced.push(run.map(|run| {
+                reports.extend(run.map(|run| (at, (partition, run))));
+            }));
+        }
+        let (places, items): (Vec<usize>, Vec<_>) = reports.into_iter().unzip();
+        let reported = self.run_on_each(items, |partition, (ticket, result)| {
+            partition.log.on_flush_done(ticket, result, now_ms())
+        });
+        for (at, reported) in places.into_iter().zip(reported.await?) {
+            synced[at] = reported;
+        }
+        Ok(synced)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+    use std::time::Duration;
+
+    use proto::records::{BatchBuilder, BatchOptions, Origin};
+
+    use super::*;
+    use crate::log::{LoadOptions, Log, LogConfig};
+    use crate::partition::Assignment;
+    use crate::shard::SimShard;
+    use crate::shard::command::{AppendCondition, AppendItem};
+    use broker_common::clock::Clock;
+
+    fn hosted(dir: &std::path::Path, name: &TopicPartition) -> SimShard {
+        let clock = Clock::manual(Arc::default());
+        let mut shard = SimShard::new(Duration::from_secs(10), true, clock);
+        let options = LoadOptions {
+            name: name.to_string(),
+            config: LogConfig::default(),
+            log_start: 0,
+            recovery_point: 0,
+            clean: false,
+            whole: false,
+            now_ms: 0,
+        };
+        shard.add_partition(name.clone(), Log::load(dir, options).unwrap(), 0);
+        let alone = Assignment {
+            leader: 1,
+            leader_epoch: 1,
+            replicas: vec![1],
+            isr: vec![1],
+            ..Assignment::default()
+        };
+        let lead = move |partition: &mut Partition| partition.become_leader(&alone);
+        shard.run_on(name, lead).unwrap();
+        shard
+    }
+
+    #[test]
+    fn one_sync_serves_all_that_came_while_the_last_one_ran() {
+        let dir = tempfile::tempdir().unwrap();
+        let name = TopicPartition::new("t", 0);
+        let mut shard = hosted(dir.path(), &name);
+        let acknowledged = Arc::new(Mutex::new(Vec::new()));
+        for _ in 0..4 {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            batch.append(1, None, Some(b"v"), std::iter::empty());
+            let records = batch.build().unwrap().into();
+            let acknowledged = acknowledged.clone();
+            let done = Box::new(move |appended: Vec<crate::shard::Appended>| {
+                let info = appended[0].result.as_ref().unwrap();
+                assert_eq!(appended[0].uncommitted, None);
+                acknowledged.lock().unwrap().push(info.first_offset);
+            });
+            let item = AppendItem {
+                partition: name.clone(),
+                records,
+                checked: None,
+                provided: AppendCondition::Nothing,
+            };
+            shard.append(item, Origin::Client, true, done);
+        }
+        let mut seen = Vec::new();
+        loop {
+            seen.push(acknowledged.lock().unwrap().clone());
+            let mut jobs = shard.take_flushes();
+            assert!(jobs.len() <= 1, "one at a time");
+            let Some((_, job)) = jobs.pop() else { break };
+            let result = job.run();
+            shard.on_flush_done(&name, job.ticket(), result);
+        }
+        assert_eq!(seen, [vec![], vec![0], vec![0, 1, 2, 3]]);
+    }
+}

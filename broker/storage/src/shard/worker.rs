@@ -1,0 +1,583 @@
+//! A shard's thread: takes commands in the order they came, many at a time, and keeps fetches that
+//! wait. A read never waits for the disk here: what is not in memory is read elsewhere first.
+
+use std::collections::HashMap;
+use std::future::Future;
+use std::path::Path;
+use std::pin::Pin;
+use std::sync::{Arc, mpsc as std_mpsc};
+use std::task::Waker;
+
+use broker_common::clock::now_ms;
+use broker_common::names::TopicPartition;
+use proto_runtime::metrics::Latency;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::append::StagedAppends;
+use super::command::{
+    Command, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
+};
+use super::commit_wait::{FinishedAppend, WaitingAppends};
+use super::context::ShardContext;
+use super::control::Event;
+use super::flusher::{DiskTask, FlushTask};
+use super::partition::{Partition, Role};
+use super::subscription::StandingRead;
+use crate::log::{Disk, LoadOptions, Log, LogError, NotCached};
+use crate::threads::ThreadSlot;
+
+/// Commands taken from the queue at once.
+const DRAIN: usize = 64;
+/// A larger decompression buffer is given back after use.
+const SCRATCH_KEPT: usize = 1 << 20;
+
+pub(super) struct Worker {
+    pub(super) partitions: HashMap<TopicPartition, Partition>,
+    pub(super) waiting_appends: WaitingAppends,
+    /// partitions with changes that waiting requests have not seen yet
+    pub(super) to_wake: Vec<TopicPartition>,
+    /// a buffer for the standing reads of one of them
+    pub(super) concerned_reads: Vec<StandingRead>,
+    pub(super) finished_appends: Vec<FinishedAppend>,
+    /// fetches that can be answered
+    pub(super) ready_fetches: Vec<Waker>,
+    /// a simulator has no threads that read for the shard
+    pub(super) first_try: Tries,
+    pub(super) scratch: Vec<u8>,
+    pub(super) unwritten: StagedAppends,
+    pub(super) flusher: std_mpsc::Sender<DiskTask>,
+    pub(super) own: mpsc::WeakSender<Command>,
+    pub(super) events: std_mpsc::Sender<Event>,
+    pub(super) context: Arc<ShardContext>,
+    flush_times: Arc<Latency>,
+    followers_checked_ms: Option<i64>,
+    /// how far the time of day was ahead of the uptime
+    time_of_day_ahead_ms: i64,
+    /// where it runs
+    seat: Option<ThreadSlot>,
+}
+
+/// The results, unless something has to be read first.
+fn require_cached<T>(
+    results: Vec<Result<T, LogError>>,
+) -> Result<Vec<Result<T, LogError>>, Vec<NotCached>> {
+    let error = |result: &Result<T, LogError>| result.as_ref().err()?.not_cached().cloned();
+    let cold: Vec<NotCached> = results.iter().filter_map(error).collect();
+    if cold.is_empty() {
+        Ok(results)
+    } else {
+        Err(cold)
+    }
+}
+
+pub(super) fn not_here_error(partition: &TopicPartition) -> LogError {
+    LogError::NotHere {
+        partition: partition.to_string(),
+    }
+}
+
+impl Worker {
+    pub(super) fn new(
+        flusher: std_mpsc::Sender<DiskTask>,
+        own: mpsc::WeakSender<Command>,
+        events: std_mpsc::Sender<Event>,
+        flush_times: Arc<Latency>,
+        context: Arc<ShardContext>,
+    ) -> Self {
+        Self {
+            flush_times,
+            followers_checked_ms: None,
+            time_of_day_ahead_ms: now_ms() - context.now_ms(),
+            seat: None,
+            partitions: HashMap::new(),
+            waiting_appends: WaitingAppends::default(),
+            to_wake: Vec::new(),
+            concerned_reads: Vec::new(),
+            finished_appends: Vec::new(),
+            ready_fetches: Vec::new(),
+            first_try: Tries::default(),
+            scratch: Vec::new(),
+            unwritten: StagedAppends::default(),
+            flusher,
+            own,
+            events,
+            context,
+        }
+    }
+
+    /// Runs on a thread until `Close` or until all senders are gone.
+    pub(super) fn start(mut self, inbox: mpsc::Receiver<Command>, seat: ThreadSlot) {
+        self.seat = Some(seat.clone());
+        seat.spawn(self.run_boxed(inbox));
+    }
+
+    /// A shard that moves starts itself again, which only a boxed future can do.
+    fn run_boxed(self, inbox: mpsc::Receiver<Command>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(self.run(inbox))
+    }
+
+    async fn run(mut self, mut inbox: mpsc::Receiver<Command>) {
+        let mut batch = Vec::with_capacity(DRAIN);
+        loop {
+            let wake = self.waiting_appends.next_deadline();
+            tokio::select! {
+                biased;
+                n = inbox.recv_many(&mut batch, DRAIN) => {
+                    if n == 0 {
+                        return;
+                    }
+                    let mut moves_to = None;
+                    for command in batch.drain(..) {
+                        if !matches!(command, Command::Append { .. }) {
+                            self.write_staged();
+                        }
+                        match command {
+                            Command::Move(seat) => moves_to = Some(seat),
+                            Command::Close { reply } => {
+                                let _ = reply.send(self.close());
+                                return;
+                            }
+                            other => self.handle(other),
+                        }
+                        self.wake_waiters();
+                    }
+                    // what has come meanwhile is written with it
+                    if inbox.is_empty() || moves_to.is_some() {
+                        self.write_staged();
+                    }
+                    if let Some(seat) = moves_to {
+                        return self.start(inbox, seat);
+                    }
+                }
+                () = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
+            }
+            if wake.is_some() {
+                self.expire_appends();
+            }
+        }
+    }
+
+    pub(super) fn handle(&mut self, command: Command) {
+        match command {
+            Command::Append {
+                items,
+                origin,
+                commit_within,
+                reply,
+            } => self.stage_appends(items, origin, commit_within, reply),
+            Command::Read {
+                items,
+                reply,
+                tries,
+            } => self.read(items, reply, tries),
+            Command::Subscribe {
+                mut reads,
+                pending,
+                tries,
+            } => self.read_standing(&mut reads, pending, tries),
+            Command::ListOffsets {
+                items,
+                reply,
+                tries,
+            } => self.list_offsets(items, reply, tries),
+            Command::Run { partition, work } => self.run_work(&partition, work),
+            Command::Host {
+                partition,
+                log,
+                high_watermark,
+            } => self.add_partition(partition, *log, high_watermark),
+            Command::Open {
+                partition,
+                dir,
+                options,
+                reply,
+            } => {
+                let _ = reply.send(self.open(partition, &dir, *options));
+            }
+            Command::Evict { partition, reply } => {
+                let evicted = self.partitions.remove(&partition);
+                let log = evicted.map(|mut evicted| {
+                    evicted.clear_role();
+                    self.waiting_appends
+                        .resolve_committed(&mut evicted, &mut self.finished_appends);
+                    let mut reads = Vec::new();
+                    evicted.take_concerned_reads(&mut reads);
+                    self.repeat_reads(&mut reads);
+                    Box::new(evicted.log)
+                });
+                let _ = reply.send(log);
+                // the room of thousands that were deleted together is given back
+                if self.partitions.len() < self.partitions.capacity() / 8 {
+                    self.partitions.shrink_to(self.partitions.len() * 2);
+                }
+            }
+            Command::Flushed {
+                partition,
+                ticket,
+                result,
+            } => {
+                if let Some(h) = self.partitions.get_mut(&partition) {
+                    let sole_isr_epoch = h.log.sole_isr_epoch();
+                    // The log itself remembers a failure and reports it.
+                    let _ = h.log.on_flush_done(ticket, result, now_ms());
+                    if h.log.sole_isr_epoch() != sole_isr_epoch {
+                        let _ = self.events.send(Event::StandsAlone);
+                    }
+                    h.on_sync_ended();
+                    finish_operation(h, &self.flusher, &self.own, &self.events, &mut self.to_wake);
+                }
+            }
+            Command::FailDir(dir) => {
+                let all = self.partitions.values_mut();
+                for hosted in all.filter(|h| h.log.dir().parent() == Some(&dir)) {
+                    hosted.log.poison();
+                    hosted.failure_reported = true;
+                }
+            }
+            Command::TryRoom => {
+                for hosted in self.partitions.values_mut() {
+                    if !hosted.try_room() {
+                        continue;
+                    }
+                    finish_operation(
+                        hosted,
+                        &self.flusher,
+                        &self.own,
+                        &self.events,
+                        &mut self.to_wake,
+                    );
+                }
+            }
+            Command::CheckFollowers => self.check_followers(),
+            Command::Retain => {
+                let report = crate::log::RetentionReport::default();
+                let full = self.context.full.clone();
+                self.for_each_log("retention", |log, now| {
+                    if full.contains_log(log.dir()) {
+                        log.delete_emptied_segments(now)?;
+                    }
+                    report.apply(log, now)
+                });
+                report.record();
+            }
+            Command::FlushDue => self.for_each_log("flush", Log::queue_due_flush),
+            Command::ExpireProducers => {
+                let set_by = self.take_clock_jump_ms();
+                self.for_each_log("expiry of producers", |log, now| {
+                    if set_by != 0 {
+                        log.on_clock_jump(set_by, now);
+                    }
+                    log.expire_producers(now);
+                    Ok(())
+                });
+            }
+            Command::LogSummary { reply } => {
+                let logs = self.partitions.values().map(|hosted| (hosted, &hosted.log));
+                let compacted = logs.filter(|(_, log)| log.config().compact && !log.is_poisoned());
+                let surveys = compacted.map(|(hosted, log)| (hosted.name.clone(), log.summary()));
+                let _ = reply.send(surveys.collect());
+            }
+            Command::Collect { reply } => {
+                let _ = reply.send(self.collect_checkpoints());
+            }
+            Command::Close { .. } | Command::Move(_) => {}
+        }
+    }
+
+    pub(super) fn trim_scratch(&mut self) {
+        if self.scratch.capacity() > SCRATCH_KEPT {
+            self.scratch = Vec::new();
+        }
+    }
+
+    /// All results, or what is to be read first.
+    pub(super) fn read_all(
+        &mut self,
+        items: &mut [ReadItem],
+        disk: Disk,
+    ) -> Result<ReadResults, Vec<NotCached>> {
+        let read = |item: &mut ReadItem| {
+            let Some(partition) = self.partitions.get_mut(&item.partition) else {
+                return Err(not_here_error(&item.partition));
+            };
+            let plan = partition.read(item, disk);
+            // its follower may have had what others wait for
+            if item.follower.is_some() && partition.should_wake_waiters() {
+                self.to_wake.push(item.partition.clone());
+            }
+            plan
+        };
+        require_cached(items.iter_mut().map(read).collect())
+    }
+
+    /// Comes each eighth of the time that a follower may be behind. One that is late shows that this shard stood
+    /// still.
+    fn check_followers(&mut self) {
+        let (now_ms, every_ms) = (self.context.now_ms(), self.context.max_lag_ms / 8);
+        let late_ms = now_ms - self.followers_checked_ms.unwrap_or(now_ms) - every_ms;
+        self.followers_checked_ms = Some(now_ms);
+        let pause_ms = if late_ms > every_ms { late_ms } else { 0 };
+        self.context.report_pause(pause_ms);
+        for partition in self.partitions.values_mut() {
+            if partition.check_followers(pause_ms) && partition.should_wake_waiters() {
+                self.to_wake.push(partition.name.clone());
+            }
+        }
+    }
+
+    fn read(
+        &mut self,
+        mut items: Vec<ReadItem>,
+        reply: oneshot::Sender<ReadResults>,
+        tries: Tries,
+    ) {
+        match self.read_all(&mut items, tries.disk_access()) {
+            Ok(results) => {
+                let _ = reply.send(results);
+            }
+            Err(cold) => {
+                let tries = tries.incremented();
+                let again = Command::Read {
+                    items,
+                    reply,
+                    tries,
+                };
+                self.load_first(cold, again);
+            }
+        }
+    }
+
+    fn list_offsets(
+        &mut self,
+        items: Vec<(TopicPartition, OffsetQuery, Option<i32>)>,
+        reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
+        tries: Tries,
+    ) {
+        let (now, disk) = (now_ms(), tries.disk_access());
+        let mut found = Vec::with_capacity(items.len());
+        for (partition, query, epoch) in &items {
+            found.push(match self.partitions.get_mut(partition) {
+                Some(h) => h.find_offsets(*query, *epoch, now, &mut self.scratch, disk),
+                None => Err(not_here_error(partition)),
+            });
+        }
+        self.trim_scratch();
+        match require_cached(found) {
+            Ok(found) => {
+                let _ = reply.send(found);
+            }
+            Err(cold) => {
+                let tries = tries.incremented();
+                let again = Command::ListOffsets {
+                    items,
+                    reply,
+                    tries,
+                };
+                self.load_first(cold, again);
+            }
+        }
+    }
+
+    /// Loads `cold` on another thread, and then queues the command again. Appends and reads of data in memory continue
+    /// meanwhile.
+    pub(super) fn load_first(&self, cold: Vec<NotCached>, again: Command) {
+        let (own, seat) = (self.own.clone(), self.seat.clone());
+        tokio::task::spawn_blocking(move || {
+            // its thread is there until this is done
+            let _seat = seat;
+            for piece in cold {
+                // the read that follows gets the same error again
+                let _ = piece.load();
+            }
+            if let Some(shard) = own.upgrade() {
+                // a shard that has ended has dropped its other callers too
+                let _ = shard.blocking_send(again);
+            }
+        });
+    }
+
+    fn run_work(&mut self, partition: &TopicPartition, work: super::command::Work) {
+        let Some(hosted) = self.partitions.get_mut(partition) else {
+            return work(Err(not_here_error(partition)));
+        };
+        let before = hosted.log.offsets().recovery_point;
+        // `work` answers its caller, whose next fetch has to see the change
+        hosted.announce_change();
+        work(Ok(hosted));
+        if hosted.log.offsets().recovery_point < before {
+            // Truncated: recovery must not trust what the checkpoint still has.
+            let _ = self.events.send(Event::CheckpointRecoveryPoints);
+        }
+        hosted.mark_changed();
+        send_files_to_delete(&mut hosted.log, &self.events);
+        finish_operation(
+            hosted,
+            &self.flusher,
+            &self.own,
+            &self.events,
+            &mut self.to_wake,
+        );
+    }
+
+    pub(super) fn add_partition(
+        &mut self,
+        partition: TopicPartition,
+        mut log: Log,
+        high_watermark: i64,
+    ) {
+        log.set_high_watermark(high_watermark);
+        log.set_flush_metric(self.flush_times.clone());
+        log.set_producer_counter(self.context.producers.clone());
+        if let Some(broker) = self.context.full.broker() {
+            log.tolerate_full_disk(broker);
+        }
+        let hosted = Partition::new(partition.clone(), log, self.context.clone());
+        self.partitions.insert(partition, hosted);
+    }
+
+    fn open(
+        &mut self,
+        partition: TopicPartition,
+        dir: &Path,
+        options: LoadOptions,
+    ) -> Result<(), LogError> {
+        if !self.partitions.contains_key(&partition) {
+            let start = options.log_start;
+            let log = Log::load(dir, options)?;
+            self.add_partition(partition, log, start);
+        }
+        Ok(())
+    }
+
+    /// Returns how far the time of day was set forward since the last call, if that exceeds a clock's drift: boards
+    /// without a battery begin with an old one.
+    fn take_clock_jump_ms(&mut self) -> i64 {
+        const DRIFT_MS: i64 = 60_000;
+        let ahead = now_ms() - self.context.now_ms();
+        let set_by = ahead - std::mem::replace(&mut self.time_of_day_ahead_ms, ahead);
+        if set_by.abs() > DRIFT_MS { set_by } else { 0 }
+    }
+
+    fn for_each_log(&mut self, what: &str, act: impl Fn(&mut Log, i64) -> Result<(), LogError>) {
+        let now = now_ms();
+        for hosted in self.partitions.values_mut() {
+            if hosted.log.is_poisoned() {
+                continue;
+            }
+            let before = hosted.log.offsets();
+            // A bad partition is set aside, not the thread.
+            if let Err(e) = act(&mut hosted.log, now) {
+                tracing::error!("[{}] {what} failed: {e}", hosted.name);
+            }
+            if hosted.log.offsets() != before {
+                hosted.mark_changed();
+            }
+            send_files_to_delete(&mut hosted.log, &self.events);
+            finish_operation(
+                hosted,
+                &self.flusher,
+                &self.own,
+                &self.events,
+                &mut self.to_wake,
+            );
+        }
+    }
+
+    fn collect_checkpoints(&self) -> Vec<LogCheckpoint> {
+        self.partitions
+            .values()
+            .map(|h| checkpoint_of(h, !h.log.is_poisoned()))
+            .collect()
+    }
+
+    pub(super) fn close(&mut self) -> Vec<LogCheckpoint> {
+        let now = now_ms();
+        self.waiting_appends.answer_all();
+        self.dismiss_reads();
+        let mut all = Vec::with_capacity(self.partitions.len());
+        for hosted in self.partitions.values_mut() {
+            let closed = hosted.log.close(now);
+            if let Err(e) = &closed {
+                tracing::error!("[{}] could not be closed cleanly: {e}", hosted.name);
+            }
+            all.push(checkpoint_of(hosted, closed.is_ok()));
+        }
+        all
+    }
+}
+
+fn checkpoint_of(hosted: &Partition, sound: bool) -> LogCheckpoint {
+    LogCheckpoint {
+        partition: hosted.name.clone(),
+        dir: hosted.log.dir().to_owned(),
+        offsets: hosted.log.offsets(),
+        first_segment: hosted.log.first_segment(),
+        cleaned_to: hosted.log.cleaned_to(),
+        sole_isr_epoch: hosted.log.sole_isr_epoch(),
+        size: hosted.log.size(),
+        is_assigned: !matches!(hosted.role(), Role::Unknown),
+        sound,
+    }
+}
+
+/// A log that has failed takes its whole directory with it, as in Java.
+fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
+    if hosted.log.is_poisoned() && !hosted.failure_reported {
+        hosted.failure_reported = true;
+        if let Some(dir) = hosted.log.dir().parent() {
+            let _ = events.send(Event::DirFailed(dir.to_owned()));
+        }
+    }
+    if hosted.log.is_disk_full() && !hosted.lack_reported {
+        hosted.lack_reported = true;
+        hosted.room.on_failed_write();
+        if let Some(dir) = hosted.log.dir().parent() {
+            let _ = events.send(Event::NoRoom(dir.to_owned()));
+        }
+    }
+}
+
+/// Files to be removed go to the control thread.
+fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
+    let doomed = log.take_files_to_delete();
+    if !doomed.is_empty() {
+        // Without the thread they stay until the next start.
+        let _ = events.send(Event::RemoveFiles(doomed));
+    }
+}
+
+/// After a partition was touched: its flushes go to the flusher, its waiters are looked at soon.
+pub(super) fn finish_operation(
+    hosted: &mut Partition,
+    flusher: &std_mpsc::Sender<DiskTask>,
+    own: &mpsc::WeakSender<Command>,
+    events: &std_mpsc::Sender<Event>,
+    to_wake: &mut Vec<TopicPartition>,
+) {
+    report_failure(hosted, events);
+    let rolled = hosted.log.take_flush_jobs().into_iter();
+    let urgent = hosted.sync_due();
+    let jobs = rolled.map(|job| (job, false));
+    for (job, is_urgent) in jobs.chain(urgent.map(|job| (job, true))) {
+        let task = FlushTask {
+            partition: hosted.name.clone(),
+            job,
+            shard: own.clone(),
+            is_urgent,
+        };
+        if flusher.send(DiskTask::Flush(task)).is_err() {
+            tracing::error!(
+                "[{}] the flusher is gone; a rolled segment is flushed on close",
+                hosted.name
+            );
+        }
+    }
+    if let Some(range) = hosted.log.take_write_back() {
+        // without the flusher the system writes it in its own time
+        let _ = flusher.send(DiskTask::WriteBack(range));
+    }
+    if hosted.should_wake_waiters() {
+        to_wake.push(hosted.name.clone());
+    }
+}

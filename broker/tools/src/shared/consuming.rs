@@ -1,0 +1,124 @@
+//! Common parts of the tools that consume as members of a group: the consumer's settings (Java: `ConsumerConfig`).
+
+use std::time::Duration;
+
+use proto::kafka::Str;
+use proto_client::kafka_client::cluster::parse_addresses;
+use proto_client::kafka_client::consumer::{Consumer, ConsumerOptions, Reset, Subscription};
+use proto_client::kafka_client::fetcher::FetchOptions;
+use proto_client::kafka_client::membership::{GroupOptions, Membership};
+use proto_client::kafka_client::reports::REPORT_AFTER;
+use proto_client::kafka_client::{Cluster, Options as ClientOptions};
+
+use super::settings::Settings;
+use crate::errors::Failure;
+
+fn client_options(set: &mut Settings, client_id: &str) -> Result<ClientOptions, Failure> {
+    let request = set.flag_or_key_duration("request.timeout.ms", None)?;
+    Ok(ClientOptions {
+        client_id: Str::from(set.get("client.id").unwrap_or(client_id)),
+        // it tries on
+        connect_timeout: REPORT_AFTER,
+        request_timeout: request.unwrap_or(Duration::from_secs(30)),
+        ..ClientOptions::default()
+    })
+}
+
+fn fetch_options(set: &mut Settings) -> Result<FetchOptions, Failure> {
+    let base = FetchOptions::default();
+    let read_committed = match set.get("isolation.level") {
+        None | Some("read_uncommitted") => false,
+        Some("read_committed") => true,
+        Some(other) => {
+            return Err(Failure(format!(
+                "Invalid value {other} for configuration isolation.level: String must be one of: read_committed, \
+                 read_uncommitted"
+            )));
+        }
+    };
+    let partition_bytes = set.parse_value("max.partition.fetch.bytes")?;
+    Ok(FetchOptions {
+        max_wait_ms: set
+            .parse_value("fetch.max.wait.ms")?
+            .unwrap_or(base.max_wait_ms),
+        min_bytes: set
+            .parse_value("fetch.min.bytes")?
+            .unwrap_or(base.min_bytes),
+        max_bytes: set
+            .parse_value("fetch.max.bytes")?
+            .unwrap_or(base.max_bytes),
+        max_partition_bytes: partition_bytes.unwrap_or(base.max_partition_bytes),
+        read_committed,
+        check_crcs: set.parse_value("check.crcs")?.unwrap_or(true),
+    })
+}
+
+pub(crate) fn reset(policy: Option<&str>) -> Result<Reset, Failure> {
+    match policy {
+        Some("earliest" | "smallest") => Ok(Reset::Earliest),
+        None | Some("latest" | "largest") => Ok(Reset::Latest),
+        Some("none") => Ok(Reset::None),
+        Some(other) => Err(Failure(format!(
+            "Invalid value {other} for configuration auto.offset.reset: String must be one of: latest, earliest, none"
+        ))),
+    }
+}
+
+/// `commits`: whether it commits by itself where nothing is set.
+pub(crate) fn consumer_options(
+    set: &mut Settings,
+    reset: Reset,
+    commits: bool,
+) -> Result<ConsumerOptions, Failure> {
+    let interval = set.flag_or_key_duration("auto.commit.interval.ms", None)?;
+    let commits = set.parse_value("enable.auto.commit")?.unwrap_or(commits);
+    let max_age = set.flag_or_key_duration("metadata.max.age.ms", None)?;
+    let backoff = set.flag_or_key_duration("retry.backoff.ms", None)?;
+    Ok(ConsumerOptions {
+        fetch: fetch_options(set)?,
+        reset,
+        from_beginning: false,
+        auto_commit: commits.then(|| interval.unwrap_or(Duration::from_secs(5))),
+        metadata_max_age: max_age.unwrap_or(Duration::from_secs(300)),
+        retry_backoff: backoff.unwrap_or(Duration::from_millis(100)),
+    })
+}
+
+fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Failure> {
+    let instance_id = set.get("group.instance.id").map(Str::from);
+    let mut time = |key, unset| -> Result<Duration, Failure> {
+        let set = set.flag_or_key_duration(key, None)?;
+        Ok(set.unwrap_or(Duration::from_millis(unset)))
+    };
+    Ok(GroupOptions {
+        group: group.into(),
+        instance_id,
+        session_timeout: time("session.timeout.ms", 45_000)?,
+        max_poll_interval: time("max.poll.interval.ms", 300_000)?,
+        heartbeat_interval: time("heartbeat.interval.ms", 3000)?,
+        retry_backoff: time("retry.backoff.ms", 100)?,
+    })
+}
+
+/// A consumer, a member of `group` if there is one. Nothing of the settings may be left.
+pub(crate) async fn connect(
+    mut set: Settings,
+    (servers, client_id): (&str, &str),
+    group: Option<String>,
+    subscription: Subscription,
+    options: ConsumerOptions,
+) -> Result<Consumer, Failure> {
+    let mut client = client_options(&mut set, client_id)?;
+    let group = group
+        .map(|group| group_options(&mut set, group))
+        .transpose()?;
+    for given_by_flags in ["bootstrap.servers", "group.id"] {
+        set.get(given_by_flags);
+    }
+    client.security = set.finish()?;
+    let addresses = parse_addresses(servers)?;
+    let mut cluster = Cluster::new(addresses.clone(), client.clone());
+    cluster.check().await?;
+    let membership = group.map(|group| Membership::new(Cluster::new(addresses, client), group));
+    Ok(Consumer::new(cluster, membership, subscription, options))
+}

@@ -1,0 +1,9 @@
+//! Parts that several tools use.
+
+pub(crate) mod consuming;
+pub(crate) mod date_format;
+pub(crate) mod json_file;
+pub mod options;
+pub(crate) mod producing;
+pub mod settings;
+pub mod znodes;

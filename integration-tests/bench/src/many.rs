@@ -1,0 +1,83 @@
+//! Partitions by the thousand, each with a record: how a cluster gets them, and whether all are led.
+
+#![allow(clippy::disallowed_methods, reason = "reads the clock")]
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use harness::load::kafka_load::{self, KafkaLoad};
+
+use super::measure::wait_for;
+
+/// Number of partitions in a topic, chosen so that no response is too long.
+pub(super) const EACH: i32 = 1_000;
+
+/// Makes `topics` topics, one after the other, through the broker that `controller` connects to. Gives how many there
+/// are when `time` does not suffice for all.
+pub(super) fn create(
+    topics: i32,
+    replicas: i16,
+    time: Duration,
+    controller: impl Fn() -> Result<KafkaLoad>,
+) -> Result<i32> {
+    let begun = Instant::now();
+    for topic in 0..topics {
+        let mut load = controller()?;
+        load.create(&kafka_load::topic(&name(topic), EACH, replicas, &[]))?;
+        wait_for(&format!("all replicas of {}", name(topic)), || {
+            is_led(&mut load, &name(topic), EACH, None, replicas as usize)
+        })?;
+        // The next one takes as long as these on average.
+        let made = topic as u32 + 1;
+        if begun.elapsed() * (made + 1) / made > time {
+            return Ok(topic + 1);
+        }
+    }
+    Ok(topics)
+}
+
+/// Appends a record to each partition. That works only if the broker leads them all.
+pub(super) fn append(load: &mut KafkaLoad, topics: i32) -> Result<()> {
+    let batch = kafka_load::batch(1_000)?;
+    for topic in 0..topics {
+        load.append_to(&name(topic), (0..EACH).map(|index| (index, batch.clone())))?;
+    }
+    Ok(())
+}
+
+/// Whether each partition has a leader other than `dead`, and the given number of replicas in sync.
+pub(super) fn are_led(
+    load: &mut KafkaLoad,
+    topics: i32,
+    dead: Option<i32>,
+    in_sync: usize,
+) -> Result<bool> {
+    for topic in 0..topics {
+        if !is_led(load, &name(topic), EACH, dead, in_sync)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// As [`are_led`], for one topic that has `count` partitions.
+pub(super) fn is_led(
+    load: &mut KafkaLoad,
+    topic: &str,
+    count: i32,
+    dead: Option<i32>,
+    in_sync: usize,
+) -> Result<bool> {
+    let response = load.metadata(topic)?;
+    let partitions: Vec<_> = response.topics.iter().flat_map(|t| &t.partitions).collect();
+    let is_led = partitions.iter().all(|partition| {
+        partition.leader_id >= 0
+            && Some(partition.leader_id) != dead
+            && partition.isr_nodes.len() >= in_sync
+    });
+    Ok(is_led && partitions.len() == count as usize)
+}
+
+fn name(topic: i32) -> String {
+    format!("many-{topic}")
+}

@@ -1,0 +1,61 @@
+//! Kafka Streams counts exactly once on three of our brokers, while each of them is restarted.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use harness::broker::Cluster;
+use harness::java_or_skip;
+use harness::proc::{Process, repo_root, wait_until};
+use harness::zk::Kind;
+
+/// The peer, and its way to count exactly once: a producer for each task, or one for each thread.
+const APPLICATIONS: [(&str, &str); 2] = [
+    ("kafka-streams-2.7.0", "exactly_once"),
+    ("kafka-streams-3.9.2", "exactly_once_v2"),
+];
+
+#[test]
+fn streams_count_exactly_while_brokers_are_restarted() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::local(dir.path(), &[]);
+    cluster.start_all([Kind::Ours; 3]);
+    let brokers: Vec<String> = cluster.addrs().values().map(ToString::to_string).collect();
+    let source = repo_root().join("integration-tests/scenarios/kafka/Counts.java");
+    let mut applications = APPLICATIONS.map(|(peer, guarantee)| {
+        for topic in ["in", "out"] {
+            let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
+            cluster.create(&format!("{peer}-{topic}"), &replicas);
+        }
+        let folder = dir.path().join(peer);
+        std::fs::create_dir(&folder).unwrap();
+        let mut command = java.program(peer, &source);
+        command.args([&*brokers.join(","), peer, guarantee]);
+        command.arg(&folder);
+        Process::spawn(peer, command, &folder.join("log"))
+    });
+    let mut count_on = || {
+        let rounds = |one: &Process| one.log().matches("counted\n").count();
+        let before = applications.each_ref().map(rounds);
+        wait_until("both to count on", || {
+            applications.iter_mut().for_each(Process::assert_running);
+            let mut now = applications.iter().zip(before);
+            now.all(|(one, before)| rounds(one) > before + 1)
+        });
+    };
+    for id in 1..=3 {
+        count_on();
+        // in the middle of the next round
+        if id == 2 {
+            cluster.kill(id);
+        } else {
+            cluster.stop(id);
+        }
+        count_on();
+        cluster.start(id, Kind::Ours);
+        cluster.wait_in_sync();
+    }
+    for (application, (peer, _)) in applications.iter_mut().zip(APPLICATIONS) {
+        std::fs::write(dir.path().join(peer).join("enough"), "").unwrap();
+        assert!(application.wait().success());
+        assert!(application.log().ends_with("exact\n"));
+    }
+}

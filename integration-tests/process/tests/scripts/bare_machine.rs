@@ -1,0 +1,268 @@
+//! The scripts of the README on a machine that has next to nothing: they name what is missing and how to get
+//! it.
+#![allow(
+    clippy::unwrap_used,
+    clippy::disallowed_methods,
+    reason = "a test: runs scripts"
+)]
+
+use std::fs;
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use harness::proc::{Finished, Port, binary, exchange, repo_root, run};
+
+/// Programs of every Debian machine, as far as the scripts need them before they build.
+const TOOLS: [&str; 15] = [
+    "bash", "cat", "cut", "dirname", "env", "find", "grep", "head", "mkdir", "readlink", "sed",
+    "sort", "tail", "tr", "uname",
+];
+
+/// One machine at a time: a program that is started while another test writes a script has that file open for a
+/// moment, in which the script cannot be run ("Text file busy").
+static ONE: Mutex<()> = Mutex::new(());
+
+/// A user without rights on a machine with the tools and a checkout in which nothing was built.
+struct Machine {
+    dir: tempfile::TempDir,
+    _one: MutexGuard<'static, ()>,
+}
+
+impl Machine {
+    fn new(programs: &[(&str, &str)]) -> Self {
+        let machine = Self {
+            _one: ONE.lock().unwrap_or_else(PoisonError::into_inner),
+            dir: tempfile::tempdir().unwrap(),
+        };
+        machine.tools(&TOOLS);
+        machine.program("id", "echo 1000");
+        for (name, text) in programs {
+            machine.program(name, text);
+        }
+        for file in [
+            "Cargo.toml",
+            "scripts/install.sh",
+            "scripts/quickstart.sh",
+            "scripts/setup.sh",
+        ] {
+            let copy = machine.file(&format!("checkout/{file}"));
+            fs::copy(repo_root().join(file), copy).unwrap();
+        }
+        machine
+    }
+
+    /// Gives it programs of this machine.
+    fn tools(&self, names: &[&str]) {
+        let path = std::env::var_os("PATH").unwrap();
+        for tool in names {
+            let mut places = std::env::split_paths(&path).map(|place| place.join(tool));
+            let found = places.find(|place| place.exists()).expect(tool);
+            symlink(found, self.dir.path().join(tool)).unwrap();
+        }
+    }
+
+    /// The path of a file, whose folder is there.
+    fn file(&self, name: &str) -> PathBuf {
+        let path = self.dir.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        path
+    }
+
+    fn program(&self, name: &str, text: &str) {
+        let path = self.file(name);
+        fs::write(&path, format!("#!/bin/bash\n{text}\n")).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn run(&self, script: &str, set: &[(&str, &str)]) -> Finished {
+        run(self.command(script, set), b"")
+    }
+
+    fn command(&self, script: &str, set: &[(&str, &str)]) -> Command {
+        let home = self.dir.path();
+        let mut command = Command::new(home.join("checkout/scripts").join(script));
+        command.env_clear();
+        command.env("PATH", home).env("HOME", home);
+        command.env("QUICKSTART_DIR", home.join("data"));
+        command.envs(set.iter().copied());
+        if script == "install.sh" {
+            command.arg("--prefix").arg(home);
+        }
+        command
+    }
+}
+
+fn on_a_bare_machine(script: &str, programs: &[(&str, &str)]) -> Finished {
+    Machine::new(programs).run(script, &[])
+}
+
+#[test]
+fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
+    let apt = ("apt-get", "exit 1");
+    let finished = on_a_bare_machine("quickstart.sh", &[apt]);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    let command =
+        "Install it with: su -l -c 'apt-get update && apt-get install -y gcc libc6-dev rustc";
+    assert!(finished.stderr.contains(command), "{finished:?}");
+    let finished = on_a_bare_machine("quickstart.sh", &[apt, ("sudo", "exit 1")]);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    let command = "Install it with: sudo apt-get update && sudo apt-get install -y gcc libc6-dev";
+    assert!(finished.stderr.contains(command), "{finished:?}");
+    let finished = on_a_bare_machine("install.sh", &[]);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    assert!(
+        finished.stderr.contains("There is no apt-get here"),
+        "{finished:?}"
+    );
+    // A user with sudo and an old compiler gets a new one.
+    let sudo = (
+        "sudo",
+        "[ \"$1\" = -n ] && exit; echo \"as root: $*\"; exit 7",
+    );
+    let old = [("cc", ""), ("cargo", ""), ("rustc", "echo rustc 1.63.0")];
+    let finished = on_a_bare_machine("quickstart.sh", &[&[apt, sudo][..], &old].concat());
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    assert!(
+        finished.stdout.contains("as root: apt-get update"),
+        "{finished:?}"
+    );
+}
+
+/// A foreign ZooKeeper would get the quickstart's broker and topic. The script refuses before the build.
+#[test]
+fn a_port_that_is_taken_ends_the_quickstart() {
+    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
+    let taken = listener.local_addr().unwrap().port().to_string();
+    let built = ("cargo", "echo built >&2; exit 9");
+    let rust = [built, ("cc", ""), ("rustc", "echo rustc 1.96.0")];
+    let machine = Machine::new(&rust);
+    let finished = machine.run("quickstart.sh", &[("QUICKSTART_ZK_PORT", &taken)]);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    let why = format!("Port {taken} of 127.0.0.1 is taken by another program.");
+    assert!(finished.stderr.starts_with(&why), "{finished:?}");
+    drop(listener);
+}
+
+/// Ends what the quickstart has started, however the test ends.
+struct Started<'a>(&'a Machine);
+
+impl Started<'_> {
+    fn stop(&self) -> Finished {
+        let mut stop = self.0.command("quickstart.sh", &[]);
+        stop.arg("stop");
+        run(stop, b"")
+    }
+}
+
+impl Drop for Started<'_> {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// From the build, for which the programs under test stand, to the line that says how to stop the services.
+#[test]
+fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
+    const PROGRAMS: [&str; 4] = ["zk-server", "zk-cli", "broker", "kafka-tools"];
+    let programs = PROGRAMS.map(|name| binary(name).display().to_string());
+    let build = format!(
+        "echo cargo $*; mkdir -p target/quickstart; cp {} target/quickstart",
+        programs.join(" ")
+    );
+    let rust = [
+        ("cargo", &*build),
+        ("cc", ""),
+        ("rustc", "echo rustc 1.96.0"),
+    ];
+    let machine = Machine::new(&rust);
+    machine.tools(&["cp", "date", "nohup", "rm", "seq", "sleep"]);
+    for script in fs::read_dir(repo_root().join("scripts")).unwrap().flatten() {
+        if script.path().is_file() {
+            let copy = machine.file("checkout/scripts").join(script.file_name());
+            fs::copy(script.path(), copy).unwrap();
+        }
+    }
+    let (zk, kafka) = (Port::reserve(), Port::reserve());
+    let [zk_port, kafka_port] = [&zk, &kafka].map(|port| port.number().to_string());
+    let ports = [
+        ("QUICKSTART_ZK_PORT", &*zk_port),
+        ("QUICKSTART_KAFKA_PORT", &*kafka_port),
+    ];
+    let started = Started(&machine);
+    let finished = machine.run("quickstart.sh", &ports);
+    assert!(finished.status.success(), "{finished:?}");
+    for part in [
+        "cargo build --profile quickstart --locked --bins",
+        "Created topic quickstart.",
+        "\none\ntwo\nthree, at ",
+        "/brokers/ids: [0]",
+        "\"brokerid\":0",
+        "Stop them with: QUICKSTART_DIR=",
+        "scripts/quickstart.sh stop",
+    ] {
+        assert!(finished.stdout.contains(part), "{part}: {finished:?}");
+    }
+    assert!(exchange(zk.addr(), b"srvr").starts_with(b"Zookeeper version: "));
+    let stopped = started.stop();
+    for name in ["zk-server", "broker"] {
+        assert!(
+            stopped.stdout.contains(&format!("{name} (process ")),
+            "{stopped:?}"
+        );
+    }
+    for port in [&zk, &kafka] {
+        assert!(TcpStream::connect(port.addr()).is_err(), "{stopped:?}");
+    }
+}
+
+/// After a `git pull` the programs are those of yesterday's sources.
+#[test]
+fn programs_older_than_their_sources_are_built_before_they_are_installed() {
+    let machine = Machine::new(&[]);
+    let now = SystemTime::now();
+    for name in ["zk-server", "broker"] {
+        let program = format!("checkout/target/release/{name}");
+        machine.program(&program, "");
+        let built = fs::File::open(machine.file(&program)).unwrap();
+        built.set_modified(now).unwrap();
+    }
+    let changed = |at: SystemTime| {
+        for source in ["proto", "zk-server", "broker"] {
+            let source = machine.file(&format!("checkout/{source}/src/lib.rs"));
+            let source = fs::File::create(source).unwrap();
+            source.set_modified(at).unwrap();
+        }
+    };
+    // The script continues with the programs that exist, and prints this next, because these two are not all.
+    let next = "install.sh: zk-cli is not in ";
+    let hour = Duration::from_secs(3600);
+    changed(now - hour);
+    let finished = machine.run("install.sh", &[]);
+    assert!(finished.stderr.starts_with(next), "{finished:?}");
+
+    changed(now + hour);
+    // A folder that cannot be written is no reason for a build.
+    let mut elsewhere = machine.command("install.sh", &[]);
+    elsewhere.args(["--prefix", "/proc/elsewhere"]);
+    let finished = run(elsewhere, b"");
+    let refused = "install.sh: /proc/elsewhere cannot be written: run this with sudo";
+    assert!(finished.stderr.contains(refused), "{finished:?}");
+
+    let finished = machine.run("install.sh", &[]);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    let older = "are older than their sources: build them first";
+    assert!(finished.stderr.contains(older), "{finished:?}");
+    assert!(!finished.stderr.contains(next), "{finished:?}");
+
+    machine.program("cargo", "echo cargo $*");
+    let finished = machine.run("install.sh", &[]);
+    assert!(
+        finished.stdout.starts_with("cargo build --release"),
+        "{finished:?}"
+    );
+    assert!(finished.stderr.starts_with(next), "{finished:?}");
+}

@@ -1,0 +1,11 @@
+//! Installations, packages, images and tutorials, through the scripts that operators run.
+
+mod bare_machine;
+mod containers;
+mod daemons;
+mod packages;
+mod released;
+mod tutorials;
+mod tutorials_streaming;
+mod zk_scripts;
+mod zk_scripts_apache;

@@ -1,0 +1,453 @@
+//! `kafka-backup.sh` on one broker: damaged backups, deleted records, refusing settings, wrong arguments and Ctrl-C.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use harness::broker::BrokerConfig;
+use harness::proc::{Finished, Process, binary, repo_root, run, skipped, wait_until};
+use harness::rng::{Rng, seed};
+use harness::zk::{ZkConfig, ZkServer};
+use proto::records::Batches;
+use tempfile::TempDir;
+
+use super::{assert_lines, assert_private, assert_refused, copy};
+
+/// Runs `kafka-tools` in a folder, so that the words of `line` can name files in it.
+fn tool_in(dir: &Path, line: &str, stdin: &str) -> Finished {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.current_dir(dir).args(line.split(' '));
+    run(command, stdin.as_bytes())
+}
+
+/// Returns the files below a folder, by their relative path.
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut all = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        let name = PathBuf::from(entry.file_name());
+        if entry.path().is_dir() {
+            let inner = contents(&entry.path()).into_iter();
+            all.extend(inner.map(|(path, bytes)| (name.join(path), bytes)));
+        } else {
+            all.insert(name, fs::read(entry.path()).unwrap());
+        }
+    }
+    all
+}
+
+fn numbers(range: std::ops::Range<usize>) -> String {
+    range.map(|number| format!("{number}\n")).collect()
+}
+
+struct Single {
+    broker: Process,
+    config: BrokerConfig,
+    _zk: (ZkServer, ZkConfig),
+    dir: TempDir,
+}
+
+impl Single {
+    fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let zk = ZkConfig::new(&dir.path().join("zk"));
+        let zk_server = zk.start_ours();
+        let lines = [
+            "auto.create.topics.enable=false",
+            "log.cleaner.enable=false",
+        ];
+        let config = BrokerConfig::new(&dir.path().join("broker"), 1, &zk.connect_string(), &lines);
+        Self {
+            broker: config.start(),
+            config,
+            _zk: (zk_server, zk),
+            dir,
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn tool(&self, line: &str) -> Finished {
+        self.tool_with_input(line, "")
+    }
+
+    fn tool_with_input(&self, line: &str, stdin: &str) -> Finished {
+        let line = format!("kafka-{line} --bootstrap-server {}", self.config.addr());
+        tool_in(self.dir.path(), &line, stdin)
+    }
+
+    fn create(&self, topic: &str, lines: &str) {
+        self.tool(&format!("topics --create --topic {topic}"))
+            .success();
+        self.produce(topic, lines);
+    }
+
+    fn produce(&self, topic: &str, lines: &str) {
+        let line = format!("console-producer --topic {topic} --request-required-acks -1");
+        self.tool_with_input(&line, lines).success();
+    }
+
+    fn offset(&self, topic: &str, time: i32) -> Option<usize> {
+        let found = self.tool(&format!("get-offsets --topic {topic} --time {time}"));
+        found.stdout.trim().rsplit_once(':')?.1.parse().ok()
+    }
+
+    /// Returns all values of a topic, one a line.
+    fn consume(&self, topic: &str) -> String {
+        let mut range = None;
+        wait_until("the topic's offsets", || {
+            range = self.offset(topic, -2).zip(self.offset(topic, -1));
+            range.is_some()
+        });
+        let count = range.map(|(start, end)| end - start).unwrap();
+        let from = format!("--topic {topic} --partition 0 --offset earliest");
+        self.tool(&format!("console-consumer {from} --max-messages {count}"))
+            .success()
+    }
+
+    fn alter(&self, topic: &str, configs: &str) {
+        let line = format!("configs --alter --topic {topic} --add-config {configs}");
+        self.tool(&line).success();
+        let first = configs.split(',').next().unwrap();
+        wait_until("the configs", || self.configs(topic).contains(first));
+    }
+
+    fn configs(&self, topic: &str) -> String {
+        let described = self
+            .tool(&format!("topics --describe --topic {topic}"))
+            .stdout;
+        let configs = described.split("Configs:").nth(1).unwrap_or_default();
+        let first_line = configs.lines().next().unwrap_or_default();
+        let mut configs: Vec<&str> = first_line.trim().split(',').collect();
+        configs.sort_unstable();
+        configs.join(",")
+    }
+
+    fn delete_records(&self, topic: &str, offset: i64) {
+        let partition = format!(r#"{{"topic":"{topic}","partition":0,"offset":{offset}}}"#);
+        let json = format!(r#"{{"version":1,"partitions":[{partition}]}}"#);
+        fs::write(self.path("delete.json"), json).unwrap();
+        self.tool("delete-records --offset-json-file delete.json")
+            .success();
+    }
+
+    /// Starts the broker on a log directory that `fill` has written.
+    fn replace_logs(&mut self, fill: impl FnOnce(&Self)) {
+        self.broker.stop();
+        fs::remove_dir_all(self.config.log_dir()).unwrap();
+        fill(self);
+        self.broker = self.config.start();
+    }
+}
+
+/// Returns a file with a random fault, or `None` for a missing file. Half of the faults are at the edge of a batch.
+fn damage(random: &mut Rng, path: &Path, whole: &[u8]) -> Option<Vec<u8>> {
+    let mut at = random.below(whole.len() - 1);
+    let is_cut = random.chance(40);
+    if path.extension().is_some_and(|ending| ending == "log") && random.chance(50) {
+        let sizes: Vec<usize> = Batches::new(whole)
+            .map(|one| one.unwrap().bytes.len())
+            .collect();
+        let start = sizes[..random.below(sizes.len())].iter().sum::<usize>();
+        // The CRC of a batch covers none of its first 17 bytes.
+        at = start + if is_cut { 0 } else { random.below(17) };
+    }
+    let mut bytes = whole.to_vec();
+    match is_cut {
+        true => bytes.truncate(at),
+        false => bytes[at] ^= 1 << random.below(8),
+    }
+    Some(bytes).filter(|_| !random.chance(10))
+}
+
+#[test]
+fn damaged_backup_is_neither_restored_in_part_nor_continued() {
+    let seed = seed();
+    println!("TEST_SEED={seed}");
+    let mut random = Rng::new(seed);
+    let single = Single::start();
+    single.create("t", &numbers(0..5));
+    for first in [5, 10, 15] {
+        single.tool("backup --to backup").success();
+        single.produce("t", &numbers(first..first + 5));
+    }
+    single.delete_records("t", 2);
+    single.tool("backup --to backup").success();
+    let backup = single.path("backup");
+    let whole = contents(&backup);
+    let paths: Vec<&PathBuf> = whole.keys().collect();
+    for trial in 0..60 {
+        let segment = PathBuf::from("logs/t-0/00000000000000000000.log");
+        let path = if random.chance(40) {
+            &segment
+        } else {
+            *random.pick(&paths)
+        };
+        match damage(&mut random, path, &whole[path]) {
+            Some(bytes) => fs::write(backup.join(path), bytes).unwrap(),
+            None => fs::remove_file(backup.join(path)).unwrap(),
+        }
+        let damaged = contents(&backup);
+        assert_refused(single.tool("backup --from backup --verify"), "backup");
+        let logs = single.tool(&format!(
+            "backup --from backup --restore-logs logs{trial} --execute"
+        ));
+        if *path == segment || path.ends_with("manifest.json") {
+            assert_refused(logs, "backup");
+            assert!(!single.path(&format!("logs{trial}")).exists());
+            assert_refused(
+                single.tool("backup --from backup --restore t --as r --execute"),
+                "backup",
+            );
+            assert_refused(single.tool("backup --to backup"), "backup");
+            assert_eq!(contents(&backup), damaged);
+        } else {
+            // The other files follow from the manifest.
+            logs.success();
+            let restored = contents(&single.path(&format!("logs{trial}")));
+            assert!(
+                restored
+                    .iter()
+                    .all(|(path, bytes)| whole[&Path::new("logs").join(path)] == *bytes)
+            );
+            assert_eq!(restored.len(), whole.len() - 1);
+            assert_lines(
+                &single.tool("backup --to backup").stderr,
+                &["written again"],
+            );
+            single.tool("backup --from backup --verify").success();
+        }
+        for (path, bytes) in &whole {
+            fs::write(backup.join(path), bytes).unwrap();
+        }
+    }
+    assert_eq!(single.tool("topics --list").success(), "t\n");
+}
+
+#[test]
+fn released_backup_is_verified_and_restored() {
+    let single = Single::start();
+    let mut tar = Command::new("tar");
+    let archive =
+        repo_root().join("integration-tests/golden/released/topic-backup-334f8a38.tar.xz");
+    tar.current_dir(single.dir.path())
+        .args(["--no-same-owner", "-xJf"])
+        .arg(archive);
+    run(tar, b"").success();
+    let verified = single.tool("backup --from kafka --verify").success();
+    assert_lines(
+        &verified,
+        &["An earlier version", "38363 bytes of 4 topic(s)"],
+    );
+    for (topic, records) in [("plain", 900), ("txn", 500)] {
+        let restored = single.tool(&format!("backup --from kafka --restore {topic} --execute"));
+        assert_lines(
+            &restored.success(),
+            &[&format!("Restored {records} record(s)")],
+        );
+    }
+    single
+        .tool("backup --from kafka --restore-logs logs --execute")
+        .success();
+    let mut restored = contents(&single.path("logs"));
+    restored
+        .remove(Path::new("log-start-offset-checkpoint"))
+        .unwrap();
+    assert_eq!(restored, contents(&single.path("kafka/logs")));
+
+    // It has no checksums of offsets and epochs, but their sequence shows the damage.
+    let path = single.path("kafka/logs/txn-1/00000000000000000000.log");
+    let whole = fs::read(&path).unwrap();
+    let second = Batches::new(&whole).next().unwrap().unwrap().bytes.len();
+    for at in [7, 12, 15, second, second + 7, second + 15] {
+        let mut bytes = whole.clone();
+        bytes[at] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        assert_refused(single.tool("backup --from kafka --verify"), "is damaged");
+    }
+}
+
+#[test]
+fn deleted_records_stay_deleted() {
+    let mut single = Single::start();
+    single.create("t", &numbers(0..100));
+    single.delete_records("t", 10);
+    single.tool("backup --to backup").success();
+    single.delete_records("t", 37);
+    single.tool("backup --to backup").success();
+
+    let restored = single.tool("backup --from backup --restore t --as r --execute");
+    assert_lines(&restored.success(), &["leave out 27 record(s)"]);
+    assert_eq!(single.consume("r"), numbers(37..100));
+    single
+        .tool("backup --from backup --restore t --as all --include-deleted --execute")
+        .success();
+    assert_eq!(single.consume("all"), numbers(10..100));
+
+    single.replace_logs(|single| copy(&single.path("backup/logs"), &single.config.log_dir()));
+    assert_eq!(single.consume("t"), numbers(37..100));
+    for (option, first) in [("", 37), (" --include-deleted", 10)] {
+        let line = format!("backup --from backup --restore-logs broker/logs --execute{option}");
+        single.replace_logs(|single| drop(single.tool(&line).success()));
+        assert_eq!(single.consume("t"), numbers(first..100));
+    }
+}
+
+#[test]
+fn restore_of_logs_overwrites_nothing_and_continues() {
+    let mut single = Single::start();
+    single.create("t", &numbers(0..100));
+    single.tool("backup --to backup").success();
+    let restore = "backup --from backup --restore-logs broker/logs";
+    assert_refused(single.tool(&format!("{restore} --execute")), "is not empty");
+    single.replace_logs(|single| {
+        assert_refused(single.tool(&format!("{restore} --broker-id 7")), "broker 7");
+        assert_lines(&single.tool(restore).success(), &["Nothing was changed"]);
+        assert!(!single.config.log_dir().exists());
+        let half = single.path("broker/logs/restore.copying/t-0");
+        fs::create_dir_all(&half).unwrap();
+        fs::write(half.join("00000000000000000000.log"), "half").unwrap();
+        let mut refusing = single.config.spawn();
+        assert!(!refusing.wait().success());
+        assert_lines(&refusing.log(), &["has an unfinished restore"]);
+        single
+            .tool(&format!("{restore} --broker-id 1 --execute"))
+            .success();
+        assert_private(&single.path("broker/logs/t-0"));
+    });
+    assert_eq!(single.consume("t"), numbers(0..100));
+}
+
+#[test]
+fn topic_is_restored_against_its_own_settings() {
+    let single = Single::start();
+    let values = format!("small\n{}\nlast\n", "x".repeat(50_000));
+    single.create("t", &values);
+    let configs = "cleanup.policy=compact,max.message.bytes=20000,message.timestamp.before.max.ms=1,\
+                   min.insync.replicas=2,retention.ms=1,segment.bytes=1024";
+    single.alter("t", configs);
+    single.tool("backup --to backup").success();
+    let restored = single.tool("backup --from backup --restore t --as r --execute");
+    let warnings = [
+        "Warning: compaction will delete",
+        "no further records of acks=all",
+    ];
+    assert_lines(&restored.success(), &warnings);
+    wait_until("the topic's own configs", || single.configs("r") == configs);
+    assert_eq!(single.consume("r"), values);
+}
+
+#[test]
+fn misspelt_topic_and_unmeant_folder_are_refused() {
+    let single = Single::start();
+    single.create("orders", "1\n");
+    let misspelt = single.tool("backup --to backup --topic orders,paymnets");
+    assert_refused(misspelt, "no topic matches paymnets");
+    assert_refused(single.tool("backup --from backup --verify"), "incomplete");
+    let waiting = single.tool("backup --to backup --topic orders,later.*");
+    assert_lines(&waiting.stderr, &["no topic matches later.*"]);
+    waiting.success();
+    for option in [
+        "--to",
+        "--verify --from",
+        "--from backup --execute --restore-logs",
+    ] {
+        assert_refused(
+            single.tool(&format!("backup {option}=~/backup")),
+            "did not expand the ~",
+        );
+        assert_refused(
+            single.tool(&format!("backup {option} nas:/backup")),
+            "of this machine",
+        );
+    }
+    assert!(!single.path("~").exists() && !single.path("nas:").exists());
+}
+
+/// Runs the tool on a terminal, and types Ctrl-C once it shows `step` and `is_ready` holds. Returns the screen.
+fn interrupt(single: &Single, args: &str, step: &str, is_ready: impl Fn() -> bool) -> String {
+    let (program, addr) = (binary("kafka-tools"), single.config.addr());
+    // A shell that runs the tests in the background has made them ignore SIGINT.
+    let line = format!(
+        "exec env --default-signal=INT {} kafka-backup --bootstrap-server {addr} {args}",
+        program.display()
+    );
+    let screen = single.path("screen");
+    let mut command = Command::new("script");
+    command
+        .current_dir(single.dir.path())
+        .args(["-qfec", &line, "/dev/null"]);
+    command
+        .stdin(Stdio::piped())
+        .stdout(fs::File::create(&screen).unwrap());
+    let mut child = command.spawn().unwrap();
+    let shown = || fs::read_to_string(&screen).unwrap();
+    wait_until("the line of progress", || {
+        shown().contains(&format!("\r{step}: ")) && is_ready()
+    });
+    child.stdin.as_mut().unwrap().write_all(b"\x03").unwrap();
+    wait_until("the end of the tool", || {
+        child.try_wait().unwrap().is_some()
+    });
+    assert_eq!(child.wait().unwrap().code(), Some(130), "{}", shown());
+    shown()
+}
+
+#[test]
+fn interrupted_backup_and_restore_continue_as_advised() {
+    let mut probe = Command::new("env");
+    probe.args(["--default-signal=INT", "script", "--version"]);
+    if !run(probe, b"").status.success() {
+        return skipped("needs script, and env with --default-signal");
+    }
+    let single = Single::start();
+    let values: String = (0..1_000)
+        .map(|number| format!("{number:010000}\n"))
+        .collect();
+    single.create("t", &values);
+    single.alter("t", "max.message.bytes=5000");
+    single.create("other", "1\n");
+    // The quotas make both commands take minutes.
+    let quotas = "configs --alter --entity-type clients --entity-default";
+    let set_quota = |key: &str, is_set: bool| {
+        let change = match is_set {
+            true => format!("--add-config {key}=30000"),
+            false => format!("--delete-config {key}"),
+        };
+        single.tool(&format!("{quotas} {change}")).success();
+    };
+
+    set_quota("consumer_byte_rate", true);
+    let screen = interrupt(&single, "--to backup", "Backing up", || true);
+    assert_lines(
+        &screen,
+        &["Interrupted.", "Run the same command again to continue"],
+    );
+    assert_refused(single.tool("backup --from backup --verify"), "incomplete");
+    set_quota("consumer_byte_rate", false);
+    single.tool("backup --to backup").success();
+    single.tool("backup --from backup --verify").success();
+
+    set_quota("producer_byte_rate", true);
+    let restore = "--from backup --restore t --as r --execute";
+    let screen = interrupt(&single, restore, "Restoring", || {
+        single.offset("r", -1) > Some(0)
+    });
+    assert_lines(&screen, &["r is incomplete", "again with --resume"]);
+    assert!(single.offset("r", -1) < Some(1_000));
+    set_quota("producer_byte_rate", false);
+    assert_refused(single.tool(&format!("backup {restore}")), "--resume");
+    for _ in 0..2 {
+        single.tool(&format!("backup {restore} --resume")).success();
+        assert!(single.consume("r") == values);
+    }
+    wait_until("the topic's own configs", || {
+        single.configs("r") == "max.message.bytes=5000"
+    });
+    let foreign = single.tool("backup --from backup --restore t --as other --execute --resume");
+    assert_refused(foreign, "not an interrupted restore");
+    assert_eq!(single.consume("other"), "1\n");
+}

@@ -1,0 +1,14 @@
+//! The command line tools and the status pages, against running servers.
+
+mod backup;
+mod doctor;
+mod kafka_tools;
+mod kafka_tools_args;
+mod kafka_tools_dark;
+mod kafka_tools_lines;
+mod kafka_tools_load;
+mod kafka_tools_moves;
+mod status_page;
+mod why;
+mod zkcli;
+mod zkcli_terminal;

@@ -1,0 +1,36 @@
+//! `zk-server` as a process, alone and next to Apache's ZooKeeper.
+
+mod addresses;
+mod admin;
+mod bad_input;
+mod client;
+mod config;
+mod crash;
+mod damaged_member;
+mod diagnostics;
+mod election;
+mod ensemble;
+mod false_peers;
+mod full_disk;
+mod histories;
+mod https;
+mod kerberos;
+mod keys;
+mod limits;
+mod limits_java;
+mod members;
+mod observer_masters;
+mod ops;
+mod ops_ensemble;
+mod options;
+mod oracle;
+mod oracle_of_two;
+mod quorum_port;
+mod quorum_sasl;
+mod quorum_tls;
+mod reconfig;
+mod sasl;
+mod store_java;
+mod sync;
+mod throttles;
+mod tls;

@@ -1,0 +1,528 @@
+//! One simulated broker: what its process has, and how it starts and ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use broker::controller::LiveBroker;
+use broker::coordinator::AppendId;
+use broker::group::coordinator::GroupCoordinator;
+use broker::replication::fence::Fence;
+use broker::txn::coordinator::TransactionCoordinator;
+use broker_common::clock::Clock;
+use broker_common::names::TopicPartition;
+use broker_storage::fetch::session::FetchSessions;
+use broker_storage::metadata::ClusterImage;
+use broker_storage::shard::{AppendCondition, AppendItem, Appended, SimShard};
+use bytes::Bytes;
+use proto::kafka::ErrorCode;
+use proto::records::Origin;
+use proto_client::zk_client::Credentials;
+use proto_runtime::process::pause;
+
+use super::asks::{Answer, Ask, Asker};
+use super::channel::Channel;
+use super::coordinators::{Coordinator, Which};
+use super::disk::Checkpoint;
+use super::facts::Seen;
+use super::groups;
+use super::lease::{SharedLease, Voucher};
+use super::net::{Party, Purpose};
+use super::plan::{MS, SECOND};
+use super::replication::{Following, IsrSender, Parked};
+use super::session::{Input, Member, Output, RETRY, Shared};
+use super::space::{Space, Withdrawals};
+use super::task::Task;
+use super::transactions::{self, Errands};
+use super::watchers::Watcher;
+use super::world::{Event, World};
+use super::zookeeper::MORNING_MS;
+
+/// A machine and what lasts on it.
+pub(super) struct Node {
+    pub(super) process: Option<Process>,
+    pub(super) lives: u64,
+    pub(super) dir: PathBuf,
+    /// what its checkpoint files have
+    pub(super) checkpoints: BTreeMap<TopicPartition, Checkpoint>,
+    /// up to where its last process had each log on the disk, which no file says
+    pub(super) synced: BTreeMap<TopicPartition, i64>,
+    pub(super) was_clean: bool,
+    /// since its last registration: the notes in its log directories are of another boot
+    pub(super) has_lost_power: bool,
+    /// the session file in its log directory
+    pub(super) former: Option<Credentials>,
+    pub(super) paused_until: u64,
+    pub(super) deferred: Vec<Event>,
+    pub(super) space: Space,
+    /// the session that has its registration in ZooKeeper
+    pub(super) registered_by: Option<i64>,
+    pub(super) heard_by_zookeeper_at: u64,
+    /// without power
+    pub(super) is_dark: bool,
+    /// Partitions that lost records in a power cut and have not all of them again: whether it has left the ISR since.
+    pub(super) damaged: BTreeMap<TopicPartition, bool>,
+}
+
+pub(super) struct Process {
+    pub(super) life: u64,
+    pub(super) shared: Shared,
+    task: Task,
+    /// its ZooKeeper session of now
+    pub(super) session: u64,
+    clock: Arc<AtomicU64>,
+    pub(super) shard: SimShard,
+    pub(super) fence: Fence,
+    pub(super) image: ClusterImage,
+    /// of its registration
+    pub(super) epoch: i64,
+    pub(super) following: BTreeMap<i32, Following>,
+    pub(super) isr: IsrSender,
+    pub(super) sessions: FetchSessions,
+    pub(super) parked: Vec<Parked>,
+    pub(super) groups: Coordinator<GroupCoordinator>,
+    pub(super) transactions: Coordinator<TransactionCoordinator>,
+    pub(super) errands: BTreeMap<i32, Errands>,
+    /// controller in this epoch
+    pub(super) rules: Option<i32>,
+    pub(super) channels: BTreeMap<i32, Channel>,
+    pub(super) lease: Rc<SharedLease>,
+    pub(super) vouchers: BTreeMap<i32, Voucher>,
+    /// by the broker that is watched
+    pub(super) watchers: BTreeMap<i32, Watcher>,
+    /// the connections over which others watch this one
+    pub(super) watched_over: BTreeSet<u64>,
+    pub(super) withdrawals: Withdrawals,
+    pub(super) started_at: u64,
+    appended: Arc<Mutex<Vec<(Appender, TopicPartition, Appended)>>>,
+    /// the senders of commands that wait for the controller here
+    commands: BTreeMap<u64, Commander>,
+    next_command: u64,
+    pub(super) is_stopping: bool,
+    /// what has come before the registration
+    pub(super) early: Vec<(Asker, Ask)>,
+    /// committed up to here, as far as that was looked at
+    pub(super) looked: BTreeMap<TopicPartition, i64>,
+}
+
+impl Process {
+    pub(super) fn set_clock(&self, now_ms: u64) {
+        self.clock.store(now_ms, Ordering::Relaxed);
+    }
+}
+
+/// Origin of an append.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Appender {
+    Client(Asker),
+    Coordinator(Which, AppendId),
+    /// a broker that coordinates transactions
+    Marker(Asker),
+}
+
+pub(super) fn to_append(partition: TopicPartition, records: Bytes) -> AppendItem {
+    AppendItem {
+        partition,
+        records,
+        checked: None,
+        provided: AppendCondition::Nothing,
+    }
+}
+
+/// Sender of a request to the controller.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Commander {
+    Asker(Asker),
+    /// the broker that it is in
+    Own,
+}
+
+impl World {
+    pub(super) fn process(&self, node: usize, life: u64) -> Option<&Process> {
+        let process = self.nodes.get(node)?.process.as_ref()?;
+        (process.life == life).then_some(process)
+    }
+
+    pub(super) fn process_mut(&mut self, node: usize, life: u64) -> Option<&mut Process> {
+        let process = self.nodes.get_mut(node)?.process.as_mut()?;
+        (process.life == life).then_some(process)
+    }
+
+    /// A broker that is there.
+    pub(super) fn at(&mut self, node: usize) -> Option<&mut Process> {
+        self.nodes.get_mut(node)?.process.as_mut()
+    }
+
+    /// The broker that rules in the latest epoch.
+    pub(super) fn controller(&self) -> Option<usize> {
+        let rules = |node: &usize| self.nodes[*node].process.as_ref()?.rules;
+        (0..self.nodes.len())
+            .filter(|node| rules(node).is_some())
+            .max_by_key(rules)
+    }
+
+    pub(super) fn start(&mut self, index: usize) {
+        if self.nodes[index].process.is_some() {
+            return;
+        }
+        self.log(|| format!("broker {} starts", index + 1));
+        let clock = Arc::new(AtomicU64::new(self.now / MS));
+        let max_lag = Duration::from_millis(self.plan.max_lag_ms);
+        let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
+        node.lives += 1;
+        node.is_dark = false;
+        let (id, life) = (index as i32 + 1, node.lives);
+        let shared = Shared::default();
+        shared.set_time(MORNING_MS + (self.now / MS) as i64);
+        let lease = SharedLease::new(self.plan.lease_ms);
+        let member = Member {
+            id,
+            seed: self.plan.seed ^ (id as u64) << 32 ^ life << 40,
+            session_ms: self.plan.session_timeout_ms(),
+            lease_ms: self.plan.lease_ms,
+            lease: lease.clone(),
+            epoch: (-1).into(),
+            former: node.former.clone(),
+            may_lack_records: node.has_lost_power.into(),
+            shared: shared.clone(),
+        };
+        let process = Process {
+            life,
+            shared,
+            task: Task::new(member.run()),
+            session: 0,
+            clock: clock.clone(),
+            shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
+            fence: Fence::new(id),
+            image: ClusterImage::default(),
+            epoch: -1,
+            following: BTreeMap::new(),
+            isr: IsrSender::default(),
+            sessions: FetchSessions::new(limits.max_incremental_fetch_session_cache_slots, || 0),
+            parked: Vec::new(),
+            groups: Coordinator::new(groups::machine(limits, self.now, id, life)),
+            transactions: Coordinator::new(transactions::machine(limits, self.now)),
+            errands: BTreeMap::new(),
+            rules: None,
+            channels: BTreeMap::new(),
+            lease,
+            vouchers: BTreeMap::new(),
+            watchers: BTreeMap::new(),
+            watched_over: BTreeSet::new(),
+            withdrawals: Withdrawals::default(),
+            started_at: self.now,
+            appended: Arc::default(),
+            commands: BTreeMap::new(),
+            next_command: 0,
+            is_stopping: false,
+            early: Vec::new(),
+            looked: BTreeMap::new(),
+        };
+        process.shard.tolerate_full_disk(id);
+        node.process = Some(process);
+        self.load_logs(index);
+        self.check_space(index);
+        let every = (self.plan.max_lag_ms * MS / 8).max(MS);
+        self.schedule(
+            self.now + every,
+            Event::CheckFollowers { node: index, life },
+        );
+        self.schedule(self.now + SECOND, Event::Checkpoint { node: index, life });
+        self.settle(index);
+    }
+
+    /// `kill -9`.
+    pub(super) fn kill(&mut self, node: usize) {
+        self.log(|| format!("broker {} is killed", node + 1));
+        self.drop_conns(node, false);
+        self.end_process(node);
+    }
+
+    pub(super) fn end_process(&mut self, node: usize) {
+        self.see(&Seen::LosesSession { broker: node });
+        self.drop_sessions(node);
+        let node = &mut self.nodes[node];
+        if let Some(process) = node.process.take() {
+            for (partition, offsets) in process.shard.offsets() {
+                let synced = node.synced.entry(partition).or_default();
+                *synced = offsets.recovery_point.max(*synced);
+            }
+        }
+        node.deferred.clear();
+        node.paused_until = 0;
+    }
+
+    pub(super) fn cut_power(&mut self, node: usize) {
+        self.log(|| format!("broker {} loses power", node + 1));
+        self.drop_conns(node, true);
+        self.lose_unsynced(node);
+        self.end_process(node);
+        self.nodes[node].is_dark = true;
+        self.nodes[node].has_lost_power = true;
+    }
+
+    /// The operator stops it, and starts it again a moment later.
+    pub(super) fn begin_stop(&mut self, node: usize) {
+        self.log(|| format!("broker {} is to stop", node + 1));
+        self.see(&Seen::Stops { broker: node });
+        let Some(process) = self.at(node) else { return };
+        process.is_stopping = true;
+        let life = process.life;
+        // controlled.shutdown.max.retries and its backoff, or so
+        self.schedule(self.now + 4 * SECOND, Event::StopAnyway { node, life });
+        self.ask_to_stop(node);
+    }
+
+    pub(super) fn ask_to_stop(&mut self, node: usize) {
+        let Some(process) = self.at(node).filter(|process| process.is_stopping) else {
+            return;
+        };
+        let (life, id) = (process.life, process.image.controller_id);
+        match id.and_then(|id| usize::try_from(id - 1).ok()) {
+            Some(controller) => {
+                let purpose = Purpose::Stop;
+                let client = Party::Broker {
+                    node,
+                    life,
+                    purpose,
+                };
+                self.dial(client, controller);
+            }
+            None => self.schedule(self.now + 500 * MS, Event::AskToStop { node, life }),
+        }
+    }
+
+    /// All has been handed over, or it has taken too long.
+    pub(super) fn stop(&mut self, node: usize) {
+        self.log(|| format!("broker {} stops", node + 1));
+        let Some(process) = self.at(node) else { return };
+        let (is_clean, session) = (process.shard.close(), process.session);
+        self.checkpoint(node);
+        self.nodes[node].was_clean = is_clean;
+        // Its session closes, unless ZooKeeper is out of reach. So the next start still has the credentials.
+        if let Some(link) = self.sessions.get_mut(&session) {
+            link.owner = None;
+        }
+        self.end_process(node);
+        self.drive(session);
+        self.drop_conns(node, false);
+        self.schedule(self.now + 300 * MS, Event::Start { node });
+        self.coverage.happened("broker stopped in good order");
+    }
+
+    /// Does all that there is to do in a broker.
+    pub(super) fn settle(&mut self, node: usize) {
+        let now_ms = self.now / MS;
+        loop {
+            let Some(process) = self.at(node) else { return };
+            process.set_clock(now_ms);
+            let mut is_busy = self.run_task(node);
+            is_busy |= self.appends_are_done(node);
+            is_busy |= self.coordinate(node);
+            self.observe(node);
+            self.ask_for_isrs(node);
+            if !is_busy {
+                break;
+            }
+        }
+        self.answer_parked(node);
+        self.begin_syncs(node);
+    }
+
+    fn run_task(&mut self, node: usize) -> bool {
+        let wall_ms = MORNING_MS + (self.now / MS) as i64;
+        let Some(process) = self.at(node) else {
+            return false;
+        };
+        process.shared.set_time(wall_ms);
+        let mut is_busy = process.task.run();
+        for watcher in process.watchers.values_mut() {
+            is_busy |= watcher.task.run();
+        }
+        is_busy |= process.withdrawals.task.as_mut().is_some_and(Task::run);
+        let (outputs, life) = (process.shared.outputs(), process.life);
+        for (time, over) in pause::take_simulated() {
+            let at = self.now + time.as_micros() as u64;
+            self.schedule(at, Event::PauseOver { node, life, over });
+        }
+        for output in outputs {
+            is_busy = true;
+            self.take_output(node, life, output);
+        }
+        let own: Vec<u64> = self
+            .sessions
+            .iter()
+            .filter(|(_, link)| link.owner == Some((node, life)))
+            .map(|(id, _)| *id)
+            .collect();
+        for id in own {
+            is_busy |= self.drive(id);
+        }
+        is_busy
+    }
+
+    fn take_output(&mut self, node: usize, life: u64, output: Output) {
+        let Some(process) = self.process_mut(node, life) else {
+            return;
+        };
+        match output {
+            Output::Opened(session, by_hand) => {
+                self.unwatch(node, |_, _| true);
+                let id = self.open_session(Some((node, life)), *session, by_hand);
+                if let Some(process) = self.at(node) {
+                    process.session = id;
+                }
+            }
+            Output::Registered(epoch, credentials) => {
+                process.epoch = epoch;
+                let early = std::mem::take(&mut process.early);
+                let is_stopping = process.is_stopping;
+                self.see(&Seen::GainsSession { broker: node });
+                if is_stopping {
+                    self.see(&Seen::Stops { broker: node });
+                }
+                self.nodes[node].former = Some(credentials);
+                self.nodes[node].has_lost_power = false;
+                self.log(|| format!("broker {} registered, epoch {epoch}", node + 1));
+                for (asker, ask) in early {
+                    self.serve(node, asker, ask);
+                }
+            }
+            Output::RegisteredAgain(epoch) => {
+                process.epoch = epoch;
+                self.log(|| format!("broker {} registered again, epoch {epoch}", node + 1));
+                self.coverage.happened("replaced broker registered again");
+            }
+            Output::AskForVouches => self.ask_for_vouches(node),
+            Output::KeepsLeading(kept) => self.cancel_handovers(node, kept),
+            Output::Elected(epoch) => {
+                process.rules = Some(epoch);
+                self.unwatch(node, |_, _| true);
+                self.log(|| format!("broker {} is the controller of epoch {epoch}", node + 1));
+                self.coverage.happened("controller elected");
+            }
+            Output::Resigned => {
+                process.rules = None;
+                self.log(|| format!("broker {} resigns", node + 1));
+                self.coverage.happened("controller resigned");
+                let at = self.now + RETRY.as_micros() as u64;
+                self.schedule(at, Event::Stand { node, life });
+            }
+            Output::Watch(found) => {
+                process.rules = None;
+                self.unwatch(node, |_, _| true);
+                if let Some((controller, info)) = found {
+                    let (id, epoch) = (controller.id, controller.broker_epoch);
+                    self.watch(node, &LiveBroker { id, epoch, info }, Some(controller));
+                }
+            }
+            Output::Open(broker) => self.open_channel(node, &broker),
+            Output::Close(id) => self.close_channel(node, id),
+            Output::Send(id, request) => self.send_control(node, id, request),
+            Output::IsrChanged(command, answer) => match process.commands.remove(&command) {
+                Some(Commander::Asker((conn, number))) => {
+                    self.answer(conn, number, Answer::Isr(answer));
+                }
+                Some(Commander::Own) => self.isrs_answered(node, answer),
+                None => {}
+            },
+            Output::ShutDown(command, answer) => {
+                if let Some(Commander::Asker((conn, number))) = process.commands.remove(&command) {
+                    let client = self.conns.get(&conn).map(|conn| conn.client);
+                    if let (Ok(_), Some(Party::Broker { node, life, .. })) = (&answer, client) {
+                        // a controller that stood still may answer a run that is over
+                        if self.nodes[node].lives == life {
+                            self.see(&Seen::HandedOver { broker: node });
+                        }
+                    }
+                    self.answer(conn, number, Answer::ShutDown(answer));
+                }
+            }
+            Output::GaveUp(why) => {
+                self.log(|| format!("broker {} gives up: {why}", node + 1));
+                self.kill(node);
+                self.schedule(self.now + SECOND, Event::Start { node });
+            }
+        }
+    }
+
+    /// Asks the controller that may be in this broker.
+    pub(super) fn command(
+        &mut self,
+        node: usize,
+        who: Commander,
+        command: impl FnOnce(u64) -> Input,
+    ) {
+        if let Some(process) = self.at(node) {
+            process.next_command += 1;
+            process.commands.insert(process.next_command, who);
+            process.shared.push(command(process.next_command));
+        }
+    }
+
+    pub(super) fn append(&mut self, node: usize, item: AppendItem, needs_all: bool, who: Appender) {
+        let Some(process) = self.at(node) else { return };
+        let origin = match who {
+            Appender::Client(_) => Origin::Client,
+            _ => Origin::Coordinator,
+        };
+        let (done, partition) = (process.appended.clone(), item.partition.clone());
+        let when = move |appended: Vec<Appended>| {
+            let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
+            done.extend(
+                appended
+                    .into_iter()
+                    .map(|one| (who, partition.clone(), one)),
+            );
+        };
+        let shard = &mut process.shard;
+        shard.append(item, origin, needs_all, Box::new(when));
+    }
+
+    fn appends_are_done(&mut self, node: usize) -> bool {
+        let Some(process) = self.at(node) else {
+            return false;
+        };
+        let appended = process.appended.clone();
+        let done = std::mem::take(&mut *appended.lock().unwrap_or_else(PoisonError::into_inner));
+        let is_busy = !done.is_empty();
+        if is_busy {
+            // what is committed is looked at first
+            self.observe(node);
+        }
+        for (who, partition, appended) in done {
+            let result = match (appended.result, appended.uncommitted) {
+                (Ok(info), None) => Ok(info.first_offset),
+                (Ok(_), Some(why)) => Err(why),
+                (Err(e), _) => {
+                    self.log(|| format!("broker {}: append refused: {e}", node + 1));
+                    Err(e.code())
+                }
+            };
+            match who {
+                Appender::Client((conn, number)) => {
+                    let result =
+                        result.and_then(|offset| match self.may_acknowledge(node, &partition) {
+                            true => Ok(offset),
+                            false => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+                        });
+                    if let Ok(offset) = result {
+                        self.observe_append(node, conn, offset);
+                    }
+                    self.answer(conn, number, Answer::Produced(result));
+                }
+                Appender::Coordinator(which, id) => {
+                    self.coordinator_appended(node, which, id, result);
+                }
+                Appender::Marker((conn, number)) => {
+                    let code = result.err().unwrap_or(ErrorCode::NONE);
+                    self.answer(conn, number, Answer::Marked(code));
+                }
+            }
+        }
+        is_busy
+    }
+}

@@ -1,0 +1,356 @@
+//! The controller's ways to brokers: one request at a time, each repeated until it is answered.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use broker::controller::{ControlRequest, Event as Happened, LiveBroker};
+use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
+use broker::replication::replica_manager::apply_role;
+use broker_common::names::TopicPartition;
+use proto::kafka::ErrorCode;
+
+use super::asks::{Answer, Ask, Asker};
+use super::facts::Seen;
+use super::net::{ConnectOutcome, Party, Purpose};
+use super::plan::{MS, SECOND};
+use super::session::Input;
+use super::world::{Event, World};
+
+/// Between two tries after a connection that was short, and before a request is repeated.
+const BACKOFF: u64 = 100 * MS;
+
+/// The way to one broker.
+pub(super) struct Channel {
+    queue: VecDeque<ControlRequest>,
+    conn: Option<u64>,
+    is_connected: bool,
+    /// the first request of the queue is on its way
+    is_asked: bool,
+    connected_at: u64,
+}
+
+impl World {
+    pub(super) fn open_channel(&mut self, node: usize, broker: &LiveBroker) {
+        self.close_channel(node, broker.id);
+        let channel = Channel {
+            queue: VecDeque::new(),
+            conn: None,
+            is_connected: false,
+            is_asked: false,
+            connected_at: 0,
+        };
+        if let Some(process) = self.at(node) {
+            process.channels.insert(broker.id, channel);
+        }
+        self.connect_channel(node, broker.id);
+        self.watch(node, broker, None);
+    }
+
+    pub(super) fn close_channel(&mut self, node: usize, id: i32) {
+        self.unwatch(node, |of, watcher| of == id && !watcher.is_of_controller);
+        let closed = self
+            .at(node)
+            .and_then(|process| process.channels.remove(&id));
+        if let Some(conn) = closed.and_then(|channel| channel.conn) {
+            self.hang_up(conn);
+        }
+    }
+
+    pub(super) fn connect_channel(&mut self, node: usize, id: i32) {
+        let Some(process) = self.at(node) else { return };
+        let life = process.life;
+        let idle = process.channels.get(&id).is_some_and(|c| c.conn.is_none());
+        if !idle {
+            return;
+        }
+        let purpose = Purpose::Channel(id);
+        let client = Party::Broker {
+            node,
+            life,
+            purpose,
+        };
+        let conn = self.dial(client, id as usize - 1);
+        if let Some(channel) = self.at(node).and_then(|p| p.channels.get_mut(&id)) {
+            channel.conn = Some(conn);
+            channel.is_connected = false;
+        }
+    }
+
+    pub(super) fn channel_dialled(
+        &mut self,
+        node: usize,
+        id: i32,
+        conn: u64,
+        tried: ConnectOutcome,
+    ) {
+        let now = self.now;
+        let Some(process) = self.at(node) else { return };
+        let life = process.life;
+        let Some(channel) = process
+            .channels
+            .get_mut(&id)
+            .filter(|c| c.conn == Some(conn))
+        else {
+            return;
+        };
+        if tried == ConnectOutcome::Connected {
+            (channel.is_connected, channel.connected_at) = (true, now);
+            return self.send_next(node, id);
+        }
+        channel.conn = None;
+        self.schedule(now + BACKOFF, Event::Channel { node, life, id });
+    }
+
+    pub(super) fn channel_broken(&mut self, node: usize, id: i32, conn: u64) {
+        let now = self.now;
+        let Some(process) = self.at(node) else { return };
+        let life = process.life;
+        let Some(channel) = process
+            .channels
+            .get_mut(&id)
+            .filter(|c| c.conn == Some(conn))
+        else {
+            return;
+        };
+        (channel.conn, channel.is_connected, channel.is_asked) = (None, false, false);
+        // a port forwarder accepts the connection for an absent broker, and then closes it
+        let was_short = now - channel.connected_at < SECOND;
+        let at = if was_short { now + BACKOFF } else { now + 1 };
+        self.schedule(at, Event::Channel { node, life, id });
+    }
+
+    pub(super) fn send_control(&mut self, node: usize, id: i32, request: ControlRequest) {
+        self.log(|| {
+            let what = match &request {
+                ControlRequest::LeaderAndIsr(_) => "LeaderAndIsr",
+                ControlRequest::UpdateMetadata(_) => "UpdateMetadata",
+                ControlRequest::StopReplica(_) => "StopReplica",
+            };
+            format!("controller {} sends {id} {what}", node + 1)
+        });
+        if let Some(channel) = self.at(node).and_then(|p| p.channels.get_mut(&id)) {
+            channel.queue.push_back(request);
+        }
+        self.send_next(node, id);
+    }
+
+    fn send_next(&mut self, node: usize, id: i32) {
+        let Some(channel) = self.at(node).and_then(|p| p.channels.get_mut(&id)) else {
+            return;
+        };
+        let (Some(conn), Some(request)) = (channel.conn, channel.queue.front()) else {
+            return;
+        };
+        if channel.is_connected && !channel.is_asked {
+            channel.is_asked = true;
+            let ask = Ask::Control(request.clone());
+            self.ask(conn, ask);
+        }
+    }
+
+    pub(super) fn control_answered(
+        &mut self,
+        node: usize,
+        id: i32,
+        results: Vec<(TopicPartition, ErrorCode)>,
+    ) {
+        let Some(process) = self.at(node) else { return };
+        let Some(channel) = process.channels.get_mut(&id) else {
+            return;
+        };
+        channel.is_asked = false;
+        let broker = id;
+        let event = match channel.queue.pop_front() {
+            Some(ControlRequest::LeaderAndIsr(_)) => Some(Happened::Assigned { broker, results }),
+            Some(ControlRequest::StopReplica(_)) => Some(Happened::Stopped { broker, results }),
+            _ => None,
+        };
+        if let Some(event) = event {
+            process.shared.push(Input::Controller(event));
+        }
+        self.send_next(node, id);
+    }
+
+    // ---- what a broker does with the controller's requests ------------------------------------------------------
+
+    /// A broker that is to take over from one that it has vouched for waits until the vouch has expired.
+    pub(super) fn control_asked(&mut self, node: usize, asker: Asker, request: ControlRequest) {
+        let now_ms = self.now / MS;
+        let Some(process) = self.at(node) else { return };
+        let wait_ms = match &request {
+            ControlRequest::LeaderAndIsr(request) => {
+                let mut lease = process.lease.machine.borrow_mut();
+                lease.before_leader_and_isr(node as i32 + 1, request, now_ms)
+            }
+            _ => 0,
+        };
+        if wait_ms == 0 {
+            return self.answer_control(node, asker, request);
+        }
+        let event = Event::Obey {
+            node,
+            life: process.life,
+            asker,
+            request: Box::new(request),
+        };
+        self.coverage.happened("successor waited for its vouch");
+        self.schedule(self.now + wait_ms * MS, event);
+    }
+
+    pub(super) fn answer_control(&mut self, node: usize, asker: Asker, request: ControlRequest) {
+        let results = self.obey(node, request);
+        self.answer(asker.0, asker.1, Answer::Control(results));
+    }
+
+    fn obey(&mut self, node: usize, request: ControlRequest) -> Vec<(TopicPartition, ErrorCode)> {
+        let (epoch, controller_epoch) = match &request {
+            ControlRequest::LeaderAndIsr(r) => (r.broker_epoch, r.controller_epoch),
+            ControlRequest::UpdateMetadata(r) => (r.broker_epoch, r.controller_epoch),
+            ControlRequest::StopReplica(r) => (r.broker_epoch, r.controller_epoch),
+        };
+        let Some(process) = self.at(node) else {
+            return Vec::new();
+        };
+        let current = process.epoch;
+        if is_for_former_run(epoch, current) {
+            self.coverage.happened("request for a former run refused");
+            return Vec::new();
+        }
+        if !process.fence.accept_controller(controller_epoch) {
+            self.coverage
+                .happened("request of a former controller refused");
+            return Vec::new();
+        }
+        self.see(&Seen::Obeys {
+            broker: node,
+            life: self.nodes[node].lives,
+            controller_epoch,
+            for_epoch: epoch,
+            epoch: current,
+        });
+        match request {
+            ControlRequest::LeaderAndIsr(request) => {
+                let results = AssignedRole::from_request(&request)
+                    .into_iter()
+                    .map(|assigned| {
+                        let partition = assigned.partition.clone();
+                        let code = self.assign(node, assigned).err();
+                        (partition, code.unwrap_or(ErrorCode::NONE))
+                    })
+                    .collect();
+                if let Some(process) = self.at(node) {
+                    process.lease.machine.borrow_mut().on_leader_and_isr(epoch);
+                }
+                results
+            }
+            ControlRequest::UpdateMetadata(request) => {
+                if let Some(process) = self.at(node) {
+                    process.image = process.image.with_update(&request).0;
+                    let live = process.image.nodes.keys().copied().collect();
+                    process.shard.set_live_brokers(live);
+                    let mut lease = process.lease.machine.borrow_mut();
+                    lease.on_update_metadata();
+                    lease.forget_proposals(|tp| {
+                        let known = process.image.partition(&tp.topic, tp.partition)?;
+                        Some(known.partition_epoch)
+                    });
+                }
+                Vec::new()
+            }
+            ControlRequest::StopReplica(request) => StopOrder::from_request(&request)
+                .into_iter()
+                .filter_map(|stopped| {
+                    let code = self.stop_replica(node, &stopped).err();
+                    // the controller learns what is gone, as from the real channel
+                    let removed = stopped.delete.then_some(stopped.partition);
+                    Some((removed?, code.unwrap_or(ErrorCode::NONE)))
+                })
+                .collect(),
+        }
+    }
+
+    fn assign(&mut self, node: usize, assigned: AssignedRole) -> Result<(), ErrorCode> {
+        let id = node as i32 + 1;
+        let partition = assigned.partition.clone();
+        let gone = ErrorCode::KAFKA_STORAGE_ERROR;
+        let process = self.at(node).ok_or(gone)?;
+        let meaning = process.fence.check(&assigned)?;
+        if meaning == AssignmentAction::Repeats {
+            return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
+        }
+        if meaning == AssignmentAction::Opens && !process.shard.has_partition(&partition) {
+            self.open_log(node, &partition);
+        }
+        let process = self.at(node).ok_or(gone)?;
+        if process.fence.only_adds_topic_id(&assigned) {
+            return Ok(());
+        }
+        let state = assigned.state.clone();
+        let led = process
+            .shard
+            .run_on(&partition, move |hosted| apply_role(hosted, id, &state));
+        let led = led.map_err(|e| e.code())?;
+        process.fence.record_role(&assigned);
+        let leads = assigned.state.leader == id;
+        let epoch = assigned.state.leader_epoch;
+        if led != leads {
+            self.tell_coordinators(node, &partition, epoch, leads);
+        }
+        self.log(|| {
+            let AssignedRole { state, .. } = &assigned;
+            format!(
+                "broker {id}: {partition} led by {} in epoch {epoch}, in sync {:?}",
+                state.leader, state.isr
+            )
+        });
+        if leads {
+            self.begins_to_lead(node, &partition, epoch);
+        }
+        let leader = if leads { -1 } else { assigned.state.leader };
+        self.follow(node, &partition, leader, epoch);
+        Ok(())
+    }
+
+    fn stop_replica(&mut self, node: usize, stopped: &StopOrder) -> Result<(), ErrorCode> {
+        let partition = &stopped.partition;
+        let process = self.at(node).ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+        let known = process.fence.check_stop(stopped)?;
+        process.fence.record_stopped(stopped);
+        let epoch = known.map_or(stopped.leader_epoch, |known| known.leader_epoch);
+        if stopped.delete {
+            process.shard.remove(partition);
+            process.looked.remove(partition);
+        } else {
+            let nobody = broker_storage::partition::Assignment {
+                leader: -1,
+                leader_epoch: epoch,
+                ..Default::default()
+            };
+            let idle = move |hosted: &mut broker_storage::shard::Partition| {
+                hosted.become_follower(&nobody);
+                Ok(())
+            };
+            let _ = process.shard.run_on(partition, idle);
+        }
+        if known.is_some_and(|known| known.leads) {
+            self.tell_coordinators(node, partition, epoch, false);
+        }
+        self.follow(node, partition, -1, epoch);
+        if stopped.delete {
+            self.delete_log(node, partition);
+        }
+        Ok(())
+    }
+
+    /// Makes the current controller balance the leaders.
+    pub(super) fn balance(&mut self) {
+        let all: BTreeSet<usize> = (0..self.nodes.len()).collect();
+        for node in all {
+            if let Some(process) = self.at(node).filter(|process| process.rules.is_some()) {
+                process
+                    .shared
+                    .push(Input::Controller(Happened::BalanceLeaders));
+                self.settle(node);
+            }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Events that runs of clusters have to exercise.
+
+use super::faults::Kind;
+use super::invariants::INVARIANTS;
+use super::scenarios::SCENARIOS;
+use crate::Coverage;
+
+/// Without these a run of many seeds says little.
+const REQUIRED_EVENTS: &[&str] = &[
+    "ISR expanded",
+    "ISR shrunk",
+    "broker vouched for another",
+    "broker stopped in good order",
+    "controller elected",
+    "controller resigned",
+    "death noticed before the session ended",
+    "follower asked where an epoch ends",
+    "groups loaded",
+    "packet sent again",
+    "power cut took records",
+    "record outside a transaction refused",
+    "replaced broker registered again",
+    "request refused without a lease",
+    "request for a former run refused",
+    "request of a former controller refused",
+    "retention deleted segments",
+    "successor waited for its vouch",
+    "suspected broker objected",
+    "transactional producer fenced",
+    "transactions loaded",
+];
+
+/// Every fault, invariant, event and scenario.
+pub fn all() -> Coverage {
+    Coverage {
+        faults: Coverage::names(Kind::ALL.iter().map(|kind| kind.name())),
+        checks: Coverage::names(INVARIANTS.iter().map(|&(name, _)| name)),
+        happened: Coverage::names(REQUIRED_EVENTS.iter().copied()),
+        scenarios: Coverage::names(SCENARIOS.iter().map(|scenario| scenario.name)),
+        ..Coverage::default()
+    }
+}

@@ -1,0 +1,334 @@
+//! The files of simulated brokers. They are real ones, below a folder in memory where there is such: what a process has
+//! written is there when it was killed, and of what was not synced a power cut leaves any part.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use broker_common::names::TopicPartition;
+use broker_storage::log::{Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
+use broker_storage::shard::{Partition, SimShard};
+use proto::records::Batches;
+
+use super::facts::Entry;
+use super::plan::MS;
+use super::world::{Event, World};
+use super::zookeeper::MORNING_MS;
+
+/// Entries of one log in the checkpoint files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Checkpoint {
+    recovery_point: i64,
+    high_watermark: i64,
+    log_start: i64,
+    sole_isr_epoch: Option<i32>,
+}
+
+/// Where the files of a run are.
+pub(super) fn place() -> PathBuf {
+    let memory = Path::new("/dev/shm");
+    match memory.is_dir() {
+        true => memory.to_owned(),
+        false => std::env::temp_dir(),
+    }
+}
+
+/// The batches between two offsets that retention has left.
+pub(super) fn read_log(
+    shard: &mut SimShard,
+    partition: &TopicPartition,
+    from: i64,
+    to: i64,
+) -> Vec<u8> {
+    let Some(log) = shard.log_mut(partition) else {
+        return Vec::new();
+    };
+    let (mut next, mut bytes) = (from.max(log.log_start()), Vec::new());
+    while next < to {
+        let plan = log.read(next, 1 << 20, Isolation::LogEnd, true, Disk::Wait);
+        let Ok(plan) = plan else { break };
+        let Some(file) = plan.file else { break };
+        let begin = bytes.len();
+        bytes.resize(begin + plan.len, 0);
+        if file
+            .read_exact_at(&mut bytes[begin..], plan.position)
+            .is_err()
+        {
+            bytes.truncate(begin);
+            break;
+        }
+        let batches = Batches::new(&bytes[begin..]).map_while(Result::ok);
+        match batches.last() {
+            Some(last) => next = last.header.next_offset(),
+            None => break,
+        }
+    }
+    bytes
+}
+
+/// Offsets and records of batches.
+pub(super) fn entries(bytes: &[u8], from: i64, to: i64) -> Vec<(i64, Entry)> {
+    let (mut found, mut scratch) = (Vec::new(), Vec::new());
+    for batch in Batches::new(bytes).map_while(Result::ok) {
+        if batch.header.offset >= to {
+            break;
+        }
+        let epoch = batch.header.leader_epoch;
+        let Ok(records) = batch.records(&mut scratch, 1 << 24) else {
+            break;
+        };
+        for record in records.map_while(Result::ok) {
+            if (from..to).contains(&record.offset) {
+                let value = Entry::hash(record.key, record.value);
+                found.push((record.offset, Entry { epoch, value }));
+            }
+        }
+    }
+    found
+}
+
+impl World {
+    fn log_config(&self, partition: &TopicPartition) -> LogConfig {
+        let limits = &self.plan.limits;
+        let is_data = &*partition.topic == self.plan.topic;
+        let retention_ms = self.plan.retention_ms.filter(|_| is_data);
+        LogConfig {
+            segment_bytes: limits.segment_bytes,
+            segment_ms: limits.segment_ms,
+            segment_index_bytes: limits.segment_index_bytes,
+            index_interval_bytes: limits.index_interval_bytes,
+            retention_ms: retention_ms.map_or(-1, |ms| ms as i64),
+            flush_messages: match self.plan.flushes && !self.plan.syncs_first() {
+                true => 1,
+                false => i64::MAX,
+            },
+            min_insync_replicas: limits.min_insync_replicas.min(self.replicas_of(partition)),
+            ..LogConfig::default()
+        }
+    }
+
+    fn load_options(&self, partition: &TopicPartition) -> LoadOptions {
+        LoadOptions {
+            name: partition.to_string(),
+            config: self.log_config(partition),
+            log_start: 0,
+            recovery_point: 0,
+            clean: false,
+            whole: false,
+            now_ms: MORNING_MS + (self.now / MS) as i64,
+        }
+    }
+
+    /// As a start does.
+    pub(super) fn load_logs(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let clean = std::mem::take(&mut node.was_clean);
+        let whole = !node.has_lost_power;
+        let checkpoints = node.checkpoints.clone();
+        for (partition, checkpoint) in checkpoints {
+            let dir = self.nodes[index].dir.join(partition.to_string());
+            let options = LoadOptions {
+                log_start: checkpoint.log_start,
+                recovery_point: checkpoint.recovery_point,
+                clean,
+                whole,
+                ..self.load_options(&partition)
+            };
+            match Log::load(&dir, options) {
+                Ok(mut log) => {
+                    log.set_sole_isr_epoch(checkpoint.sole_isr_epoch);
+                    if let Some(process) = self.at(index) {
+                        process
+                            .shard
+                            .add_partition(partition, log, checkpoint.high_watermark);
+                    }
+                }
+                Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
+            }
+        }
+        // What has outlasted a power cut, or was synced as it was written, is on the disk: no checkpoint says so.
+        let flushes = self.plan.flushes && !self.plan.syncs_first();
+        let is_synced = flushes || self.nodes[index].has_lost_power;
+        let now_ms = MORNING_MS + (self.now / MS) as i64;
+        let Some(process) = self.at(index) else {
+            return;
+        };
+        let partitions: Vec<TopicPartition> = process.shard.offsets().into_keys().collect();
+        for partition in partitions.iter().filter(|_| is_synced) {
+            let sync = move |hosted: &mut Partition| hosted.log.flush(now_ms);
+            let _ = process.shard.run_on(partition, sync);
+        }
+        let last = partitions.into_iter().map(|partition| {
+            let with = |hosted: &mut Partition| Ok(hosted.last_active_epoch());
+            let epoch = process.shard.run_on(&partition, with).ok();
+            (partition, epoch.unwrap_or(-1))
+        });
+        process.shared.set_last_epochs(last.collect());
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
+    pub(super) fn open_log(&mut self, index: usize, partition: &TopicPartition) {
+        let dir = self.nodes[index].dir.join(partition.to_string());
+        let opened = fs::create_dir_all(&dir)
+            .map_err(Into::into)
+            .and_then(|()| Log::load(&dir, self.load_options(partition)));
+        match opened {
+            Ok(log) => {
+                let node = &mut self.nodes[index];
+                node.checkpoints.entry(partition.clone()).or_default();
+                if let Some(process) = &mut node.process {
+                    process.shard.add_partition(partition.clone(), log, 0);
+                }
+            }
+            Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
+        }
+    }
+
+    pub(super) fn delete_log(&mut self, index: usize, partition: &TopicPartition) {
+        let node = &mut self.nodes[index];
+        node.checkpoints.remove(partition);
+        let _ = fs::remove_dir_all(node.dir.join(partition.to_string()));
+    }
+
+    /// Writes the checkpoints, as the control thread does every few seconds, after the syncs of
+    /// rolled segments.
+    pub(super) fn checkpoint(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else {
+            return;
+        };
+        for (partition, job) in process.shard.take_flushes() {
+            let result = job.run();
+            process
+                .shard
+                .on_flush_done(&partition, job.ticket(), result);
+        }
+        for (partition, offsets) in process.shard.offsets() {
+            let sole_isr_epoch = |hosted: &mut Partition| Ok(hosted.log.sole_isr_epoch());
+            let checkpoint = Checkpoint {
+                sole_isr_epoch: process
+                    .shard
+                    .run_on(&partition, sole_isr_epoch)
+                    .ok()
+                    .flatten(),
+                recovery_point: offsets.recovery_point,
+                high_watermark: offsets.high_watermark,
+                log_start: offsets.log_start,
+            };
+            node.checkpoints.insert(partition, checkpoint);
+        }
+    }
+
+    /// Producers wait for these, and the power may fail meanwhile.
+    pub(super) fn begin_syncs(&mut self, node: usize) {
+        const TAKES: u64 = 5 * MS;
+        if !self.plan.syncs_first() {
+            return;
+        }
+        let Some(process) = self.at(node) else {
+            return;
+        };
+        let life = process.life;
+        for (partition, job) in process.shard.take_flushes() {
+            let synced = Event::Synced {
+                node,
+                life,
+                partition,
+                job,
+            };
+            self.schedule(self.now + TAKES, synced);
+        }
+    }
+
+    pub(super) fn disk_has_synced(
+        &mut self,
+        node: usize,
+        partition: &TopicPartition,
+        job: &FlushJob,
+    ) {
+        let result = job.run();
+        if let Some(process) = self.at(node) {
+            process.shard.on_flush_done(partition, job.ticket(), result);
+        }
+    }
+
+    /// A log was cut: recovery must not trust what the checkpoint still has.
+    pub(super) fn lower_checkpoints(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let Some(process) = &mut node.process else {
+            return;
+        };
+        if !process.shard.take_was_truncated() {
+            return;
+        }
+        for (partition, offsets) in process.shard.offsets() {
+            if let Some(synced) = node.synced.get_mut(&partition) {
+                *synced = offsets.log_end.min(*synced);
+            }
+            if let Some(checkpoint) = node.checkpoints.get_mut(&partition) {
+                checkpoint.recovery_point = checkpoint.recovery_point.min(offsets.recovery_point);
+            }
+        }
+    }
+
+    /// Of what was not synced any part is there afterwards, the last batch perhaps torn.
+    pub(super) fn lose_unsynced(&mut self, index: usize) {
+        let Some(process) = &self.nodes[index].process else {
+            return;
+        };
+        let all = process.shard.offsets();
+        for (partition, offsets) in all {
+            let dir = self.nodes[index].dir.join(partition.to_string());
+            let synced = self.nodes[index].synced.get(&partition).copied();
+            let lost = self.tear(&dir, offsets.recovery_point.max(synced.unwrap_or(0)));
+            if lost {
+                self.nodes[index].damaged.insert(partition, false);
+                self.coverage.happened("power cut took records");
+            }
+        }
+    }
+
+    /// Whether anything is gone.
+    #[allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
+    fn tear(&mut self, dir: &Path, synced: i64) -> bool {
+        let Ok(files) = fs::read_dir(dir) else {
+            return false;
+        };
+        let mut files: Vec<PathBuf> = files.flatten().map(|file| file.path()).collect();
+        files.sort();
+        let has = |path: &PathBuf, end| path.extension().is_some_and(|found| found == end);
+        let mut is_lost = false;
+        for path in files.iter().filter(|path| has(path, "log")) {
+            let Ok(bytes) = fs::read(path) else { continue };
+            let batches = Batches::new(&bytes).map_while(Result::ok);
+            let durable: usize = batches
+                .take_while(|batch| batch.header.last_offset() < synced)
+                .map(|batch| batch.bytes.len())
+                .sum();
+            let rest = bytes.len() - durable;
+            let kept = match is_lost {
+                // the names of new files need not be there either
+                true if durable == 0 => {
+                    let _ = fs::remove_file(path);
+                    continue;
+                }
+                _ => durable + self.rng.below(rest + 1),
+            };
+            if kept < bytes.len() {
+                is_lost = true;
+                let cut = fs::OpenOptions::new().write(true).open(path);
+                let _ = cut.and_then(|file| file.set_len(kept as u64));
+            }
+        }
+        // indexes and producer snapshots are rebuilt
+        for path in files
+            .iter()
+            .filter(|path| has(path, "index") || has(path, "snapshot"))
+        {
+            if self.rng.chance(50) {
+                let _ = fs::remove_file(path);
+            }
+        }
+        is_lost
+    }
+}

@@ -1,0 +1,72 @@
+//! Invariants of a cluster of brokers, each in a file of its name. Each looks at what was just seen in the light of all
+//! facts, before they change.
+
+mod acknowledged_is_committed;
+mod clients_continue;
+mod commits_are_kept;
+mod decided_is_kept;
+mod epochs_grow;
+mod former_runs;
+mod full_replica_frees_room;
+mod in_sync_has_all;
+mod isr_is_alive;
+mod last_replica_keeps_leading;
+mod leader_has_all;
+mod leader_is_in_sync;
+mod live_is_not_dead;
+mod live_leader_loses_nothing;
+mod one_controller;
+mod one_history;
+mod producers_outlast_full_disk;
+mod read_is_committed;
+mod replaced_is_silent;
+mod same_epoch_same_record;
+mod session_outlasts_cut;
+mod stable_is_decided;
+mod stable_moves_on;
+mod transactions_are_whole;
+mod truncation_is_told;
+mod writes_are_fenced;
+
+use super::facts::{Entry, Facts, Fate, Seen};
+use super::scenarios::UNCLEAN;
+use crate::Verdict;
+
+type Check = fn(&Facts, &Seen<'_>) -> Verdict;
+
+/// Name and check.
+pub const INVARIANTS: &[(&str, Check)] = &[
+    ("OneHistory", one_history::check),
+    ("LeaderHasAll", leader_has_all::check),
+    ("InSyncHasAll", in_sync_has_all::check),
+    ("SameEpochSameRecord", same_epoch_same_record::check),
+    ("AcknowledgedIsCommitted", acknowledged_is_committed::check),
+    ("ReadIsCommitted", read_is_committed::check),
+    ("ClientsContinue", clients_continue::check),
+    ("WritesAreFenced", writes_are_fenced::check),
+    ("EpochsGrow", epochs_grow::check),
+    ("LeaderIsInSync", leader_is_in_sync::check),
+    ("IsrIsAlive", isr_is_alive::check),
+    ("OneController", one_controller::check),
+    ("FormerRunsAreOver", former_runs::check),
+    ("LiveIsNotDead", live_is_not_dead::check),
+    ("CommitsAreKept", commits_are_kept::check),
+    ("TruncationIsTold", truncation_is_told::check),
+    ("TransactionsAreWhole", transactions_are_whole::check),
+    ("StableIsDecided", stable_is_decided::check),
+    ("StableMovesOn", stable_moves_on::check),
+    ("DecidedIsKept", decided_is_kept::check),
+    ("ReplacedLeaderIsSilent", replaced_is_silent::leader),
+    (
+        "ReplacedCoordinatorIsSilent",
+        replaced_is_silent::coordinator,
+    ),
+    ("LiveLeaderLosesNothing", live_leader_loses_nothing::check),
+    ("LastReplicaKeepsLeading", last_replica_keeps_leading::check),
+    ("SessionOutlastsCut", session_outlasts_cut::check),
+    (
+        "ProducersOutlastFullDisk",
+        producers_outlast_full_disk::check,
+    ),
+    ("FullReplicaFreesRoom", full_replica_frees_room::check),
+];

@@ -1,0 +1,51 @@
+//! WritesAreFenced: only the controller of the latest epoch writes partitions' states (KAFKA-6082), and a broker that takes
+//! itself out of them.
+
+use broker_common::zk::json::LeaderAndIsr;
+
+use super::{Facts, Seen, Verdict};
+
+pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
+    let Seen::Written {
+        partition,
+        state,
+        session,
+        writer,
+    } = seen
+    else {
+        return Verdict::Silent;
+    };
+    if *session == facts.controller_session && state.controller_epoch <= facts.controller_epoch {
+        return Verdict::Holds;
+    }
+    // a broker that may have lost records stops leading, and leaves the ISR to its other members, or to those from before it
+    // was alone
+    let withdraws = |before: &LeaderAndIsr| {
+        let leader_stays = state.leader == -1 || state.leader == before.leader;
+        let gone = before.isr.iter().filter(|id| !state.isr.contains(id));
+        let were_before = before.before.iter().flat_map(|one| &one.isr);
+        let entitled: Vec<&i32> = before.isr.iter().chain(were_before).collect();
+        let nobody_comes = state.isr.iter().all(|id| entitled.contains(&id));
+        leader_stays
+            && nobody_comes
+            && gone.count() <= 1
+            && state.controller_epoch == before.controller_epoch
+    };
+    // a leader whose disk is full names a successor that is in sync, and leaves the ISR
+    let hands_over = |before: &LeaderAndIsr| {
+        let others = before.isr.iter().filter(|id| **id != before.leader);
+        *writer == Some(before.leader)
+            && others.eq(&state.isr)
+            && state.isr.contains(&state.leader)
+            && state.leader_epoch > before.leader_epoch
+            && state.controller_epoch == before.controller_epoch
+    };
+    let before = facts.states.get(*partition);
+    if before.is_some_and(|before| withdraws(before) || hands_over(before)) {
+        return Verdict::Holds;
+    }
+    Verdict::Broken(format!(
+        "session 0x{session:x} writes {state:?} of {partition}, and 0x{:x} is the controller of epoch {}",
+        facts.controller_session, facts.controller_epoch
+    ))
+}

@@ -1,0 +1,489 @@
+//! Looks at brokers as they run: what they commit, what they begin with when they lead, what is written in ZooKeeper.
+
+use std::ops::Range;
+
+use broker_common::names::TopicPartition;
+use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, Standing};
+use broker_common::zk::paths;
+use broker_storage::shard::Role;
+use proto::records::{Batches, EndTxnMarker};
+
+use super::asks::Answer;
+use super::broker::Process;
+use super::disk::{entries, read_log};
+use super::facts::{Entry, Seen};
+use super::net::Party;
+use super::plan::{MS, SECOND};
+use super::scenarios::UNCLEAN;
+use super::world::{Event, World};
+use super::zookeeper::{Change, Op};
+
+/// Number of records below the committed offset that are compared when a broker begins to lead.
+const TAIL: i64 = 8;
+
+/// Time in which a cluster without faults has to recover, with a session of 6 s at most.
+const HEALS_WITHIN: u64 = 12 * SECOND;
+const SESSION_IN_THAT: u64 = 6 * SECOND;
+
+impl World {
+    /// Records what leaders on this node have committed since the last look.
+    pub(super) fn observe(&mut self, node: usize) {
+        self.lower_checkpoints(node);
+        let Some(process) = self.at(node) else { return };
+        let mut passed = Vec::new();
+        for hosted in process.shard.partitions() {
+            if !matches!(hosted.role(), Role::Leader(_)) {
+                continue;
+            }
+            let high_watermark = hosted.log.high_watermark();
+            let looked = process.looked.entry(hosted.name.clone()).or_default();
+            if high_watermark > *looked {
+                passed.push((hosted.name.clone(), *looked, high_watermark));
+                *looked = high_watermark;
+            }
+        }
+        passed.sort();
+        for (partition, from, to) in passed {
+            let Some(process) = self.at(node) else { return };
+            let bytes = read_log(&mut process.shard, &partition, from, to);
+            let known = self.facts.committed.get(&partition).map_or(0, Vec::len) as i64;
+            self.see(&Seen::Commits {
+                broker: node,
+                partition: &partition,
+                records: &entries(&bytes, from, to),
+            });
+            if self.plan.transactional > 0 {
+                self.see_transactions(&partition, &bytes, known..to);
+            }
+            if known < to {
+                self.look_in_sync(&partition);
+            }
+        }
+    }
+
+    /// Compares the last committed record with what is there on all that are in sync and run. A broker that has lost records
+    /// in a power cut stays in the ISR until the cluster learns of it.
+    fn look_in_sync(&mut self, partition: &TopicPartition) {
+        let committed = self.facts.committed.get(partition);
+        let last = committed.and_then(|all| Some((all.len() as i64 - 1, *all.last()?)));
+        let state = self.facts.states.get(partition);
+        let (Some((offset, committed)), Some(state)) = (last, state) else {
+            return;
+        };
+        let in_sync: Vec<usize> = state.isr.iter().map(|id| *id as usize - 1).collect();
+        for broker in in_sync {
+            let node = &self.nodes[broker];
+            let has_log = |process: &Process| process.shard.has_partition(partition);
+            let is_here = node.process.as_ref().is_some_and(has_log);
+            let is_exempt = node.damaged.contains_key(partition) || &*partition.topic == UNCLEAN;
+            if !is_here || is_exempt || self.has_expired(broker, partition, offset) {
+                continue;
+            }
+            let there = self.records(broker, partition, offset, offset + 1);
+            self.see(&Seen::InSync {
+                broker,
+                partition,
+                offset,
+                committed,
+                there: there.first().map(|(_, entry)| *entry),
+            });
+        }
+    }
+
+    /// Records the transactions in newly committed batches.
+    fn see_transactions(&mut self, partition: &TopicPartition, bytes: &[u8], new: Range<i64>) {
+        let now = self.now;
+        for batch in Batches::new(bytes).map_while(Result::ok) {
+            let (header, offset) = (&batch.header, batch.header.last_offset());
+            if !header.is_transactional() || !new.contains(&offset) {
+                continue;
+            }
+            let producer = header.producer_id;
+            if !header.is_control() {
+                self.see(&Seen::Writes {
+                    partition,
+                    producer,
+                    records: &entries(batch.bytes, new.start, new.end),
+                    now,
+                });
+                continue;
+            }
+            let mut scratch = Vec::new();
+            let record = batch.records(&mut scratch, 1 << 20).ok();
+            let record = record.and_then(|mut all| all.next()?.ok());
+            let marker = record.and_then(|record| EndTxnMarker::from_record(&record).ok()?);
+            if let Some(EndTxnMarker { commit, .. }) = marker {
+                self.see(&Seen::Ends {
+                    partition,
+                    producer,
+                    offset,
+                    commit,
+                });
+            }
+        }
+    }
+
+    /// Whether retention has deleted a record on a broker.
+    fn has_expired(&mut self, node: usize, partition: &TopicPartition, offset: i64) -> bool {
+        let expires = self.plan.retention_ms.is_some();
+        let log = self.at(node).and_then(|one| one.shard.log_mut(partition));
+        expires && log.is_some_and(|log| offset < log.log_start())
+    }
+
+    fn records(
+        &mut self,
+        node: usize,
+        partition: &TopicPartition,
+        from: i64,
+        to: i64,
+    ) -> Vec<(i64, Entry)> {
+        let Some(process) = self.at(node) else {
+            return Vec::new();
+        };
+        let bytes = read_log(&mut process.shard, partition, from, to);
+        entries(&bytes, from, to)
+    }
+
+    pub(super) fn begins_to_lead(&mut self, node: usize, partition: &TopicPartition, epoch: i32) {
+        let committed = self.facts.committed.get(partition).map_or(0, Vec::len) as i64;
+        let Some(process) = self.at(node) else { return };
+        let offsets = process.shard.offsets().get(partition).copied();
+        let Some(offsets) = offsets else { return };
+        // it may have committed more in this moment
+        let looked = committed.min(offsets.high_watermark);
+        process.looked.insert(partition.clone(), looked);
+        let started_at = process.started_at;
+        let records = self.records(node, partition, (committed - TAIL).max(0), committed);
+        self.coverage.happened("leader elected");
+        self.doom(node);
+        self.see(&Seen::Leads {
+            broker: node,
+            partition,
+            epoch,
+            end: offsets.log_end,
+            records: &records,
+            is_registered: self.is_registered(node),
+            started_at,
+            now: self.now,
+        });
+    }
+
+    /// The client that waits at the other end of a connection.
+    fn client_at(&self, conn: u64) -> Option<usize> {
+        match self.conns.get(&conn).filter(|conn| !conn.is_left)?.client {
+            Party::Client(client) => Some(client),
+            _ => None,
+        }
+    }
+
+    /// A leader acknowledges a client's batch.
+    pub(super) fn observe_append(&mut self, broker: usize, conn: u64, first: i64) {
+        let Some(client) = self.client_at(conn).map(|at| &self.clients[at]) else {
+            return;
+        };
+        let (partition, values) = (
+            client.partition.clone(),
+            client.sent_with_acks_one().to_vec(),
+        );
+        for (offset, value) in (first..).zip(values) {
+            self.see(&Seen::Appended {
+                broker,
+                partition: &partition,
+                offset,
+                value,
+            });
+        }
+    }
+
+    /// A broker sends an answer, which may be one that only a leader or a coordinator can give.
+    pub(super) fn observe_answer(&mut self, conn: u64, answer: &Answer) {
+        let (Some(client), true) = (self.client_at(conn), answer.confirms()) else {
+            return;
+        };
+        let partition = self.clients[client].partition.clone();
+        self.see(&Seen::Serves {
+            broker: self.conns[&conn].server,
+            partition: &partition,
+            is_coordinator: !matches!(answer, Answer::Produced(_)),
+            now: self.now,
+        });
+    }
+
+    /// A consumer is served: is this the log that it has read until now?
+    pub(super) fn reads_on(&mut self, node: usize, conn: u64, partition: &TopicPartition) {
+        // one that has asked elsewhere meanwhile is further on
+        let Some(client) = self.client_at(conn) else {
+            return;
+        };
+        let Some((offset, before)) = self.clients[client].last_read() else {
+            return;
+        };
+        if self.has_expired(node, partition, offset - 1) {
+            return;
+        }
+        let there = self.records(node, partition, offset - 1, offset);
+        self.see(&Seen::ReadsOn {
+            partition,
+            offset,
+            before,
+            now: there.first().map(|(_, entry)| *entry),
+        });
+    }
+
+    /// Something was written in ZooKeeper.
+    pub(super) fn written(&mut self, change: &Change) {
+        let Change {
+            session,
+            path,
+            data,
+            ..
+        } = change;
+        if let Some(broker) = paths::broker_of(path) {
+            return self.observe_registration(broker, change);
+        }
+        let Some(data) = data else { return };
+        if path == paths::CONTROLLER_EPOCH {
+            let epoch = std::str::from_utf8(data)
+                .ok()
+                .and_then(|text| text.parse().ok());
+            if let Some(epoch) = epoch.filter(|epoch| *epoch > 0) {
+                let session = *session;
+                self.see(&Seen::Elected { epoch, session });
+            }
+            return;
+        }
+        let below = path
+            .strip_prefix(paths::TOPICS)
+            .and_then(|path| path.strip_suffix("/state"));
+        let mut parts = below.unwrap_or_default().split('/').skip(1);
+        let (Some(topic), _, Some(index)) = (parts.next(), parts.next(), parts.next()) else {
+            return;
+        };
+        let (Ok(state), Ok(index)) = (LeaderAndIsr::decode(data), index.parse()) else {
+            return;
+        };
+        let partition = TopicPartition::new(topic, index);
+        self.log(|| format!("{partition}: {state:?}"));
+        self.facts.written.insert(partition.clone(), self.now);
+        let before = self
+            .facts
+            .states
+            .get(&partition)
+            .map_or(0, |before| before.isr.len());
+        let what = match state.isr.len().cmp(&before) {
+            std::cmp::Ordering::Less => "ISR shrunk",
+            _ if before == 0 => "partition created",
+            std::cmp::Ordering::Greater => "ISR expanded",
+            std::cmp::Ordering::Equal => "leader changed",
+        };
+        self.coverage.happened(what);
+        let mut brokers = self.nodes.iter().zip(1..);
+        let writer =
+            brokers.find_map(|(node, id)| (node.registered_by == Some(*session)).then_some(id));
+        self.see(&Seen::Written {
+            partition: &partition,
+            state: &state,
+            session: *session,
+            writer,
+        });
+        for (node, id) in self.nodes.iter_mut().zip(1..) {
+            let is_in_sync = state.isr.contains(&id);
+            match node.damaged.get_mut(&partition) {
+                Some(true) if is_in_sync => drop(node.damaged.remove(&partition)),
+                Some(has_left) => *has_left |= !is_in_sync,
+                None => {}
+            }
+        }
+        self.look_in_sync(&partition);
+    }
+
+    /// Whether a broker runs, and its own session has its registration.
+    fn is_registered(&self, broker: usize) -> bool {
+        let node = &self.nodes[broker];
+        // a process that has just started knows the session of the last one
+        let has_registered = node.process.as_ref().is_some_and(|one| one.epoch >= 0);
+        let own = node.former.as_ref().filter(|_| has_registered);
+        own.is_some_and(|own| Some(own.id) == node.registered_by)
+    }
+
+    /// A registration was made, marked or removed.
+    fn observe_registration(&mut self, id: i32, change: &Change) {
+        let broker = id as usize - 1;
+        let lives = self.is_registered(broker);
+        if change.op == Op::Set {
+            let info = change
+                .data
+                .as_ref()
+                .and_then(|data| BrokerInfo::decode(data).ok());
+            let standing = info.map(|info| info.standing());
+            self.log(|| format!("broker {id} is marked as {standing:?}"));
+            match standing {
+                Some(Standing::Replaced) => self.observe_replacement(broker, lives),
+                Some(Standing::Held) => self.coverage.happened("suspected broker objected"),
+                _ => {}
+            }
+            return;
+        }
+        self.log(|| format!("registration of broker {id}: {:?}", change.op));
+        let node = &mut self.nodes[broker];
+        node.registered_by = (change.op == Op::Create).then_some(change.session);
+        let silent_for = self.now - node.heard_by_zookeeper_at;
+        if change.op == Op::Expire {
+            if lives && self.plan.session_ms.is_none() {
+                self.see(&Seen::DefaultSessionExpired { broker, silent_for });
+            }
+            self.see(&Seen::LosesSession { broker });
+        }
+        self.facts.registered.insert(id, self.now);
+        self.see(&Seen::Registered { broker: id });
+    }
+
+    fn observe_replacement(&mut self, broker: usize, lives: bool) {
+        self.coverage
+            .happened("death noticed before the session ended");
+        if self.plan.lease_ms == 0 {
+            let broker = broker as i32 + 1;
+            return self.see(&Seen::TakenForDead { broker, lives });
+        }
+        let now_ms = self.now / MS;
+        let has_lapsed = |one: &mut Process| one.lease.machine.borrow().valid_until_ms() <= now_ms;
+        if self.at(broker).is_some_and(has_lapsed) {
+            self.see(&Seen::LeaseLapses { broker });
+        }
+    }
+
+    /// The number of replicas of a partition.
+    pub(super) fn replicas_of(&self, partition: &TopicPartition) -> usize {
+        match &*partition.topic == self.plan.topic {
+            true => self.plan.replicas,
+            false => 3,
+        }
+    }
+
+    /// Whether all replicas are in sync, and have been since their brokers have registered.
+    pub(super) fn all_in_sync(&self) -> bool {
+        let is_fine = |(state, at): (&LeaderAndIsr, &u64)| {
+            let since = |id: &i32| self.facts.registered.get(id).is_some_and(|when| when < at);
+            state.isr.len() == 3 && state.isr.iter().all(since)
+        };
+        let states = self.facts.states.values().zip(self.facts.written.values());
+        !self.facts.states.is_empty() && states.into_iter().all(is_fine)
+    }
+
+    /// Compares what all replicas have.
+    pub(super) fn look(&mut self) {
+        for node in 0..self.nodes.len() {
+            let offsets = self.at(node).map(|process| process.shard.offsets());
+            for (partition, offsets) in offsets.unwrap_or_default() {
+                let from = (offsets.log_end - 200).max(0);
+                let records = self.records(node, &partition, from, offsets.log_end);
+                self.see(&Seen::Has {
+                    broker: node,
+                    partition: &partition,
+                    records: &records,
+                });
+            }
+        }
+        if self.now < self.plan.heal_at {
+            self.schedule(self.now + 4 * SECOND, Event::Look);
+        }
+    }
+
+    /// Ends all faults, and brings absent brokers back.
+    pub(super) fn heal(&mut self) {
+        self.log(|| "all faults end".to_owned());
+        self.is_healing = true;
+        self.next_leader_dies = None;
+        let now = self.now;
+        self.cuts.heal();
+        self.unblock();
+        self.slowness = 1;
+        self.firewalls.heal();
+        self.loss.until = now;
+        self.disturbed_at = now;
+        for node in 0..self.nodes.len() {
+            self.nodes[node].space.filled_until = now;
+            self.free_disk(node);
+            if self.nodes[node].paused_until > now {
+                self.nodes[node].paused_until = now;
+                self.schedule(now, Event::Resume { node });
+            }
+            self.schedule(now + SECOND, Event::Start { node });
+        }
+        // the session of a process that could not close it has to expire first
+        let mut brokers = 0..self.nodes.len();
+        let is_orphan =
+            |at: usize| self.nodes[at].registered_by.is_some() && !self.is_registered(at);
+        let longer = match brokers.any(is_orphan) {
+            true => (self.plan.session_timeout_ms() * MS).saturating_sub(SESSION_IN_THAT),
+            false => 0,
+        };
+        self.plan.end_at += longer;
+        self.schedule(now + HEALS_WITHIN + longer, Event::Healed);
+    }
+
+    /// The cluster has to be whole by now: all replicas in sync, equal, and everything committed.
+    pub(super) fn healed(&mut self) {
+        self.look();
+        self.coverage.check("Heals");
+        for (partition, state) in self.facts.states.clone() {
+            if state.leader < 0 || state.isr.len() < self.replicas_of(&partition) {
+                return self.fail("Heals", format!("{partition} is left with {state:?}"));
+            }
+            let node = state.leader as usize - 1;
+            let leads = self.at(node).and_then(|process| {
+                let leads = process.fence.get(&partition).is_some_and(|one| one.leads);
+                process
+                    .shard
+                    .offsets()
+                    .get(&partition)
+                    .copied()
+                    .filter(|_| leads)
+            });
+            let Some(offsets) = leads else {
+                return self.fail(
+                    "Heals",
+                    format!("broker {} does not lead {partition}", node + 1),
+                );
+            };
+            let committed = self.facts.committed.get(&partition).map_or(0, Vec::len) as i64;
+            // producers go on, and their last records are on their way
+            if partition.topic.as_ref() != UNCLEAN && offsets.log_end > committed + 20 {
+                let what = format!(
+                    "{partition} ends at {}, and {committed} are committed",
+                    offsets.log_end
+                );
+                return self.fail("Heals", what);
+            }
+            if self.plan.transactional > 0 {
+                self.see(&Seen::Stable {
+                    partition: &partition,
+                    last_stable: offsets.last_stable,
+                    now: self.now,
+                });
+            }
+        }
+        // those of the last moments have no markers yet
+        let before = self.now.saturating_sub(6 * SECOND);
+        let told = self.facts.transactions.iter().filter(|(_, known)| {
+            let told = known.told.as_ref();
+            told.is_some_and(|(_, when)| *when < before)
+        });
+        let told: Vec<u64> = told.map(|(number, _)| *number).collect();
+        for number in told {
+            self.see(&Seen::Rests { number });
+        }
+        let internal = 1 + usize::from(self.plan.transactional > 0);
+        if self.facts.states.len() < self.plan.partitions as usize + internal {
+            self.fail("Heals", "topics have no leaders".to_owned());
+        }
+        for at in 0..self.clients.len() {
+            if let Some(stuck) = self.clients[at].stuck_since(self.now) {
+                return self.fail(
+                    "Heals",
+                    format!("client {at} got nothing done since {stuck} us"),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Plan of a run, derived from its seed: the cluster, its settings, and what happens to it when.
+
+use std::sync::LazyLock;
+
+use broker_common::config::{KafkaConfig, Settings};
+use harness::rng::Rng;
+use proto::java::properties::Properties;
+
+use super::faults::{Fault, Kind, Planned};
+use super::limits::Limits;
+
+/// Times of the simulator are microseconds.
+pub const MS: u64 = 1000;
+pub const SECOND: u64 = 1000 * MS;
+
+/// The topic that clients use, unless it is one that allows leaders outside the ISR.
+pub const TOPIC: &str = "t";
+
+/// The shortest session that the simulated ZooKeeper grants: two ticks.
+pub(super) const MIN_SESSION_MS: u64 = 4000;
+
+/// The smallest `failover.lease.ms` that replaces a silent broker.
+const MIN_LEASE_MS: u64 = 1000;
+
+/// The session timeout of a broker whose configuration names none.
+static DEFAULT_SESSION_MS: LazyLock<u64> = LazyLock::new(|| {
+    let overrides = ["zookeeper.connect=zookeeper:2181".to_owned()];
+    let settings = Settings::new(Properties::new("server.properties"), &overrides);
+    let config = settings.and_then(KafkaConfig::new);
+    config.map_or(0, |config| {
+        config.zookeeper_session_timeout().as_millis() as u64
+    })
+});
+
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub seed: u64,
+    pub brokers: usize,
+    pub topic: &'static str,
+    pub partitions: i32,
+    /// of each partition of the clients' topic
+    pub replicas: usize,
+    /// `replica.lag.time.max.ms`
+    pub max_lag_ms: u64,
+    /// followers ask for the ends of epochs before they fetch, as those of Kafka before 2.7
+    pub asks_epochs: bool,
+    /// `flush.messages=1` or `log.flush.before.ack`: a power cut takes nothing that was acknowledged
+    pub flushes: bool,
+    pub limits: Limits,
+    /// `zookeeper.session.timeout.ms`; `None`: the default
+    pub session_ms: Option<u64>,
+    /// the broker's own default, unless a test puts a bug in
+    pub default_session_ms: u64,
+    /// `failover.lease.ms`
+    pub lease_ms: u64,
+    /// `retention.ms` of the clients' topic
+    pub retention_ms: Option<u64>,
+    /// a message between two machines takes up to this
+    pub delay: u64,
+    pub producers: usize,
+    /// between two requests of a producer
+    pub pause: u64,
+    pub members: usize,
+    /// `false`: members only send heartbeats, which need no write that could fail
+    pub commits: bool,
+    /// producers of transactions; without any there is no coordinator for them
+    pub transactional: usize,
+    pub faults: Vec<Planned>,
+    /// all faults end
+    pub heal_at: u64,
+    pub end_at: u64,
+}
+
+impl Plan {
+    /// Without faults.
+    pub fn calm(seed: u64) -> Self {
+        let mut rng = Rng::new(seed ^ 0x5EED);
+        let plan = Self {
+            seed,
+            brokers: 3,
+            topic: TOPIC,
+            partitions: 1 + rng.below(2) as i32,
+            replicas: 3,
+            max_lag_ms: *rng.pick(&[800, 1500, 3000]),
+            asks_epochs: rng.chance(25),
+            flushes: rng.chance(20),
+            limits: Limits::ordinary(&mut rng),
+            // a run is shorter with a short session
+            session_ms: Some(6000),
+            default_session_ms: *DEFAULT_SESSION_MS,
+            lease_ms: *Rng::new(seed ^ 0x1EA5E).pick(&[0, 0, 0, 3000]),
+            retention_ms: None,
+            delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
+            producers: 3,
+            pause: *rng.pick(&[60 * MS, 120 * MS]),
+            members: 2,
+            commits: true,
+            transactional: 0,
+            faults: Vec::new(),
+            heal_at: 22 * SECOND,
+            end_at: 36 * SECOND,
+        };
+        match Rng::new(seed ^ 0x7A).chance(30) {
+            true => plan.with_transactions(),
+            false => plan,
+        }
+    }
+
+    /// Over several partitions.
+    pub fn with_transactions(self) -> Self {
+        Self {
+            partitions: 3,
+            transactional: 3,
+            ..self
+        }
+    }
+
+    /// The run is long enough for that session to end, and has as many records as others.
+    pub fn with_default_session(self) -> Self {
+        Self {
+            session_ms: None,
+            pause: 2 * self.pause,
+            heal_at: self.heal_at + 14 * SECOND,
+            end_at: self.end_at + 14 * SECOND,
+            ..self
+        }
+    }
+
+    /// Records expire during the run. Consumers of transactions could not tell what they have missed.
+    pub fn with_retention(self) -> Self {
+        Self {
+            retention_ms: Some(2000),
+            transactional: 0,
+            ..self
+        }
+    }
+
+    /// Each limit has its smallest value with a chance of `percent`.
+    pub fn with_small_limits(mut self, rng: &mut Rng, percent: u64) -> Self {
+        self.limits.shrink(rng, percent);
+        if rng.next_u64() % 100 < percent {
+            self.session_ms = Some(MIN_SESSION_MS);
+        }
+        if rng.next_u64() % 100 < percent {
+            self.lease_ms = MIN_LEASE_MS;
+        }
+        self.members = self.members.min(self.limits.group_max_size);
+        // followers that never wait send a fetch for each round trip
+        if self.limits.replica_fetch_wait_max_ms == 0 {
+            self.delay = 20 * MS;
+        }
+        if self.limits.rolls_always() {
+            self.pause *= 3;
+        }
+        self
+    }
+
+    /// The timeout of a broker's session.
+    pub(super) fn session_timeout_ms(&self) -> u64 {
+        self.session_ms.unwrap_or(self.default_session_ms)
+    }
+
+    /// `log.flush.before.ack`
+    pub(super) fn syncs_first(&self) -> bool {
+        self.flushes && self.seed % 4 != 0
+    }
+
+    /// With faults of all kinds.
+    pub fn random(seed: u64) -> Self {
+        let mut plan = Self::calm(seed);
+        let mut rng = Rng::new(seed ^ 0xFA17);
+        plan = match rng.below(20) {
+            0..4 => plan.with_default_session(),
+            4..6 => plan.with_retention(),
+            6 => plan.with_small_limits(&mut rng, 25),
+            7 => Self {
+                commits: false,
+                ..plan
+            },
+            8 => Self {
+                replicas: 1,
+                ..plan
+            },
+            _ => plan,
+        };
+        // in some runs all comes at once
+        let gap = *rng.pick(&[SECOND, 3 * SECOND, 6 * SECOND]);
+        let mut at = 3 * SECOND;
+        loop {
+            at += rng.next_u64() % (2 * gap);
+            if at >= plan.heal_at {
+                return plan;
+            }
+            let kind = *rng.pick(Kind::ALL);
+            plan.add(at, kind, &mut rng);
+        }
+    }
+
+    pub fn add(&mut self, at: u64, kind: Kind, rng: &mut Rng) {
+        let lasts = *rng.pick(&[100 * MS, 700 * MS, 2 * SECOND, 8 * SECOND]);
+        let fault = Fault {
+            kind,
+            pick: rng.next_u64(),
+            lasts: lasts + rng.next_u64() % lasts,
+        };
+        self.faults.push(Planned { at, fault });
+    }
+}

@@ -1,0 +1,504 @@
+//! The part of one broker in the cluster, as one task: registration, election, controller. What is done in ZooKeeper is the
+//! broker's own code. The loops are those of its `session_task`, which waits with `select!` where the world here chooses
+//! the order.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use broker::controller::driver::{ActiveController, ControlLoss};
+use broker::controller::isr_withdrawal::{Reason, leave_all_isrs};
+use broker::controller::{
+    self, BrokerTransport, ControlRequest, LiveBroker, Rules, SubmittedIsrChange,
+};
+use broker::membership::controller_watch::{DeadController, look_up_controller};
+use broker::membership::election::{self, ElectionResult};
+use broker::membership::lifecycle::{Lifecycle, Next, Seen};
+use broker::membership::registration::{Registration, register};
+use broker_common::config::{EndPoint, SecurityProtocol};
+use broker_common::names::TopicPartition;
+use broker_common::zk::access::retry;
+use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseTerms, Standing};
+use broker_common::zk::paths;
+use proto::kafka::{ErrorCode, Uuid};
+use proto::zk::client::connect_string::{Chroot, Server};
+use proto::zk::client::{Config, Session};
+use proto_client::zk_client::{ByHand, Credentials, ZkClient};
+use proto_runtime::process::pause::pause;
+
+use super::lease::SharedLease;
+
+/// Delay after which a controller that had to resign is a candidate again.
+pub(super) const RETRY: Duration = Duration::from_secs(5);
+
+/// Input of the task.
+#[derive(Debug)]
+pub(super) enum Input {
+    Changed(String),
+    SessionEnded,
+    /// for the controller that is here
+    Controller(controller::Event),
+    ChangeIsr {
+        leader: i32,
+        broker_epoch: i64,
+        proposals: Vec<SubmittedIsrChange>,
+        ask: u64,
+    },
+    ControlledShutdown {
+        broker: i32,
+        broker_epoch: i64,
+        ask: u64,
+    },
+    /// time to stand for election again
+    Stand,
+    ControllerDied(DeadController),
+    /// for an operator: these replicas are to move
+    Reassign(BTreeMap<TopicPartition, Vec<i32>>),
+}
+
+pub(super) type IsrAnswer = Result<Vec<Result<(LeaderAndIsr, i32), ErrorCode>>, ErrorCode>;
+
+/// Output of the task.
+pub(super) enum Output {
+    /// it has a new session, whose machine is to be driven
+    Opened(Box<Session>, ByHand),
+    Registered(i64, Credentials),
+    /// with this broker epoch, in the same session
+    RegisteredAgain(i64),
+    AskForVouches,
+    /// the handovers of these partitions, with their leader epochs, are off
+    KeepsLeading(Vec<(TopicPartition, i32)>),
+    /// controller, in this epoch
+    Elected(i32),
+    Resigned,
+    /// another broker is the controller: its process is to be watched
+    Watch(Option<(DeadController, BrokerInfo)>),
+    /// the controller wants a way to this broker
+    Open(LiveBroker),
+    Close(i32),
+    Send(i32, ControlRequest),
+    IsrChanged(u64, IsrAnswer),
+    ShutDown(u64, Result<Vec<TopicPartition>, ErrorCode>),
+    GaveUp(String),
+}
+
+/// Between the task and the world.
+#[derive(Default)]
+pub(super) struct Line {
+    inputs: VecDeque<Input>,
+    outputs: Vec<Output>,
+    waker: Option<Waker>,
+    pub(super) wall_ms: i64,
+    /// of the last record in each log, when the broker has started
+    last_epochs: BTreeMap<TopicPartition, i32>,
+    sessions: u64,
+    /// of the last session
+    client: Option<ZkClient>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Shared(Rc<RefCell<Line>>);
+
+impl Shared {
+    pub(super) fn push(&self, input: Input) {
+        let mut line = self.0.borrow_mut();
+        line.inputs.push_back(input);
+        if let Some(waker) = line.waker.take() {
+            waker.wake();
+        }
+    }
+
+    pub(super) fn set_time(&self, wall_ms: i64) {
+        self.0.borrow_mut().wall_ms = wall_ms;
+    }
+
+    pub(super) fn set_last_epochs(&self, epochs: BTreeMap<TopicPartition, i32>) {
+        self.0.borrow_mut().last_epochs = epochs;
+    }
+
+    pub(super) fn outputs(&self) -> Vec<Output> {
+        std::mem::take(&mut self.0.borrow_mut().outputs)
+    }
+
+    /// The world's time.
+    pub(super) fn uptime_ms(&self) -> u64 {
+        (self.0.borrow().wall_ms - super::zookeeper::MORNING_MS).max(0) as u64
+    }
+
+    pub(super) fn client(&self) -> Option<ZkClient> {
+        self.0.borrow().client.clone()
+    }
+
+    pub(super) fn out(&self, output: Output) {
+        self.0.borrow_mut().outputs.push(output);
+    }
+
+    pub(super) async fn next(&self) -> Input {
+        std::future::poll_fn(|context| {
+            let mut line = self.0.borrow_mut();
+            match line.inputs.pop_front() {
+                Some(input) => Poll::Ready(input),
+                None => {
+                    line.waker = Some(context.waker().clone());
+                    Poll::Pending
+                }
+            }
+        })
+        .await
+    }
+
+    /// A session of its own; what came of the last one is forgotten.
+    pub(super) fn open(
+        &self,
+        seed: u64,
+        timeout_ms: u64,
+        session: Option<Credentials>,
+    ) -> ZkClient {
+        let mut line = self.0.borrow_mut();
+        line.sessions += 1;
+        let config = Config {
+            servers: vec![Server {
+                host: "zookeeper".into(),
+                port: 2181,
+            }],
+            chroot: Chroot::default(),
+            timeout_ms: timeout_ms as _,
+            session,
+            read_only: false,
+            expire_when_silent: false,
+            seed: seed ^ line.sessions,
+            max_frame: 64 << 20,
+            login: None,
+            max_outstanding: 4096,
+        };
+        let now_ms = (line.wall_ms - super::zookeeper::MORNING_MS).max(0) as u64;
+        let session = Session::new(config, now_ms);
+        let (client, by_hand) = ByHand::new(&session);
+        line.client = Some(client.clone());
+        line.inputs.retain(|input| {
+            matches!(
+                input,
+                Input::ChangeIsr { .. } | Input::ControlledShutdown { .. }
+            )
+        });
+        line.outputs
+            .push(Output::Opened(Box::new(session), by_hand));
+        client
+    }
+}
+
+/// The controller's ways to brokers are the world's.
+struct SimWays {
+    shared: Shared,
+    open: BTreeSet<i32>,
+}
+
+impl BrokerTransport for SimWays {
+    fn open(&mut self, broker: &LiveBroker) {
+        self.open.insert(broker.id);
+        self.shared.out(Output::Open(broker.clone()));
+    }
+
+    fn close(&mut self, id: i32) {
+        self.open.remove(&id);
+        self.shared.out(Output::Close(id));
+    }
+
+    fn send(&mut self, id: i32, request: ControlRequest) -> Option<bool> {
+        self.open.contains(&id).then(|| {
+            self.shared.out(Output::Send(id, request));
+            true
+        })
+    }
+}
+
+impl Drop for SimWays {
+    fn drop(&mut self) {
+        for id in std::mem::take(&mut self.open) {
+            self.shared.out(Output::Close(id));
+        }
+    }
+}
+
+fn rules(id: i32, epoch: i32) -> Rules {
+    Rules {
+        id,
+        epoch,
+        inter_broker_listener: "PLAINTEXT".into(),
+        delete_topics: true,
+        imbalance_percentage: 0,
+        internal_topics: Vec::new(),
+        unclean: Box::new(|topic| topic == super::scenarios::UNCLEAN),
+        topic_id: Box::new(|_, _| Uuid([9; 16])),
+    }
+}
+
+/// Answers the sender, even when this controller has resigned.
+fn or_lost<T>(
+    result: Result<Result<T, ErrorCode>, ControlLoss>,
+) -> (Result<T, ErrorCode>, Result<(), ControlLoss>) {
+    match result {
+        Ok(answer) => (answer, Ok(())),
+        Err(lost) => (Err(ErrorCode::NOT_CONTROLLER), Err(lost)),
+    }
+}
+
+enum Controllership {
+    Here(Box<ActiveController<SimWays>>),
+    Elsewhere,
+    Resigned,
+}
+
+pub(super) struct Member {
+    pub(super) id: i32,
+    pub(super) seed: u64,
+    pub(super) session_ms: u64,
+    /// `failover.lease.ms`
+    pub(super) lease_ms: u64,
+    pub(super) lease: Rc<SharedLease>,
+    /// of its registration
+    pub(super) epoch: Cell<i64>,
+    /// the session that a former run has left
+    pub(super) former: Option<Credentials>,
+    /// its machine has lost power, and the cluster does not know yet
+    pub(super) may_lack_records: Cell<bool>,
+    pub(super) shared: Shared,
+}
+
+impl Member {
+    /// Session after session.
+    pub(super) async fn run(self) {
+        let mut former = self.former.clone();
+        let (mut life, mut next) = Lifecycle::new(former.is_some(), self.session_ms * 3 / 2);
+        let mut client = None;
+        loop {
+            let seen = match (next, client.as_ref()) {
+                (Next::CloseOld, _) => {
+                    let old = self.shared.open(self.seed, self.session_ms, former.take());
+                    // one that has expired is over
+                    if retry(|| old.exists("/", false)).await.is_ok() {
+                        old.close().await;
+                    }
+                    Seen::OldClosed
+                }
+                (Next::Refuse(why), _) => return self.shared.out(Output::GaveUp(why)),
+                (Next::Register, Some(client)) => self.register(client).await,
+                (Next::RegisterAfter { ms, .. }, Some(client)) => {
+                    pause(Duration::from_millis(ms)).await;
+                    self.register(client).await
+                }
+                (Next::Serve, Some(client)) => {
+                    tokio::select! {
+                        biased;
+                        () = self.serve(client) => {}
+                        never = self.keep_lease(client) => match never {},
+                    }
+                    self.record_loss();
+                    Seen::Ended
+                }
+                (_, _) => {
+                    client = Some(self.shared.open(self.seed, self.session_ms, None));
+                    Seen::Connected
+                }
+            };
+            next = life.on_event(seen, self.shared.uptime_ms());
+        }
+    }
+
+    fn wall_ms(&self) -> i64 {
+        self.shared.0.borrow().wall_ms
+    }
+
+    pub(super) fn info(&self) -> BrokerInfo {
+        let (ms, standing) = (self.lease_ms, Standing::Held);
+        BrokerInfo {
+            end_points: vec![EndPoint {
+                name: "PLAINTEXT".into(),
+                host: format!("broker{}", self.id),
+                port: 9092,
+                protocol: SecurityProtocol::Plaintext,
+            }],
+            jmx_port: -1,
+            rack: None,
+            timestamp_ms: 0,
+            lease: Some(LeaseTerms { ms, standing }),
+        }
+    }
+
+    async fn register(&self, client: &ZkClient) -> Seen {
+        let taken = |by: &str| Seen::Taken {
+            by: by.into(),
+            lives: false,
+        };
+        if self.may_lack_records.get() {
+            let last_epochs = self.shared.0.borrow().last_epochs.clone();
+            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = i32> + Send>> {
+                let last = last_epochs.get(&tp).copied().unwrap_or(-1);
+                Box::pin(std::future::ready(last))
+            };
+            match leave_all_isrs(client, self.id, &Reason::MayLackRecords, &last_epoch).await {
+                Ok(None) => self.may_lack_records.set(false),
+                Ok(Some(_)) => return taken("by another session"),
+                Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
+                Err(_) => return Seen::Ended,
+            }
+        }
+        let sent_ms = self.shared.uptime_ms();
+        match register(client, self.id, &self.info()).await {
+            Ok(Registration::Done(epoch)) => {
+                self.record_renewal(sent_ms);
+                self.epoch.set(epoch);
+                let registered = Output::Registered(epoch, client.session());
+                self.shared.out(registered);
+                Seen::Registered
+            }
+            Ok(Registration::Taken(..)) => taken("by another session"),
+            Ok(Registration::JustEnded) => taken("by a session that has just ended"),
+            Ok(Registration::Ended) => Seen::Ended,
+            Err(e) if client.state().is_alive() => Seen::Refused(e.to_string()),
+            Err(_) => Seen::Ended,
+        }
+    }
+
+    /// Watches, controllership, commands: until the session ends.
+    async fn serve(&self, client: &ZkClient) {
+        let mut controllership = match self.elect(client, None).await {
+            Ok(controllership) => controllership,
+            Err(lost) => self.resigned(&lost),
+        };
+        while client.state().is_alive() {
+            let done = match self.shared.next().await {
+                Input::SessionEnded => return,
+                Input::Changed(path) => self.changed(client, &path, &mut controllership).await,
+                Input::Controller(event) => match &mut controllership {
+                    Controllership::Here(rule) => rule.handle_event(event).await,
+                    _ => Ok(()),
+                },
+                Input::Stand if matches!(controllership, Controllership::Resigned) => {
+                    let elected = self.elect(client, None).await;
+                    elected.map(|elected| controllership = elected)
+                }
+                Input::Stand => Ok(()),
+                // a broker that is controller itself watches no other controller's process
+                Input::ControllerDied(dead)
+                    if matches!(controllership, Controllership::Elsewhere) =>
+                {
+                    let elected = self.elect(client, Some(dead)).await;
+                    elected.map(|elected| controllership = elected)
+                }
+                Input::ControllerDied(_) => Ok(()),
+                command => self.command(command, &mut controllership).await,
+            };
+            if let Err(lost) = done {
+                controllership = self.resigned(&lost);
+            }
+        }
+    }
+
+    fn resigned(&self, _: &ControlLoss) -> Controllership {
+        self.shared.out(Output::Resigned);
+        Controllership::Resigned
+    }
+
+    async fn changed(
+        &self,
+        client: &ZkClient,
+        path: &str,
+        controllership: &mut Controllership,
+    ) -> Result<(), ControlLoss> {
+        if path == paths::CONTROLLER {
+            let node = loop {
+                match client.exists(path, true).await {
+                    Err(e) if e.is_connection_loss() => pause(Duration::from_millis(100)).await,
+                    done => break done?,
+                }
+            };
+            let ours = node.is_some_and(|stat| stat.ephemeral_owner == client.session().id);
+            if ours && !matches!(controllership, Controllership::Elsewhere) {
+                return Ok(());
+            }
+            *controllership = Controllership::Elsewhere;
+            *controllership = self.elect(client, None).await?;
+            return Ok(());
+        }
+        match controllership {
+            Controllership::Here(rule) => rule.on_watch_fired(path).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn command(
+        &self,
+        command: Input,
+        controllership: &mut Controllership,
+    ) -> Result<(), ControlLoss> {
+        let rule = match controllership {
+            Controllership::Here(rule) => Some(rule),
+            _ => None,
+        };
+        match command {
+            Input::ChangeIsr {
+                leader,
+                broker_epoch,
+                proposals,
+                ask,
+            } => {
+                let changed = match rule {
+                    Some(rule) => rule.change_isr(leader, broker_epoch, proposals).await,
+                    None => Ok(Err(ErrorCode::NOT_CONTROLLER)),
+                };
+                let (answer, lost) = or_lost(changed);
+                self.shared.out(Output::IsrChanged(ask, answer));
+                lost
+            }
+            Input::ControlledShutdown {
+                broker,
+                broker_epoch,
+                ask,
+            } => {
+                let left = match rule {
+                    Some(rule) => rule.controlled_shutdown(broker, broker_epoch).await,
+                    None => Ok(Err(ErrorCode::NOT_CONTROLLER)),
+                };
+                let (answer, lost) = or_lost(left);
+                self.shared.out(Output::ShutDown(ask, answer));
+                lost
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn elect(
+        &self,
+        client: &ZkClient,
+        dead: Option<DeadController>,
+    ) -> Result<Controllership, ControlLoss> {
+        let elected =
+            election::try_become_controller(client, self.id, self.wall_ms(), dead).await?;
+        let ElectionResult::Here {
+            epoch,
+            epoch_version,
+        } = elected
+        else {
+            let controller = look_up_controller(client).await;
+            self.shared.out(Output::Watch(controller.ok().flatten()));
+            return Ok(Controllership::Elsewhere);
+        };
+        self.shared.out(Output::Elected(epoch));
+        let ways = SimWays {
+            shared: self.shared.clone(),
+            open: BTreeSet::new(),
+        };
+        let active = ActiveController::take_control(
+            client.clone(),
+            (rules(self.id, epoch), epoch_version),
+            Arc::default(),
+            ways,
+        );
+        Ok(Controllership::Here(Box::new(active.await?)))
+    }
+}

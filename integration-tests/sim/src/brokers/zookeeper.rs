@@ -1,0 +1,355 @@
+//! ZooKeeper as the brokers see it: the core of a real zk-server, whose log is always synced at once, since brokers are to
+//! be tested here and not ZooKeeper. What is written is read from its transactions.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use broker_common::zk::paths;
+use bytes::{Bytes, BytesMut};
+use proto::buf::Reader;
+use proto::zk::client::{Event, Session, SessionState};
+use proto_client::zk_client::ByHand;
+use zk_server::core::io::{Input, Output};
+use zk_server::core::{Server, Settings};
+use zk_server::ids::{ConnId, Now};
+use zk_server::tree::txn::{Body, Record};
+use zk_server::tree::{Database, EphemeralTypes};
+
+use super::net::{ConnectOutcome, Message, Party, Purpose, ZOOKEEPER};
+use super::plan::{MIN_SESSION_MS, MS};
+use super::session;
+use super::world::World;
+
+/// The time of day when a run begins.
+pub(super) const MORNING_MS: i64 = 1_700_000_000_000;
+
+/// `tickTime`: a session ends up to this much after its timeout.
+pub(super) const TICK: u64 = 2000 * MS;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Op {
+    Create,
+    Set,
+    Delete,
+    /// the session of an ephemeral znode has ended
+    Expire,
+}
+
+/// Something that was written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Change {
+    /// whose
+    pub(super) session: i64,
+    pub(super) path: String,
+    pub(super) op: Op,
+    /// `None`: it is gone
+    pub(super) data: Option<Bytes>,
+}
+
+/// For the client of a connection; nothing: it is closed.
+pub(super) type Sent = (u64, Option<Bytes>);
+
+pub(super) struct ZooKeeper {
+    server: Server,
+}
+
+fn at(now: u64) -> Now {
+    Now {
+        mono_us: now,
+        wall_ms: MORNING_MS + (now / MS) as i64,
+    }
+}
+
+impl ZooKeeper {
+    pub(super) fn new() -> Self {
+        let settings = Settings {
+            tick_time_ms: (TICK / MS) as _,
+            min_session_timeout_ms: MIN_SESSION_MS as _,
+            snap_count: u64::MAX / 4,
+            digest_enabled: false,
+            ..Settings::default()
+        };
+        let database = Database::new(EphemeralTypes::default(), false);
+        Self {
+            server: Server::new(settings, database, at(0)),
+        }
+    }
+
+    /// When it wants to be woken. With any input it does what is due, too: sessions end, and others hear of it.
+    pub(super) fn next(&self) -> Option<u64> {
+        self.server.next_deadline()
+    }
+
+    pub(super) fn tick(&mut self, now: u64) -> (Vec<Sent>, Vec<Change>) {
+        self.handle(now, Input::Tick)
+    }
+
+    pub(super) fn connected(&mut self, now: u64, conn: u64) -> (Vec<Sent>, Vec<Change>) {
+        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 10_000));
+        let conn = ConnId(conn);
+        self.handle(now, Input::Connected { conn, peer })
+    }
+
+    pub(super) fn disconnected(&mut self, now: u64, conn: u64) -> (Vec<Sent>, Vec<Change>) {
+        let conn = ConnId(conn);
+        self.handle(now, Input::Disconnected { conn })
+    }
+
+    pub(super) fn frames(
+        &mut self,
+        now: u64,
+        conn: u64,
+        frames: Bytes,
+    ) -> (Vec<Sent>, Vec<Change>) {
+        let conn = ConnId(conn);
+        self.handle(now, Input::Frames { conn, frames })
+    }
+
+    fn handle(&mut self, now: u64, input: Input) -> (Vec<Sent>, Vec<Change>) {
+        let (mut sent, mut changes) = (Vec::new(), Vec::new());
+        let mut inputs = vec![input];
+        while let Some(input) = inputs.pop() {
+            let mut out = Vec::new();
+            self.server.handle(at(now), input, &mut out);
+            let mut logged = None;
+            for output in out {
+                match output {
+                    Output::Send { conn, bytes } => sent.push((conn.0, Some(bytes))),
+                    Output::Close { conn } => sent.push((conn.0, None)),
+                    Output::Append { zxid, record } => {
+                        changes.extend(changes_of(&record));
+                        logged = Some(Input::Logged { zxid });
+                    }
+                    Output::Choke { conn } => inputs.push(Input::Drained { conn }),
+                    Output::Snapshot { image } => {
+                        let (zxid, ok) = (image.0.zxid(), true);
+                        inputs.push(Input::SnapshotDone { zxid, ok });
+                    }
+                    Output::Pause { .. }
+                    | Output::Resume { .. }
+                    | Output::CheckTicket(_)
+                    | Output::RollLog
+                    | Output::Quorum(_) => {}
+                }
+            }
+            inputs.extend(logged);
+        }
+        self.server.drain_events();
+        (sent, changes)
+    }
+}
+
+/// A client's session: the machine that all clients of ours have.
+pub(super) struct Link {
+    session: Session,
+    by_hand: ByHand,
+    /// broker and life; `None`: an operator's
+    pub(super) owner: Option<(usize, u64)>,
+    conn: Option<u64>,
+    input: BytesMut,
+    /// when it is looked at next
+    due: u64,
+}
+
+impl World {
+    pub(super) fn open_session(
+        &mut self,
+        owner: Option<(usize, u64)>,
+        session: Session,
+        by_hand: ByHand,
+    ) -> u64 {
+        self.next_session += 1;
+        let link = Link {
+            session,
+            by_hand,
+            owner,
+            conn: None,
+            input: BytesMut::new(),
+            due: u64::MAX,
+        };
+        self.sessions.insert(self.next_session, link);
+        self.next_session
+    }
+
+    /// Does what the machine wants done; whether that was anything.
+    pub(super) fn drive(&mut self, id: u64) -> bool {
+        let now = self.now / MS;
+        let Some(link) = self.sessions.get_mut(&id) else {
+            return false;
+        };
+        if link.session.poll_timeout().is_some_and(|due| due <= now) {
+            link.session.handle_timeout(now);
+        }
+        link.by_hand.submit_pending_calls(&mut link.session, now);
+        let (mut dials, mut hangs_up, mut inputs, mut is_busy) = (false, false, Vec::new(), false);
+        let mut told = Vec::new();
+        loop {
+            link.by_hand.publish_status(&link.session);
+            let Some(event) = link.session.poll_event() else {
+                break;
+            };
+            is_busy = true;
+            if self.trace && matches!(event, Event::State(_) | Event::Watch(_)) {
+                told.push(format!("{event:?}"));
+            }
+            match event {
+                Event::Dial(_) => (dials, hangs_up) = (true, true),
+                Event::HangUp => (dials, hangs_up) = (false, true),
+                Event::Probe(_) => {}
+                Event::State(
+                    SessionState::Expired | SessionState::Closed | SessionState::AuthFailed,
+                ) => inputs.push(session::Input::SessionEnded),
+                Event::State(_) => {}
+                Event::Watch(event) => inputs.push(session::Input::Changed(event.path)),
+                Event::Reply { id, result, .. } => link.by_hand.answer(id, result),
+            }
+        }
+        let (owner, bytes) = (link.owner, link.session.poll_transmit());
+        let due = link
+            .session
+            .poll_timeout()
+            .map(|due| (due * MS).max(self.now));
+        let wakes = due.filter(|due| *due < link.due || link.due <= self.now);
+        if let Some(due) = wakes {
+            link.due = due;
+        }
+        let (old, is_dead) = (link.conn, link.session.is_dead());
+        if hangs_up {
+            link.conn = None;
+            link.input.clear();
+        }
+        for event in told {
+            let owner = owner.map(|(node, _)| node + 1);
+            self.log(|| format!("session {id} of broker {owner:?}: {event}"));
+        }
+        if let Some(due) = wakes {
+            self.schedule(due.max(self.now + 1), super::world::Event::Session { id });
+        }
+        if let (Some(conn), Some(bytes)) = (old, bytes) {
+            self.send(conn, true, Message::Bytes(bytes.into()));
+        }
+        if let Some(old) = old.filter(|_| hangs_up) {
+            self.hang_up(old);
+        }
+        if dials {
+            let client = match owner {
+                Some((node, life)) => Party::Broker {
+                    node,
+                    life,
+                    purpose: Purpose::ZooKeeper(id),
+                },
+                None => Party::Operator(id),
+            };
+            let conn = self.dial(client, ZOOKEEPER);
+            if let Some(link) = self.sessions.get_mut(&id) {
+                link.conn = Some(conn);
+            }
+        }
+        if is_dead {
+            self.sessions.remove(&id);
+        }
+        if let Some((node, life)) = owner {
+            // a session that was closed by the next one's beginning is of no interest
+            if let Some(process) = self.process_mut(node, life).filter(|p| p.session == id) {
+                for input in inputs {
+                    if matches!(&input, session::Input::Changed(path) if paths::broker_of(path).is_some())
+                    {
+                        process.lease.registration_changed.notify_one();
+                    }
+                    process.shared.push(input);
+                }
+            }
+        }
+        is_busy
+    }
+
+    /// Whether a message belongs to the session's current connection, not to an abandoned one.
+    fn is_current(&self, id: u64, conn: u64) -> bool {
+        let link = self.sessions.get(&id);
+        link.is_some_and(|link| link.conn == Some(conn))
+    }
+
+    pub(super) fn session_dialled(&mut self, id: u64, conn: u64, tried: ConnectOutcome) {
+        if !self.is_current(id, conn) {
+            return self.hang_up(conn);
+        }
+        let now = self.now / MS;
+        if let Some(link) = self.sessions.get_mut(&id) {
+            match tried {
+                ConnectOutcome::Connected => link.session.on_connected(now),
+                _ => {
+                    link.conn = None;
+                    link.session.on_disconnected(now);
+                }
+            }
+        }
+        self.drive(id);
+    }
+
+    pub(super) fn session_bytes(&mut self, id: u64, conn: u64, bytes: &[u8]) {
+        if !self.is_current(id, conn) {
+            return;
+        }
+        let now = self.now / MS;
+        if let Some(link) = self.sessions.get_mut(&id) {
+            link.input.extend_from_slice(bytes);
+            link.session.handle_bytes(now, &mut link.input);
+        }
+        self.drive(id);
+    }
+
+    pub(super) fn session_disconnected(&mut self, id: u64, conn: u64) {
+        if !self.is_current(id, conn) {
+            return;
+        }
+        let now = self.now / MS;
+        if let Some(link) = self.sessions.get_mut(&id) {
+            link.conn = None;
+            link.input.clear();
+            link.session.on_disconnected(now);
+        }
+        self.drive(id);
+    }
+
+    /// The process is gone, and says no goodbye.
+    pub(super) fn drop_sessions(&mut self, node: usize) {
+        let is_its = |link: &Link| link.owner.is_some_and(|(owner, _)| owner == node);
+        self.sessions.retain(|_, link| !is_its(link));
+    }
+}
+
+fn changes_of(record: &[u8]) -> Vec<Change> {
+    let Ok(record) = Record::read(record) else {
+        return Vec::new();
+    };
+    let session = record.header.client_id;
+    let change = |op, path: &str, data: Option<&[u8]>| Change {
+        op,
+        session,
+        path: path.to_owned(),
+        data: data.map(Bytes::copy_from_slice),
+    };
+    let one = |body: &Body<'_>| match body {
+        Body::Create(create) => Some(change(Op::Create, create.path, create.data.or(Some(&[])))),
+        Body::SetData { path, data, .. } => Some(change(Op::Set, path, data.or(Some(&[])))),
+        Body::Delete { path } => Some(change(Op::Delete, path, None)),
+        _ => None,
+    };
+    match &record.body {
+        Body::Multi(txns) => {
+            let bodies = txns
+                .iter()
+                .filter_map(|(op, body)| Body::read(*op, &mut Reader::new(body)).ok());
+            let bodies: Vec<Body<'_>> = bodies.collect();
+            // one that failed takes all others along, and those before it are in the log as they were wanted
+            match bodies.iter().any(|body| matches!(body, Body::Error(_))) {
+                true => Vec::new(),
+                false => bodies.iter().filter_map(one).collect(),
+            }
+        }
+        Body::CloseSession(paths) => {
+            let paths = paths.iter().flatten();
+            paths.map(|path| change(Op::Expire, path, None)).collect()
+        }
+        body => one(body).into_iter().collect(),
+    }
+}

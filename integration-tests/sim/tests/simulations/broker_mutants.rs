@@ -1,0 +1,348 @@
+//! Known bugs, Kafka's and this broker's, put in one at a time: the simulator of brokers is to find each within a few seeds, by
+//! the property that it breaks first. A release build has none of them.
+#![cfg(debug_assertions)]
+#![allow(clippy::print_stdout, reason = "tells what found each bug")]
+
+use broker_storage::mutants::{self, Mutant};
+use sim::Failure;
+use sim::brokers::{Plan, Scenario, World};
+
+/// Limit of the seeds that are tried for one bug.
+const SEEDS: u64 = 100;
+
+/// The first seed that fails with this bug in.
+fn found(mutant: Option<Mutant>, plan: impl Fn(u64) -> Plan) -> Option<Failure> {
+    mutants::set(mutant);
+    let failure = (0..SEEDS).find_map(|seed| World::new(plan(seed)).run().err());
+    mutants::set(None);
+    failure
+}
+
+/// In the scenario of an issue.
+fn is_found(mutant: Mutant, issue: &str, properties: &[&str]) {
+    is_found_with(Some(mutant), issue, |_| {}, properties);
+}
+
+/// Applies `change` to each plan of the scenario.
+fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), properties: &[&str]) {
+    let scenario = Scenario::find(issue).unwrap_or_else(|| panic!("{issue} has no scenario"));
+    let plan = |seed| {
+        let mut plan = scenario.plan(seed);
+        change(&mut plan);
+        plan
+    };
+    match found(mutant, plan) {
+        Some(failure) => {
+            println!("{mutant:?}: {failure}");
+            assert!(
+                properties.contains(&failure.property),
+                "{mutant:?}: {failure}"
+            );
+        }
+        None => panic!("{mutant:?} was not found in {SEEDS} seeds"),
+    }
+}
+
+#[test]
+fn a_log_that_is_cut_to_the_high_watermark() {
+    is_found(
+        Mutant::CutToHighWatermark,
+        "KIP-101",
+        &[
+            "InSyncHasAll",
+            "OneHistory",
+            "LeaderHasAll",
+            "SameEpochSameRecord",
+            "AcknowledgedIsCommitted",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "no random run gets into this situation yet"]
+fn an_epoch_that_only_the_leader_has() {
+    is_found(
+        Mutant::TrustOtherEpoch,
+        "KAFKA-6361",
+        &[
+            "InSyncHasAll",
+            "OneHistory",
+            "LeaderHasAll",
+            "SameEpochSameRecord",
+            "Heals",
+        ],
+    );
+}
+
+#[test]
+fn a_follower_that_is_about_to_cut_its_log_and_counts() {
+    is_found(
+        Mutant::CountDiverging,
+        "KAFKA-13141",
+        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
+    );
+}
+
+#[test]
+#[ignore = "no random run gets into this situation yet"]
+fn a_follower_in_sync_that_is_missing_records_of_the_last_leader() {
+    is_found(
+        Mutant::JoinBeforeEpochStart,
+        "KIP-101",
+        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
+    );
+}
+
+#[test]
+fn an_isr_that_is_smaller_before_it_is_written() {
+    is_found(
+        Mutant::ShrinkAtOnce,
+        "KIP-497",
+        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
+    );
+}
+
+#[test]
+#[ignore = "no random run gets into this situation yet"]
+fn a_leader_that_was_away_and_knows_where_its_followers_were() {
+    is_found(
+        Mutant::TrustFormerPositions,
+        "KIP-101",
+        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
+    );
+}
+
+#[test]
+fn a_controller_that_writes_after_its_time() {
+    is_found(Mutant::WriteUnfenced, "KAFKA-6082", &["WritesAreFenced"]);
+}
+
+#[test]
+fn a_broker_that_obeys_the_last_controller() {
+    is_found(
+        Mutant::ObeyFormerController,
+        "KAFKA-3083",
+        &["OneController"],
+    );
+}
+
+#[test]
+fn a_broker_that_obeys_what_its_last_run_was_sent() {
+    is_found(
+        Mutant::ObeyForFormerRun,
+        "KAFKA-7235",
+        &["FormerRunsAreOver"],
+    );
+}
+
+#[test]
+fn a_broker_that_stops_and_joins() {
+    is_found(Mutant::LetStoppingJoin, "KAFKA-14140", &["IsrIsAlive"]);
+}
+
+#[test]
+fn a_leader_that_was_not_in_sync() {
+    is_found(Mutant::LeadOutsideIsr, "KIP-497", &["LeaderIsInSync"]);
+}
+
+#[test]
+fn a_silent_broker_that_is_taken_for_dead() {
+    is_found_with(
+        Some(Mutant::SilenceIsDeath),
+        "replaced-leader",
+        |plan| plan.lease_ms = 3000,
+        &[
+            "ReplacedLeaderIsSilent",
+            "ReplacedCoordinatorIsSilent",
+            "LiveLeaderLosesNothing",
+        ],
+    );
+}
+
+#[test]
+fn an_append_that_is_acknowledged_too_early() {
+    is_found(
+        Mutant::AcknowledgeAtOnce,
+        "KIP-101",
+        &["AcknowledgedIsCommitted"],
+    );
+}
+
+#[test]
+fn an_old_commit_that_a_new_coordinator_knows() {
+    is_found(Mutant::LoadFirstCommit, "KAFKA-5600", &["CommitsAreKept"]);
+}
+
+#[test]
+fn a_commit_that_is_acknowledged_too_early() {
+    is_found(Mutant::CommitAtOnce, "KIP-101", &["CommitsAreKept"]);
+}
+
+#[test]
+fn a_consumer_that_reads_on_in_another_log() {
+    is_found(Mutant::ForgetReadersEpoch, "KIP-320", &["TruncationIsTold"]);
+}
+
+#[test]
+#[ignore = "no random run gets into this situation yet"]
+fn a_record_that_comes_after_its_transaction() {
+    is_found(
+        Mutant::TakeLateRecords,
+        "KIP-890",
+        &["StableMovesOn", "TransactionsAreWhole"],
+    );
+}
+
+#[test]
+fn open_transactions_that_are_read() {
+    is_found(Mutant::ReadUndecided, "KIP-98", &["StableIsDecided"]);
+}
+
+#[test]
+fn a_transaction_whose_decision_is_acknowledged_too_early() {
+    is_found(Mutant::DecideAtOnce, "KIP-98", &["TransactionsAreWhole"]);
+}
+
+#[test]
+fn a_transaction_that_dies_with_its_coordinator() {
+    is_found(Mutant::ForgetDecided, "KIP-98", &["StableMovesOn"]);
+}
+
+#[test]
+fn replaced_leader_acknowledges() {
+    is_found_with(
+        Some(Mutant::ServeWithoutLease),
+        "replaced-leader",
+        |plan| (plan.members, plan.transactional, plan.lease_ms) = (0, 0, 0),
+        &["ReplacedLeaderIsSilent"],
+    );
+}
+
+#[test]
+fn replaced_coordinator_answers() {
+    is_found_with(
+        Some(Mutant::ServeWithoutLease),
+        "two-coordinators",
+        |plan| (plan.producers, plan.transactional, plan.commits) = (0, 0, false),
+        &["ReplacedCoordinatorIsSilent"],
+    );
+}
+
+#[test]
+fn leader_resumes_before_it_knows_its_partitions() {
+    is_found(
+        Mutant::ResumeBeforeLeaderAndIsr,
+        "replaced-leader",
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent"],
+    );
+}
+
+#[test]
+fn successor_ignores_its_vouch() {
+    is_found(
+        Mutant::IgnoreOwnVouch,
+        "vouched-leader",
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent"],
+    );
+}
+
+#[test]
+fn leader_without_peers_is_replaced() {
+    is_found_with(
+        Some(Mutant::ReplaceWithoutChallenge),
+        "cut-from-peers",
+        |plan| (plan.lease_ms, plan.members) = (3000, 0),
+        &["LiveLeaderLosesNothing"],
+    );
+}
+
+#[test]
+fn lost_packets_are_taken_for_death() {
+    is_found_with(
+        Some(Mutant::ReplaceWithoutChallenge),
+        "packet-loss",
+        |plan| plan.lease_ms = 1000,
+        &[
+            "ReplacedLeaderIsSilent",
+            "ReplacedCoordinatorIsSilent",
+            "LiveLeaderLosesNothing",
+        ],
+    );
+}
+
+#[test]
+fn firewall_is_taken_for_death() {
+    is_found_with(
+        Some(Mutant::RefusalIsDeath),
+        "firewall",
+        |plan| plan.lease_ms = 0,
+        &["LiveIsNotDead"],
+    );
+}
+
+#[test]
+fn unclean_election_beside_live_leader() {
+    is_found_with(
+        Some(Mutant::ElectUncleanEarly),
+        "unclean-beside-live-leader",
+        |plan| plan.lease_ms = 1000,
+        &["LastReplicaKeepsLeading"],
+    );
+}
+
+#[test]
+fn only_replica_goes_offline() {
+    is_found_with(
+        Some(Mutant::DropLeaderEarly),
+        "only-replica",
+        |plan| plan.lease_ms = 1000,
+        &["LastReplicaKeepsLeading"],
+    );
+}
+
+#[test]
+fn default_session_is_shorter_than_apaches() {
+    is_found_with(
+        None,
+        "short-session",
+        |plan| plan.default_session_ms = 6000,
+        &["SessionOutlastsCut"],
+    );
+}
+
+#[test]
+fn full_leader_keeps_leading() {
+    is_found(
+        Mutant::FullLeaderKeepsLeading,
+        "full-disk",
+        &["ProducersOutlastFullDisk"],
+    );
+}
+
+#[test]
+fn full_follower_stays_in_isr() {
+    is_found(
+        Mutant::FullFollowerStaysInIsr,
+        "full-disk",
+        &["ProducersOutlastFullDisk"],
+    );
+}
+
+#[test]
+fn full_follower_frees_no_room() {
+    is_found_with(
+        Some(Mutant::FullFollowerLearnsNothing),
+        "full-disk",
+        |plan| plan.max_lag_ms = 1500,
+        &["FullReplicaFreesRoom"],
+    );
+}
+
+#[test]
+fn full_leader_hands_over_too_early() {
+    is_found(
+        Mutant::HandOverBeforeCaughtUp,
+        "full-leader",
+        &["LiveLeaderLosesNothing"],
+    );
+}

@@ -1,0 +1,79 @@
+//! Clusters of brokers in the deterministic world: some seeds of random faults, and that a seed is a run. The many seeds of
+//! `scripts/soak.sh`, and the situations of Kafka's known bugs, are run by the program broker-sim.
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test")]
+
+use std::process::Command;
+
+use harness::proc::{binary, repo_root};
+use harness::rng::seed;
+use sim::Coverage;
+use sim::brokers::{Plan, World};
+
+const SEEDS: u64 = 5;
+
+fn run(plan: Plan) -> Coverage {
+    let mut world = World::new(plan);
+    if let Err(failure) = world.run() {
+        panic!(
+            "{failure}\nbroker-sim --first {} --trace shows it",
+            failure.seed
+        );
+    }
+    world.coverage
+}
+
+#[test]
+fn without_faults_there_is_one_controller_and_no_isr_shrinks() {
+    let coverage = run(Plan::calm(1));
+    assert_eq!(coverage.happened.get("controller elected"), Some(&1));
+    assert_eq!(coverage.happened.get("ISR shrunk"), None);
+    assert!(
+        coverage.checks["AcknowledgedIsCommitted"] > 100,
+        "{coverage}"
+    );
+}
+
+#[test]
+fn faults_of_all_kinds_break_nothing() {
+    let first = seed() % 1_000_000_000;
+    println!("TEST_SEED={first}");
+    let mut coverage = Coverage::default();
+    for seed in first..first + SEEDS {
+        coverage.add(&run(Plan::random(seed)));
+    }
+    println!("{coverage}");
+    assert!(coverage.faults.values().sum::<u64>() >= SEEDS);
+}
+
+/// The list says what went wrong then.
+#[test]
+fn seeds_that_have_failed_once_pass() {
+    let list = repo_root().join("integration-tests/scenarios/failed-broker-seeds.txt");
+    let list = std::fs::read_to_string(list).unwrap();
+    let seeds = list.lines().filter_map(|line| {
+        let arguments = line.split('#').next()?.trim();
+        Some(arguments.strip_prefix("--first ")?.parse().unwrap())
+    });
+    let seeds: Vec<u64> = seeds.collect();
+    assert!(!seeds.is_empty());
+    for seed in seeds {
+        run(Plan::random(seed));
+    }
+}
+
+/// Every event of a run, as it is printed, in other processes.
+#[test]
+fn the_same_seed_is_the_same_run_to_the_byte() {
+    let trace = |seed: &str| {
+        let args = ["--first", seed, "--jobs", "1", "--trace", "--fingerprints"];
+        let output = Command::new(binary("broker-sim")).args(args).output();
+        let text = String::from_utf8(output.unwrap().stdout).unwrap();
+        // how long it took is not of the run
+        let run = text.lines().filter(|line| !line.ends_with(" ms"));
+        run.collect::<Vec<_>>().join("\n")
+    };
+    let first = trace("7");
+    assert!(first.lines().count() > 40, "{first}");
+    assert!(first == trace("7"), "seed 7 is not the same run twice");
+    assert!(first != trace("8"));
+}

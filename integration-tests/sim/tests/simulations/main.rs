@@ -1,0 +1,8 @@
+//! Both services in deterministic worlds with faults, and the known bugs that the invariants must find.
+
+mod broker_mutants;
+mod brokers;
+mod ensemble_mutants;
+mod ensembles;
+mod single_server;
+mod store_crash;

@@ -1,0 +1,5 @@
+//! Clients of ZooKeeper and Kafka, for the tools and for the servers among themselves.
+
+pub mod kafka_client;
+pub mod wrong_port;
+pub mod zk_client;

@@ -1,0 +1,86 @@
+//! Looking up a server, connecting, and the question whether it is read-write.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use proto::zk::client::Server;
+use proto_runtime::net::names::ipv4_first;
+use proto_runtime::net::resolver;
+use proto_security::tls::{Connector, Stream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::handle::{random_seed, shuffle};
+
+/// A server and where it is at the moment.
+pub(super) struct Found {
+    server: Server,
+    addresses: Vec<SocketAddr>,
+}
+
+/// Looks up a server, for each connection, since servers move. A name may stand for several servers: their order is
+/// random.
+pub(super) async fn look_up(server: Server) -> io::Result<Found> {
+    let addresses = resolver::look_up(&server.host, server.port).await?;
+    let addresses = shuffle_ipv4_first(addresses, random_seed());
+    Ok(Found { server, addresses })
+}
+
+/// Connects to the first address that answers. The caller limits the time.
+pub(super) async fn dial(found: Found, tls: Option<Arc<Connector>>) -> io::Result<Stream> {
+    let Found { server, addresses } = found;
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    for address in addresses {
+        match TcpStream::connect(address).await {
+            Ok(stream) => {
+                stream.set_nodelay(true)?;
+                return match tls {
+                    Some(tls) => tls.connect(&server.host, stream).await,
+                    None => Ok(Stream::Plain(stream)),
+                };
+            }
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
+}
+
+fn shuffle_ipv4_first(mut addresses: Vec<SocketAddr>, seed: u64) -> Vec<SocketAddr> {
+    shuffle(&mut addresses, seed);
+    ipv4_first(addresses.into_iter())
+}
+
+/// Whether the server answers `isro` with `rw`, within a second after the look-up.
+pub(super) async fn is_read_write(server: Server, tls: Option<Arc<Connector>>) -> bool {
+    let Ok(found) = look_up(server).await else {
+        return false;
+    };
+    let ask = async {
+        let mut stream = dial(found, tls).await?;
+        stream.write_all(b"isro").await?;
+        let mut answer = Vec::new();
+        stream.take(16).read_to_end(&mut answer).await?;
+        io::Result::Ok(answer.starts_with(b"rw"))
+    };
+    matches!(timeout(Duration::from_secs(1), ask).await, Ok(Ok(true)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_address_of_a_name_comes_first_at_times() {
+        let all = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "[::1]:1"];
+        let all: Vec<SocketAddr> = all.map(|address| address.parse().unwrap()).to_vec();
+        let seeds = (0..100u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let firsts: Vec<SocketAddr> = seeds
+            .map(|seed| shuffle_ipv4_first(all.clone(), seed)[0])
+            .collect();
+        assert!(all[..3].iter().all(|address| firsts.contains(address)));
+        assert!(!firsts.contains(&all[3]));
+    }
+}

@@ -1,0 +1,4 @@
+//! Text for people: times, and patterns as users write them.
+
+pub mod java_regex;
+pub mod local_time;

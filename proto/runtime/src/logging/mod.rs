@@ -1,0 +1,307 @@
+//! Log lines in the shape of the originals (ZooKeeper: `2026-11-21 13:08:14,681 [myid:] - INFO  [thread:Class@line] -
+//! text`, Kafka: `[2026-11-21 13:08:14,681] INFO text (logger)`), levels from `logging.yaml`, files rotated by the process
+//! itself. Never blocks on anything but the files it writes.
+#![allow(clippy::disallowed_methods, reason = "writes log files")]
+
+mod config;
+mod rotate;
+mod targets;
+mod tool;
+
+use std::borrow::Cow;
+use std::fmt::{self, Write as _};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use proto::escape;
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level, Metadata, Subscriber};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+pub use config::{ConfigError, Console, LogConfig};
+use rotate::RotatingFile;
+pub use tool::init_for_tool;
+
+use self::targets::published_name;
+use crate::format::local_time::LocalTime;
+
+/// Lines with this target go to the console too when it is to show only what matters at start.
+pub const STARTUP: &str = "startup";
+
+/// Scripts set this variable for a server that they start in the background. In the foreground the console has the whole
+/// log, as with Apache's servers: a container's user sees nothing else.
+const IN_BACKGROUND: &str = "IN_BACKGROUND";
+
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    #[error("cannot open the log file {path}: {source}")]
+    Open {
+        path: PathBuf,
+        source: std::io::Error,
+    },
+    #[error("logging was set up before")]
+    Twice,
+}
+
+/// The shape of a line.
+#[derive(Debug, Clone)]
+pub enum Pattern {
+    /// as ZooKeeper's logback.xml: `myid` stands in each line; the function gives the class for a module
+    ZooKeeper {
+        myid: String,
+        class: fn(&str) -> Cow<'_, str>,
+    },
+    /// as Kafka's log4j.properties: the function gives the logger's name for a target
+    Kafka { logger: fn(&str) -> &str },
+}
+
+/// Sets up logging for the whole process. Lines go to `file` as well as to the console.
+pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result<(), LogError> {
+    let file = match file {
+        Some(path) => Some(
+            RotatingFile::open(path, config.max_bytes, config.max_files).map_err(|source| {
+                LogError::Open {
+                    path: path.to_owned(),
+                    source,
+                }
+            })?,
+        ),
+        None => None,
+    };
+    let levels = Arc::new(RwLock::new(config.clone()));
+    let lines = Lines {
+        levels: levels.clone(),
+        console: console_mode(
+            config.console,
+            file.is_some() && std::env::var_os(IN_BACKGROUND).is_some(),
+        ),
+        pattern,
+        file: Mutex::new(file),
+    };
+    let subscriber = tracing_subscriber::registry().with(lines);
+    tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::Twice)?;
+    let written = config.clone();
+    let _ = LEVELS.set(Levels {
+        now: levels,
+        written,
+    });
+    Ok(())
+}
+
+/// Console output for a configuration and the presence of a log file. `elsewhere`: the console is unattended, and everything
+/// is in a log file.
+fn console_mode(configured: Console, elsewhere: bool) -> Console {
+    match configured {
+        Console::Auto if elsewhere => Console::Startup,
+        Console::Auto => Console::All,
+        console => console,
+    }
+}
+
+/// The entry of a table of modules for a target; the longest matching prefix counts.
+pub fn find_by_module<'t>(table: &[(&str, &'t str)], target: &str) -> Option<&'t str> {
+    let begins = |module: &str| {
+        let rest = target.strip_prefix(module);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+    };
+    let found = table.iter().filter(|(module, _)| begins(module));
+    found
+        .max_by_key(|(module, _)| module.len())
+        .map(|(_, value)| *value)
+}
+
+/// The levels of this process: those of now, and those that logging.yaml gave it.
+struct Levels {
+    now: Arc<RwLock<LogConfig>>,
+    written: LogConfig,
+}
+
+static LEVELS: OnceLock<Levels> = OnceLock::new();
+
+/// The levels of now; the defaults before logging is set up.
+pub fn levels() -> LogConfig {
+    let now = LEVELS.get().map(|levels| read(&levels.now).clone());
+    now.unwrap_or_default()
+}
+
+/// Changes levels for as long as the process runs. `change` gets those of now and those of logging.yaml.
+pub fn change_levels(change: impl FnOnce(&mut LogConfig, &LogConfig)) {
+    if let Some(levels) = LEVELS.get() {
+        let mut now = levels.now.write().unwrap_or_else(PoisonError::into_inner);
+        change(&mut now, &levels.written);
+        drop(now);
+        // places that log remember whether they do
+        tracing::callsite::rebuild_interest_cache();
+    }
+}
+
+fn read(levels: &RwLock<LogConfig>) -> RwLockReadGuard<'_, LogConfig> {
+    levels.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+struct Lines {
+    levels: Arc<RwLock<LogConfig>>,
+    console: Console,
+    pattern: Pattern,
+    file: Mutex<Option<RotatingFile>>,
+}
+
+impl<S: Subscriber> Layer<S> for Lines {
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        *metadata.level() <= read(&self.levels).effective_level(&published_name(metadata.target()))
+    }
+
+    fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
+        Some(read(&self.levels).most_verbose().into())
+    }
+
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let metadata = event.metadata();
+        let mut line = String::with_capacity(160);
+        if write_line(&mut line, &self.pattern, metadata, event).is_err() {
+            return;
+        }
+        let on_console = match self.console {
+            Console::All | Console::Auto => true,
+            Console::Startup => *metadata.level() <= Level::WARN || metadata.target() == STARTUP,
+            Console::Off => false,
+        };
+        if on_console {
+            let _ = std::io::stdout().lock().write_all(line.as_bytes());
+        }
+        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(file) = file.as_mut() {
+            if let Err(error) = file.write(line.as_bytes()) {
+                // If this fails too (both are on a full disk), the server still continues.
+                let _ = writeln!(
+                    std::io::stderr(),
+                    "cannot write the log file {}: {error}: make room there; lines are lost until then",
+                    file.path().display()
+                );
+            }
+        }
+    }
+}
+
+fn write_line(
+    line: &mut String,
+    pattern: &Pattern,
+    metadata: &Metadata<'_>,
+    event: &Event<'_>,
+) -> fmt::Result {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let millis = now.map_or(0, |since| {
+        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+    });
+    let (time, level) = (LocalTime::from_millis(millis), metadata.level().as_str());
+    match pattern {
+        Pattern::ZooKeeper { myid, class } => {
+            let thread = std::thread::current();
+            let module = match metadata.target() {
+                STARTUP => metadata.module_path().unwrap_or(STARTUP),
+                target => target,
+            };
+            write!(
+                line,
+                "{time} [myid:{myid}] - {level:<5} [{}:{}@{}] - ",
+                thread.name().unwrap_or("-"),
+                class(&published_name(module)),
+                metadata.line().unwrap_or_default()
+            )?;
+            event.record(&mut Fields(line));
+        }
+        Pattern::Kafka { logger } => {
+            write!(line, "[{time}] {level} ")?;
+            event.record(&mut Fields(line));
+            write!(line, " ({})", logger(&published_name(metadata.target())))?;
+        }
+    }
+    line.push('\n');
+    Ok(())
+}
+
+/// The message, then `name=value` for each further field. All layouts write through it, so no text can begin a line of its
+/// own or send an escape to a terminal. Tabs stay: they separate the fields of the audit log.
+struct Fields<'a>(&'a mut String);
+
+impl Visit for Fields<'_> {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.record_debug(field, &format_args!("{value}"));
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        let start = self.0.len();
+        // Writing into a String cannot fail.
+        let _ = match field.name() {
+            "message" => write!(self.0, "{value:?}"),
+            name => write!(self.0, " {name}={value:?}"),
+        };
+        if let Cow::Owned(escaped) = escape::line_except(&self.0[start..], &['\t']) {
+            self.0.replace_range(start.., &escaped);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_look_like_those_of_java() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("zookeeper.log");
+        let lines = Lines {
+            levels: Arc::default(),
+            console: Console::Off,
+            pattern: Pattern::ZooKeeper {
+                myid: "3".to_owned(),
+                class: |module| module.rsplit("::").next().unwrap_or(module).into(),
+            },
+            file: Mutex::new(Some(RotatingFile::open(&path, 1 << 20, 2).unwrap())),
+        };
+        let subscriber = tracing_subscriber::registry().with(lines);
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::info!(port = 2181, "binding to port {}", "0.0.0.0:2181");
+            tracing::debug!("not shown");
+        });
+        let text = std::fs::read_to_string(&path).unwrap();
+        let (time, rest) = text.split_at(23);
+        assert_eq!(time.len(), "2026-11-21 13:08:14,681".len());
+        assert!(rest.starts_with(" [myid:3] - INFO  ["), "{text}");
+        let (place, message) = rest.rsplit_once("] - ").unwrap();
+        assert_eq!(message, "binding to port 0.0.0.0:2181 port=2181\n");
+        let (_, line) = place.rsplit_once(":tests@").unwrap();
+        assert!(line.parse::<u32>().is_ok(), "{text}");
+    }
+
+    #[test]
+    fn the_console_has_everything_unless_a_server_in_the_background_has_a_log_file() {
+        assert_eq!(console_mode(Console::Auto, false), Console::All);
+        assert_eq!(console_mode(Console::Auto, true), Console::Startup);
+        assert_eq!(console_mode(Console::Off, false), Console::Off);
+    }
+
+    #[test]
+    fn lines_of_a_broker_look_like_those_of_kafka() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.log");
+        let lines = Lines {
+            levels: Arc::default(),
+            console: Console::Off,
+            pattern: Pattern::Kafka {
+                logger: |target| target.rsplit("::").next().unwrap_or(target),
+            },
+            file: Mutex::new(Some(RotatingFile::open(&path, 1 << 20, 2).unwrap())),
+        };
+        let subscriber = tracing_subscriber::registry().with(lines);
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::warn!("[KafkaServer id={}] started", 0);
+        });
+        let text = std::fs::read_to_string(&path).unwrap();
+        let (time, rest) = text.split_at("[2026-11-21 13:08:14,681]".len());
+        assert!(time.starts_with('[') && time.ends_with(']'), "{text}");
+        assert_eq!(rest, " WARN [KafkaServer id=0] started (tests)\n");
+    }
+}

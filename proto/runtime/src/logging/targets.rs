@@ -1,0 +1,65 @@
+//! Names of modules as `logging.yaml` and log lines have them. Users' files and log agents rely on these names, so they do
+//! not follow the crates.
+
+use std::borrow::Cow;
+
+/// The beginning of a module's path, and its published name. The first match applies.
+const PUBLISHED: [(&str, &str); 15] = [
+    ("broker_storage", "broker"),
+    ("kafka_tools::shared", "kafka_tools"),
+    ("proto_client", "service_common"),
+    ("proto_runtime::format", "service_common"),
+    ("proto_runtime::net", "service_common"),
+    ("proto_runtime::process", "service_common"),
+    ("proto_runtime", "service_common"),
+    ("proto_security::kafka", "service_common::kafka_client"),
+    ("proto_security", "service_common"),
+    ("proto_status", "service_common"),
+    ("zk_server::admin::http", "zk_server::net::admin"),
+    ("zk_server::admin", "zk_server::net"),
+    (
+        "zk_server::tools::backup::files",
+        "zk_server::store::backup",
+    ),
+    ("zk_server::tools::backup", "zk_server::cli::backup"),
+    ("zk_server::tools::cli", "zk_server::cli"),
+];
+
+/// Returns the published name of a `tracing` target.
+pub(super) fn published_name(target: &str) -> Cow<'_, str> {
+    let renamed = PUBLISHED.iter().find_map(|(module, name)| {
+        let rest = target.strip_prefix(module)?;
+        (rest.is_empty() || rest.starts_with("::")).then(|| format!("{name}{rest}"))
+    });
+    renamed.map_or(Cow::Borrowed(target), Cow::Owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn modules_keep_their_released_names() {
+        for (target, name) in [
+            ("broker_storage::log::load", "broker::log::load"),
+            ("broker::net", "broker::net"),
+            (
+                "proto_client::zk_client::task",
+                "service_common::zk_client::task",
+            ),
+            (
+                "proto_runtime::net::port_holder",
+                "service_common::port_holder",
+            ),
+            ("proto_runtime::logging", "service_common::logging"),
+            ("zk_server::admin::http", "zk_server::net::admin"),
+            (
+                "zk_server::admin::four_letter",
+                "zk_server::net::four_letter",
+            ),
+            ("zk_server::administration", "zk_server::administration"),
+        ] {
+            assert_eq!(published_name(target), name);
+        }
+    }
+}

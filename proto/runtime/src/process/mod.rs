@@ -1,0 +1,13 @@
+//! The process and its machine: arguments, signals, limits, folders and free space.
+
+pub mod allocator;
+pub mod console;
+pub mod disk_space;
+pub mod folders;
+pub mod java_options;
+pub mod jps;
+pub mod limits;
+pub mod pause;
+pub mod progress;
+pub mod signals;
+pub mod thread_dump;

@@ -1,0 +1,177 @@
+//! A principal and the source of its keys or tickets (Java: the options of `Krb5LoginModule`).
+
+use proto::java::jaas::LoginModule;
+use proto::java::text::is_word;
+
+use super::gss::{self, Credential, Usage};
+use super::{CONFIG_PROPERTY, CONFIG_VARIABLE, Client, KerberosError};
+
+/// The settings of a `Krb5LoginModule`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Account {
+    /// none: the owner of the ticket cache, or for a server any principal of the keytab
+    principal: Option<String>,
+    keytab: Option<String>,
+    /// `useTicketCache`
+    uses_cache: bool,
+    /// `ticketCache`; none: the user's default cache
+    cache: Option<String>,
+}
+
+/// Removes `file:`, in any case, from a path.
+fn without_scheme(path: &str) -> &str {
+    match path.split_at_checked(5) {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("file:") => rest,
+        _ => path,
+    }
+}
+
+impl Account {
+    /// Whether a login module asks for Kerberos.
+    pub fn is_module(module: &LoginModule) -> bool {
+        module.class.ends_with("Krb5LoginModule")
+    }
+
+    fn read(module: &LoginModule) -> Self {
+        let is_on = |name| {
+            module
+                .option(name)
+                .is_some_and(|word| is_word(word, "true"))
+        };
+        let principal = module.option("principal").filter(|name| *name != "*");
+        let keytab = module.option("keyTab").filter(|_| is_on("useKeyTab"));
+        Self {
+            principal: principal.map(str::to_owned),
+            keytab: keytab.map(|path| without_scheme(path).to_owned()),
+            uses_cache: is_on("useTicketCache"),
+            cache: module.option("ticketCache").map(str::to_owned),
+        }
+    }
+
+    /// Reads the module of a client. The error is the end of a sentence about its section.
+    pub fn for_client(module: &LoginModule) -> Result<Self, &'static str> {
+        let account = Self::read(module);
+        match account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
+            true => Ok(account),
+            false => Err(
+                "needs useKeyTab=true with keyTab=\"...\" and principal=\"...\", or useTicketCache=true, for Kerberos",
+            ),
+        }
+    }
+
+    /// Reads the module of a server. The error is the end of a sentence about its section.
+    pub fn for_server(module: &LoginModule) -> Result<Self, &'static str> {
+        let account = Self::read(module);
+        match account.keytab.is_some() && module.option("principal").is_some() {
+            true => Ok(account),
+            false => {
+                Err("needs useKeyTab=true with keyTab=\"...\" and principal=\"...\" for Kerberos")
+            }
+        }
+    }
+
+    pub fn principal(&self) -> Option<&str> {
+        self.principal.as_deref()
+    }
+
+    /// The account as a server with the same `krb5.conf` sees it. `None`: only its ticket cache has the principal.
+    pub fn as_client(&self) -> Option<Client> {
+        let (name, default_realm) = (self.principal()?, gss::realm(None).unwrap_or_default());
+        let principal = match name.contains('@') {
+            true => name.to_owned(),
+            false => format!("{name}@{default_realm}"),
+        };
+        Some(Client {
+            principal,
+            authzid: String::new(),
+            default_realm,
+        })
+    }
+
+    /// Checks the library, `krb5.conf` and the keytab. Asks no KDC. The error is a sentence.
+    pub fn check(&self) -> Result<(), String> {
+        gss::load().map_err(|error| error.why)?;
+        // The library ignores a missing file, and then looks for KDCs in the DNS.
+        let config = proto_runtime::process::console::env_var(CONFIG_VARIABLE);
+        if let Some(path) = config.filter(|path| !path.contains(':')) {
+            std::fs::metadata(&path).map_err(|error| {
+                format!("{path} (-D{CONFIG_PROPERTY} or {CONFIG_VARIABLE}): {error}")
+            })?;
+        }
+        match self.keytab.is_some() && !self.uses_cache {
+            true => self
+                .acceptor_credential()
+                .map(drop)
+                .map_err(|error| error.why),
+            false => Ok(()),
+        }
+    }
+
+    /// The keys with which a server checks tickets. Each call reads the keytab again.
+    pub(super) fn acceptor_credential(&self) -> Result<Credential, KerberosError> {
+        let keytab = self.keytab.as_deref().unwrap_or_default();
+        let store = [(c"keytab", format!("FILE:{keytab}"))];
+        Credential::acquire(self.principal(), Usage::Server, &store).map_err(|error| {
+            let principal = self.principal().unwrap_or("any principal");
+            error.with_context(&format!("the keytab {keytab} gives no key of {principal}"))
+        })
+    }
+
+    /// Calls `use_tickets` with the ticket cache, and after a failure with the keytab. Can wait for a KDC.
+    pub(super) fn with_tickets<T>(
+        &self,
+        use_tickets: impl Fn(Credential) -> Result<T, KerberosError>,
+    ) -> Result<T, KerberosError> {
+        let principal = self.principal();
+        let keytab = self.keytab.as_deref().zip(principal);
+        if self.uses_cache {
+            let store = self.cache.as_ref().map(|cache| (c"ccache", cache.clone()));
+            let used = Credential::acquire(principal, Usage::Client, store.as_slice())
+                .map_err(|error| error.with_context("the ticket cache has no ticket (run kinit)"))
+                .and_then(&use_tickets);
+            if used.is_ok() || keytab.is_none() {
+                return used;
+            }
+        }
+        let (keytab, name) = keytab.unwrap_or_default();
+        // The library fills this cache from the keytab, and again after half of a ticket's lifetime.
+        let store = [
+            (c"client_keytab", format!("FILE:{keytab}")),
+            (c"ccache", format!("MEMORY:{name} {keytab}")),
+        ];
+        Credential::acquire(principal, Usage::Client, &store)
+            .map_err(|error| {
+                error.with_context(&format!("{name} cannot log in with the keytab {keytab}"))
+            })
+            .and_then(use_tickets)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_need_a_keytab_and_clients_a_keytab_or_a_cache() {
+        for (options, is_client, is_server) in [
+            (
+                "useKeyTab=TRUE keyTab=\"file:/k\" principal=\"a/b\"",
+                true,
+                true,
+            ),
+            ("useKeyTab=true keyTab=\"/k\" principal=\"*\"", false, true),
+            ("useKeyTab=true keyTab=\"/k\"", false, false),
+            ("keyTab=\"/k\" principal=\"a\"", false, false),
+            ("useTicketCache=true", true, false),
+            ("", false, false),
+        ] {
+            let text = format!("com.sun.security.auth.module.Krb5LoginModule required {options};");
+            let module = proto::java::jaas::parse_value("key", &text).unwrap();
+            assert!(Account::is_module(&module));
+            assert_eq!(Account::for_client(&module).is_ok(), is_client, "{options}");
+            let server = Account::for_server(&module);
+            let keytab = server.ok().and_then(|account| account.keytab);
+            assert_eq!(keytab.as_deref(), is_server.then_some("/k"), "{options}");
+        }
+    }
+}

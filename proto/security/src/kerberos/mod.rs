@@ -1,0 +1,93 @@
+//! Logins with Kerberos (SASL GSSAPI) for both services, by the system's library.
+//!
+//! | file | what it is |
+//! | --- | --- |
+//! | `account` | a `Krb5LoginModule` of a JAAS file: principal, keytab, ticket cache |
+//! | `exchange` | the client's and the server's side of RFC 4752 |
+//! | `gss` | the calls into `libgssapi_krb5.so.2`, and all `unsafe` code |
+//! | `rules` | principals, and the rules that make user names of them. Pure |
+//! | `service` | the principal of a server that a client asks for |
+
+mod account;
+mod exchange;
+mod gss;
+mod rules;
+mod service;
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+pub use account::Account;
+pub use exchange::{Client, ClientExchange, MAX_TOKEN_BYTES, ServerExchange, ServerStep};
+pub use rules::{Principal, Rules};
+pub use service::{Service, canonical_name};
+
+/// The Java property that names `krb5.conf`.
+pub const CONFIG_PROPERTY: &str = "java.security.krb5.conf";
+/// The variable from which the library takes that file.
+const CONFIG_VARIABLE: &str = "KRB5_CONFIG";
+
+/// Reason of a failed login.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{why}")]
+pub struct KerberosError {
+    pub why: String,
+    /// another try may succeed: no KDC has answered, or a ticket is not valid yet
+    pub is_transient: bool,
+}
+
+impl KerberosError {
+    fn new(why: impl Into<String>) -> Self {
+        Self {
+            why: why.into(),
+            is_transient: false,
+        }
+    }
+
+    /// Puts the failed action before the reason.
+    fn with_context(self, action: &str) -> Self {
+        let why = format!("{action}: {}", self.why);
+        Self { why, ..self }
+    }
+}
+
+/// Makes the library read this `krb5.conf`. Call it first in `main`.
+///
+/// The library takes the path only from the environment, which a process with threads must not change. So the program
+/// starts again with the variable, as the same process.
+pub fn use_config(path: &str) {
+    if path.is_empty() || std::env::var_os(CONFIG_VARIABLE).is_some_and(|set| set == path) {
+        return;
+    }
+    let mut arguments = std::env::args_os();
+    let error = match (arguments.next(), std::env::current_exe()) {
+        (name, Ok(program)) => Command::new(program)
+            .arg0(name.unwrap_or_default())
+            .args(arguments)
+            .env(CONFIG_VARIABLE, path)
+            .exec(),
+        (_, Err(error)) => error,
+    };
+    gss::disable(format!(
+        "-D{CONFIG_PROPERTY} cannot be applied ({error}): set {CONFIG_VARIABLE}={path}"
+    ));
+}
+
+/// The default realm of the library's configuration.
+pub fn default_realm() -> Option<String> {
+    gss::realm(None)
+}
+
+/// Calls [`use_config`] with the last `-Djava.security.krb5.conf=FILE` in these variables.
+pub fn use_config_from_env(variables: &[&str]) {
+    const QUOTES: [char; 2] = ['"', '\''];
+    let prefix = format!("-D{CONFIG_PROPERTY}=");
+    let values = variables
+        .iter()
+        .filter_map(|name| proto_runtime::process::java_options::variable(name));
+    let options = values.collect::<Vec<_>>().join(" ");
+    let mut options = options.split_ascii_whitespace().rev();
+    if let Some(path) = options.find_map(|one| one.trim_matches(QUOTES).strip_prefix(&prefix)) {
+        use_config(path.trim_matches(QUOTES));
+    }
+}

@@ -1,0 +1,9 @@
+//! TLS, Kerberos, OAuth and secrets, for both services and their clients.
+
+pub mod java_security;
+pub mod kafka;
+pub mod kerberos;
+pub mod oauth;
+pub mod password_encoder;
+pub mod secrets;
+pub mod tls;

@@ -1,0 +1,116 @@
+//! OAuth 2.0 for the mechanism OAUTHBEARER: the parts that talk to an identity provider.
+//!
+//! | file | what it has | in Java |
+//! | --- | --- | --- |
+//! | `endpoint` | a `file:`, `http:` or `https:` URL, and requests to it | `HttpURLConnection` |
+//! | `key_set` | a provider's public keys, and signatures. Pure | `JsonWebKeySet` |
+//! | `validator` | a listener's check of tokens, with keys that are kept current | `OAuthBearerValidatorCallbackHandler` |
+//! | `token_source` | a client's tokens | `OAuthBearerLoginCallbackHandler` |
+//! | `strimzi` | the options `oauth.*` as settings of those two | the handlers of strimzi-kafka-oauth |
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a driver: it reads files and clocks, and starts its task"
+)]
+
+mod endpoint;
+mod key_set;
+mod strimzi;
+mod token_source;
+mod validator;
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use proto::java::text::trim;
+
+pub use key_set::{KeySet, SignatureError};
+pub use token_source::TokenSource;
+pub use validator::{Rejection, Validator};
+
+use crate::kafka::ssl::Invalid;
+
+/// Package of Kafka's callback handlers.
+const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
+const JAAS: &str = "sasl.jaas.config";
+
+/// The callback handlers of each side: two of Kafka, and Strimzi's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Handler {
+    Unsecured,
+    Provider,
+    Strimzi,
+}
+
+impl Handler {
+    /// Recognizes a class. `side` is `Login` or `Validator`. Kafka 3.1 to 3.3 have the providers' in `secured`.
+    pub fn from_class(class: &str, side: &str) -> Option<Self> {
+        if let (strimzi::VALIDATOR_CLASS, "Validator") | (strimzi::LOGIN_CLASS, "Login") =
+            (class, side)
+        {
+            return Some(Self::Strimzi);
+        }
+        let name = class
+            .strip_prefix(PACKAGE)?
+            .strip_suffix("CallbackHandler")?;
+        match name.strip_suffix(side)? {
+            "OAuthBearer" | "secured.OAuthBearer" => Some(Self::Provider),
+            "internals.unsecured.OAuthBearerUnsecured" => Some(Self::Unsecured),
+            _ => None,
+        }
+    }
+
+    /// The class that uses a provider.
+    pub fn provider_class(side: &str) -> String {
+        format!("{PACKAGE}OAuthBearer{side}CallbackHandler")
+    }
+}
+
+/// Typed access to the keys of a client or a listener.
+struct Keys<'a>(&'a mut dyn FnMut(&str) -> Option<String>);
+
+impl Keys<'_> {
+    fn text(&mut self, key: &str) -> Option<String> {
+        let text = (self.0)(key)?;
+        Some(trim(&text).to_owned()).filter(|text| !text.is_empty())
+    }
+
+    fn number(&mut self, key: &'static str, default: f64) -> Result<f64, Invalid> {
+        let number = self.text(key).map_or(Ok(default), |text| text.parse());
+        let number = number.ok().filter(|n| n.is_finite() && *n >= 0.0);
+        number.ok_or_else(|| (key, "write a number, 0 or more".to_owned()))
+    }
+
+    fn millis(&mut self, key: &'static str, default: f64) -> Result<Duration, Invalid> {
+        Ok(Duration::from_millis(self.number(key, default)? as u64))
+    }
+
+    /// The first and the longest wait between two attempts.
+    fn backoff(
+        &mut self,
+        first: &'static str,
+        max: &'static str,
+    ) -> Result<(Duration, Duration), Invalid> {
+        let first = self.millis(first, 100.0)?.max(Duration::from_millis(1));
+        Ok((first, self.millis(max, 10_000.0)?.max(first)))
+    }
+
+    fn handler(&mut self, key: &'static str, side: &str) -> Result<Handler, Invalid> {
+        let Some(class) = self.text(key) else {
+            return Ok(Handler::Unsecured);
+        };
+        Handler::from_class(&class, side).ok_or_else(|| {
+            let known = Handler::provider_class(side);
+            (
+                key,
+                format!("{class} is a Java class that cannot be loaded: {known} is built in"),
+            )
+        })
+    }
+}
+
+fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| since.as_millis() as i64)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,313 @@
+//! A listener's check of tokens. The provider's keys are read at intervals, and when a token names an unknown one. Mirrors
+//! `OAuthBearerValidatorCallbackHandler` and `RefreshingHttpsJwks`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use proto::java::jaas::LoginModule;
+use proto::java::text::trim;
+use proto::sasl::UnsecuredValidator;
+use proto::sasl::jwt::{ClaimRules, Jwt};
+use proto::sasl::oauthbearer::{TokenRefusal, ValidToken};
+use proto::sasl::strimzi::StrimziRules;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::{info, warn};
+
+use super::endpoint::{Endpoint, read_file};
+use super::key_set::{KeySet, Selection, SignatureError};
+use super::strimzi::{self, Options};
+use super::{Handler, JAAS, Keys, now_ms};
+use crate::kafka::ssl::Invalid;
+
+const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
+const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+
+pub struct Validator(Kind);
+
+enum Kind {
+    Unsecured(UnsecuredValidator),
+    Signed(Rules, Arc<ProviderKeys>),
+}
+
+enum Rules {
+    Kafka(ClaimRules),
+    Strimzi(StrimziRules),
+}
+
+/// Reason for which a token gives no login.
+#[derive(Debug)]
+pub enum Rejection {
+    Refused(TokenRefusal),
+    /// The keys cannot be read, so the token may be valid.
+    Unready(String),
+}
+
+impl From<TokenRefusal> for Rejection {
+    fn from(refusal: TokenRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl Validator {
+    /// Reads the listener's keys through `get`, and the files that they name. Opens no connection.
+    pub fn new(
+        module: Option<&LoginModule>,
+        get: &mut dyn FnMut(&str) -> Option<String>,
+    ) -> Result<Self, Invalid> {
+        let mut keys = Keys(get);
+        let (rules, settings) =
+            match keys.handler("sasl.server.callback.handler.class", "Validator")? {
+                Handler::Unsecured => {
+                    let validator = module.map(UnsecuredValidator::new).transpose();
+                    let validator = validator.map_err(|why| (JAAS, why))?;
+                    return Ok(Self(Kind::Unsecured(validator.unwrap_or_default())));
+                }
+                Handler::Provider => (
+                    Rules::Kafka(read_rules(&mut keys)?),
+                    KeySettings::read(&mut keys, module)?,
+                ),
+                Handler::Strimzi => {
+                    let (rules, settings) = Options(module).validator()?;
+                    (Rules::Strimzi(rules), settings)
+                }
+            };
+        let provider = ProviderKeys::new(settings)?;
+        Ok(Self(Kind::Signed(rules, Arc::new(provider))))
+    }
+
+    /// The key or option for the issuer, if signed tokens may have any.
+    pub fn missing_issuer_key(&self) -> Option<&'static str> {
+        match &self.0 {
+            Kind::Signed(Rules::Kafka(rules), _) if rules.issuer.is_none() => Some(ISSUER),
+            Kind::Signed(Rules::Strimzi(rules), _) if rules.issuer.is_none() => {
+                Some(strimzi::ISSUER)
+            }
+            _ => None,
+        }
+    }
+
+    /// The place of the keys. `None`: tokens have no signature.
+    pub fn key_source(&self) -> Option<String> {
+        self.provider()
+            .map(|keys| keys.settings.endpoint.to_string())
+    }
+
+    /// Whether the keys arrive without TLS.
+    pub fn has_unprotected_keys(&self) -> bool {
+        self.provider()
+            .is_some_and(|keys| keys.settings.endpoint.is_unprotected())
+    }
+
+    fn provider(&self) -> Option<&Arc<ProviderKeys>> {
+        match &self.0 {
+            Kind::Unsecured(_) => None,
+            Kind::Signed(_, keys) => Some(keys),
+        }
+    }
+
+    /// Starts the task that keeps the keys current.
+    pub fn spawn_key_refresh(&self) {
+        if let Some(keys) = self.provider() {
+            tokio::spawn(keys.clone().refresh());
+        }
+    }
+
+    pub async fn check(&self, token: &str) -> Result<ValidToken, Rejection> {
+        let (rules, keys) = match &self.0 {
+            Kind::Unsecured(validator) => return Ok(validator.check(token, now_ms())?),
+            Kind::Signed(rules, keys) => (rules, keys),
+        };
+        let arrived = Instant::now();
+        // Parsed again after the wait: the values take many times the memory of their text.
+        let mut verified = keys.verify(&Jwt::read(token)?);
+        if verified == Err(SignatureError::UnknownKey) {
+            let read = keys.read(arrived, keys.settings.pause).await;
+            read.map_err(Rejection::Unready)?;
+            verified = keys.verify(&Jwt::read(token)?);
+        }
+        verified.map_err(|error| TokenRefusal::invalid(error.to_string()))?;
+        let token = Jwt::read(token)?;
+        Ok(match rules {
+            Rules::Kafka(rules) => rules.check(&token, now_ms())?,
+            Rules::Strimzi(rules) => rules.check(&token, now_ms())?,
+        })
+    }
+}
+
+fn read_rules(keys: &mut Keys<'_>) -> Result<ClaimRules, Invalid> {
+    let audiences = keys.text("sasl.oauthbearer.expected.audience");
+    let audiences = audiences.iter().flat_map(|list| list.split(','));
+    let skew = keys.number("sasl.oauthbearer.clock.skew.seconds", 30.0)?;
+    let mut claim = |key: &str, default: &str| keys.text(key).unwrap_or_else(|| default.to_owned());
+    let principal_claim = claim("sasl.oauthbearer.sub.claim.name", "sub");
+    let scope_claim = claim("sasl.oauthbearer.scope.claim.name", "scope");
+    Ok(ClaimRules {
+        audiences: audiences.map(|one| trim(one).to_owned()).collect(),
+        issuer: keys.text(ISSUER),
+        clock_skew_ms: (skew * 1000.0) as i64,
+        principal_claim,
+        scope_claim,
+    })
+}
+
+/// The place of a provider's keys, and the times at which they are read.
+pub(super) struct KeySettings {
+    /// names the URL in messages
+    pub(super) key: &'static str,
+    pub(super) endpoint: Endpoint,
+    pub(super) authorization: Option<String>,
+    pub(super) selection: Selection,
+    pub(super) interval: Duration,
+    /// time between two reads that tokens cause
+    pub(super) pause: Duration,
+    pub(super) backoff: (Duration, Duration),
+    /// time after the last read at which the keys no longer count
+    pub(super) max_age: Option<Duration>,
+}
+
+impl KeySettings {
+    /// The shortest pause. Any client can send a token with an unknown key.
+    pub(super) const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
+
+    fn read(keys: &mut Keys<'_>, module: Option<&LoginModule>) -> Result<Self, Invalid> {
+        let endpoint = Endpoint::new(URL, keys, module)?;
+        let interval = keys.millis(REFRESH, 3_600_000.0)?;
+        if interval.is_zero() {
+            return Err((REFRESH, "write a number, 1 or more".to_owned()));
+        }
+        Ok(Self {
+            key: URL,
+            endpoint,
+            authorization: None,
+            selection: Selection::Kafka,
+            interval,
+            pause: Self::MIN_READ_INTERVAL,
+            backoff: keys.backoff(
+                "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
+                "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+            )?,
+            max_age: None,
+        })
+    }
+
+    fn parse_key_set(&self, json: &[u8]) -> Result<KeySet, String> {
+        let keys = KeySet::select(json, self.selection);
+        keys.ok_or_else(|| format!("{} is not a JSON Web Key Set", self.endpoint))
+    }
+}
+
+struct ProviderKeys {
+    settings: KeySettings,
+    /// with the time of their last read
+    current: ArcSwapOption<(KeySet, Instant)>,
+    /// Beginning and result of the last read. The lock is held during a read.
+    last_read: Mutex<Option<(Instant, Result<(), String>)>>,
+}
+
+impl ProviderKeys {
+    fn new(settings: KeySettings) -> Result<Self, Invalid> {
+        let mut current = None;
+        if let Endpoint::File(path) = &settings.endpoint {
+            let json = read_file(path).map_err(|why| format!("{}: {why}", path.display()));
+            let keys = json.and_then(|json| settings.parse_key_set(&json));
+            current = Some((keys.map_err(|why| (settings.key, why))?, Instant::now()));
+        }
+        Ok(Self {
+            settings,
+            current: ArcSwapOption::from_pointee(current),
+            last_read: Mutex::new(None),
+        })
+    }
+
+    fn verify(&self, token: &Jwt<'_>) -> Result<(), SignatureError> {
+        let max_age = self.settings.max_age.unwrap_or(Duration::MAX);
+        match self.current.load().as_deref() {
+            Some((keys, read_at)) if read_at.elapsed() < max_age => keys.verify(token),
+            _ => Err(SignatureError::UnknownKey),
+        }
+    }
+
+    async fn refresh(self: Arc<Self>) {
+        let (first, max) = self.settings.backoff;
+        let mut backoff = first;
+        loop {
+            if self.read(Instant::now(), Duration::ZERO).await.is_ok() {
+                backoff = first;
+                sleep(self.settings.interval).await;
+            } else {
+                sleep(backoff).await;
+                backoff = backoff.saturating_mul(2).min(max);
+            }
+        }
+    }
+
+    /// Returns the result of a read that began after `since`. Callers that wait together share one read.
+    async fn read(&self, since: Instant, distance: Duration) -> Result<(), String> {
+        let mut last = self.last_read.lock().await;
+        if let Some((begun, result)) = &*last {
+            if *begun > since {
+                return result.clone();
+            }
+            sleep_until(*begun + distance).await;
+        }
+        let begun = Instant::now();
+        let result = self.reload_keys().await;
+        if let Err(why) = &result {
+            if last
+                .as_ref()
+                .is_none_or(|(_, previous)| *previous != result)
+            {
+                warn!(
+                    "{}: {why}; retrying. Only tokens with keys that were read before are accepted",
+                    self.settings.key
+                );
+            }
+        }
+        *last = Some((begun, result.clone()));
+        result
+    }
+
+    async fn reload_keys(&self) -> Result<(), String> {
+        let (endpoint, authorization) = (&self.settings.endpoint, &self.settings.authorization);
+        let json = endpoint.read(authorization.as_deref(), None).await;
+        let keys = self
+            .settings
+            .parse_key_set(&json.map_err(|error| error.why)?)?;
+        if self.current.load().as_deref().map(|(known, _)| known) != Some(&keys) {
+            info!("{endpoint} has the signing keys {:?}", keys.ids());
+        }
+        self.current.store(Some(Arc::new((keys, Instant::now()))));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_of_strimzi_expire_without_a_read() {
+        let options =
+            "M required oauth.check.issuer=false oauth.jwks.endpoint.uri=\"http://localhost/\";";
+        let module = proto::java::jaas::parse_value("test", options).unwrap();
+        let (_, mut settings) = Options(Some(&module)).validator().unwrap();
+        assert_eq!(settings.max_age, Some(Duration::from_secs(360)));
+        settings.max_age = Some(Duration::from_secs(1));
+        let keys = ProviderKeys::new(settings).unwrap();
+        // {"alg":"RS256","kid":"k"} and {}
+        let token = Jwt::read("eyJhbGciOiJSUzI1NiIsImtpZCI6ImsifQ.e30.AA").unwrap();
+        let json = br#"{"keys":[{"kty":"RSA","use":"sig","kid":"k","n":"AAEC","e":"AQAB"}]}"#;
+        let verify_with_keys_of = |time| {
+            let set = keys.settings.parse_key_set(json).unwrap();
+            keys.current.store(Some(Arc::new((set, time))));
+            keys.verify(&token).unwrap_err()
+        };
+        let (now, hour) = (Instant::now(), Duration::from_secs(3600));
+        assert_eq!(verify_with_keys_of(now + hour), SignatureError::Wrong);
+        let earlier = now - Duration::from_secs(2);
+        assert_eq!(verify_with_keys_of(earlier), SignatureError::UnknownKey);
+    }
+}

@@ -1,0 +1,249 @@
+//! A client's side: connections to servers, with the certificates as they are now.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{CertificateError, ClientConfig, Error};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::duplex::Duplex;
+use super::host::{HostRule, Remote};
+use super::pkix::Usage;
+use super::records::{Progress, Records};
+use super::reload::Live;
+use super::settings::Settings;
+use super::verify::Untrusted;
+
+#[derive(Debug)]
+pub struct Connector {
+    live: Arc<Live<ClientConfig>>,
+    /// takes the place of the handshake's own comparison of names
+    host_rule: Option<HostRule>,
+}
+
+impl Connector {
+    /// Reads the stores. `name` begins log lines.
+    pub fn new(name: impl Into<String>, settings: Settings) -> Result<Self, String> {
+        Ok(Self {
+            live: Arc::new(Live::new(name, settings, Settings::client_config)?),
+            host_rule: None,
+        })
+    }
+
+    /// As [`Self::new`], for connections to ZooKeeper: if the settings check names, they do so by this rule.
+    pub fn for_zookeeper(
+        name: impl Into<String>,
+        mut settings: Settings,
+        rule: HostRule,
+    ) -> Result<Self, String> {
+        let host_rule = std::mem::take(&mut settings.checks_names).then_some(rule);
+        Ok(Self {
+            host_rule,
+            ..Self::new(name, settings)?
+        })
+    }
+
+    /// The settings and certificates. [`Live::spawn_reloader`] keeps them up to date.
+    pub fn live(&self) -> &Arc<Live<ClientConfig>> {
+        &self.live
+    }
+
+    /// Does the handshake with a server that was called by the name `host`. The caller limits the time.
+    pub async fn connect(&self, host: &str, stream: TcpStream) -> io::Result<Stream> {
+        let name = server_name(host)?;
+        let address = stream.peer_addr()?.ip();
+        let connector = TlsConnector::from(self.live.config());
+        let connected = connector.connect(name, stream).await;
+        let stream = Box::new(connected.map_err(explain_error)?);
+        let remote = Remote {
+            address,
+            dialled: Some(host),
+            members: &[],
+        };
+        let chain = stream.get_ref().1.peer_certificates();
+        self.verify_server(chain.unwrap_or_default(), remote)
+            .await?;
+        Ok(Stream::Tls(stream))
+    }
+
+    /// Does the checks that may wait for the network: revocation, and the host.
+    async fn verify_server(
+        &self,
+        chain: &[CertificateDer<'static>],
+        remote: Remote<'_>,
+    ) -> io::Result<()> {
+        let checked = self.live.check_revocation(chain, Usage::Server).await;
+        checked
+            .map_err(|error| explain_error(io::Error::new(io::ErrorKind::InvalidData, error)))?;
+        let verified = match (self.host_rule, chain.first()) {
+            (None, _) => Ok(()),
+            (Some(rule), Some(certificate)) => rule.verify(certificate, remote).await,
+            (Some(_), None) => Err("it showed no certificate".to_owned()),
+        };
+        verified.map_err(|why| {
+            let why = format!("the server is not trusted: {why}");
+            io::Error::new(io::ErrorKind::InvalidData, why)
+        })
+    }
+
+    /// Does the handshake as [`Self::connect`], for a connection that any thread may write. The server is a member of an
+    /// ensemble. `limit` is the time for the handshake, without the lookups of names.
+    pub async fn connect_member(
+        &self,
+        host: &str,
+        stream: TcpStream,
+        limit: Duration,
+    ) -> io::Result<Duplex> {
+        let remote = Remote {
+            address: stream.peer_addr()?.ip(),
+            dialled: Some(host),
+            members: &[host.to_owned()],
+        };
+        let mut socket = Duplex::plain(stream);
+        let Ok(done) = timeout(limit, self.handshake(host, &mut socket)).await else {
+            let why = format!("no TLS handshake in {} ms", limit.as_millis());
+            return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+        };
+        let (records, first_bytes) = done?;
+        self.verify_server(records.peer_certificates(), remote)
+            .await?;
+        Ok(socket.with_records(records, &first_bytes))
+    }
+
+    /// Returns the open connection, and the bytes that arrived behind the handshake.
+    async fn handshake(
+        &self,
+        host: &str,
+        socket: &mut Duplex,
+    ) -> io::Result<(Box<Records>, Vec<u8>)> {
+        let broken = |error| explain_error(io::Error::new(io::ErrorKind::InvalidData, error));
+        let records = Records::client(self.live.config(), server_name(host)?);
+        let mut records = Box::new(records.map_err(broken)?);
+        let mut received = BytesMut::new();
+        loop {
+            let (mut plain, mut out) = (Vec::new(), Vec::new());
+            let progress = records.receive(&mut received, &mut plain, &mut out);
+            // After an error it is the reason for the other side.
+            let sent = socket.write_all(&out).await;
+            match progress.map_err(broken)? {
+                Progress::Handshake => sent?,
+                Progress::Open => {
+                    sent?;
+                    return Ok((records, plain));
+                }
+                Progress::Closed => return Err(explain_error(io::ErrorKind::UnexpectedEof.into())),
+            }
+            received.clear();
+            if socket.read_buf(&mut received).await? == 0 {
+                return Err(explain_error(io::ErrorKind::UnexpectedEof.into()));
+            }
+        }
+    }
+}
+
+fn server_name(host: &str) -> io::Result<ServerName<'static>> {
+    let bare = host.trim_start_matches('[').trim_end_matches(']');
+    ServerName::try_from(bare.to_owned())
+        .map_err(|_| io::Error::other(format!("{host} is no host name that TLS can check")))
+}
+
+fn explain_error(error: io::Error) -> io::Error {
+    let cause = error
+        .get_ref()
+        .and_then(|cause| cause.downcast_ref::<Error>());
+    let why = match cause {
+        Some(Error::InvalidCertificate(CertificateError::Other(other))) => {
+            let untrusted = other.0.downcast_ref::<Untrusted>();
+            untrusted.map(|why| format!("the server is not trusted: {why}"))
+        }
+        Some(Error::InvalidMessage(_)) => {
+            Some("the server does not speak TLS on this port: use the one that it has for TLS".to_owned())
+        }
+        Some(Error::AlertReceived(alert)) => Some(format!(
+            "the server refused the connection ({alert:?}): its log has the reason"
+        )),
+        _ if error.kind() == io::ErrorKind::UnexpectedEof => Some(
+            "the server closed the connection during the TLS handshake: it does not speak TLS on this port, or its \
+             log has the reason"
+                .to_owned(),
+        ),
+        _ => None,
+    };
+    match why {
+        Some(why) => io::Error::new(error.kind(), why),
+        None => error,
+    }
+}
+
+/// A connection to a server, with TLS or without.
+#[derive(Debug)]
+pub enum Stream {
+    Plain(TcpStream),
+    Tls(Box<TlsStream<TcpStream>>),
+}
+
+impl Stream {
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        self.socket().peer_addr()
+    }
+
+    pub fn socket(&self) -> &TcpStream {
+        match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(stream) => stream.get_ref().0,
+        }
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Self::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
+            Self::Tls(stream) => match Pin::new(stream).poll_read(context, buffer) {
+                Poll::Ready(Err(error)) => Poll::Ready(Err(explain_error(error))),
+                ready => ready,
+            },
+        }
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Self::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
+            Self::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+        }
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Self::Plain(stream) => Pin::new(stream).poll_flush(context),
+            Self::Tls(stream) => Pin::new(stream).poll_flush(context),
+        }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Self::Plain(stream) => Pin::new(stream).poll_shutdown(context),
+            Self::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+        }
+    }
+}

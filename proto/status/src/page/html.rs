@@ -1,0 +1,244 @@
+//! A page as HTML. maud escapes all text, and `visible` shows the characters that have no glyph.
+
+use maud::{DOCTYPE, Markup, html};
+use proto::escape;
+use proto_runtime::format::local_time::LocalTime;
+
+use super::model::{Cell, Finding, Level, Page, Table};
+use super::query::Query;
+use super::site::Site;
+use super::text::{format_age, format_clock, format_thousands, size};
+
+/// Seconds between reloads in a browser without JavaScript.
+const RELOAD_SECONDS: u32 = 10;
+
+pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> String {
+    let level = page.verdict().map_or(Level::Neutral, |(level, _)| level);
+    let title = match page.title.as_str() {
+        "" => level_label(level).to_owned(),
+        title => escape::line(title).into_owned(),
+    };
+    let here = query.href(false);
+    let markup = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · " (site.service) " " (site.server) }
+                link rel="stylesheet" href="status.css";
+                link rel="icon" href={ "status.svg?" (level.name()) };
+                @if !query.is_paused {
+                    script src="status.js" defer {}
+                    noscript { meta http-equiv="refresh" content=(RELOAD_SECONDS); }
+                }
+            }
+            body {
+                header {
+                    a.brand href="?" {
+                        strong { (site.service) }
+                        span { (site.server) " on " (escape::line(&site.host)) }
+                    }
+                    nav {
+                        @for (text, href) in site.menu {
+                            a href=(href) aria-current=[(*href == here).then_some("page")] { (text) }
+                        }
+                    }
+                }
+                p id="stale" role="alert" hidden {}
+                main { (render_content(page, now_ms)) }
+                footer {
+                    span id="time" { "As of " (format_clock(now_ms, now_ms)) " " (LocalTime::from_millis(now_ms).zone) }
+                    a href=(query.href(!query.is_paused)) {
+                        @if query.is_paused { "Resume updates" } @else { "Pause updates" }
+                    }
+                    a href={ "status.json" (here) } { "JSON" }
+                }
+            }
+        }
+    };
+    markup.into_string()
+}
+
+fn level_label(level: Level) -> &'static str {
+    match level {
+        Level::Neutral => "Status",
+        Level::Ok => "Healthy",
+        Level::Warning => "Warning",
+        Level::Error => "Error",
+    }
+}
+
+/// The icon of the browser's tab, in the colour of the level with this name.
+pub(super) fn favicon(level: &str) -> String {
+    let colour = match level {
+        "ok" => "#1f9d55",
+        "warning" => "#e09b00",
+        "error" => "#d92d20",
+        _ => "#7a8494",
+    };
+    format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'><circle cx='8' cy='8' r='7' fill='{colour}'/></svg>"
+    )
+}
+
+fn render_content(page: &Page, now_ms: i64) -> Markup {
+    html! {
+        @if !page.title.is_empty() {
+            div.title {
+                @if !page.parents.is_empty() {
+                    nav aria-label="Parents" {
+                        @for (text, href) in &page.parents { a href=(href) { (escape::line(text)) } }
+                    }
+                }
+                h1 { (escape::line(&page.title)) }
+                @if let Some(href) = &page.history_href { a href=(href) { "History" } }
+            }
+        }
+        @if let Some((level, sentence)) = page.verdict() {
+            section id="verdict" class=(level.name()) {
+                span.label { (level_label(level)) }
+                @if page.title.is_empty() {
+                    h1.sentence { (escape::line(sentence)) }
+                } @else {
+                    p.sentence { (escape::line(sentence)) }
+                }
+                @if let Some(worst) = page.findings.first() { (render_details(worst, now_ms)) }
+            }
+        }
+        @if page.findings.len() > 1 {
+            ul.findings {
+                @for finding in &page.findings[1..] {
+                    li {
+                        span class={ "state " (finding.level.name()) } { (level_label(finding.level)) }
+                        div {
+                            p.sentence { (escape::line(&finding.sentence)) }
+                            (render_details(finding, now_ms))
+                        }
+                    }
+                }
+            }
+        }
+        @for note in &page.notes { p.note { (escape::line(note)) } }
+        @if !page.facts.is_empty() {
+            dl.facts {
+                @for (name, cell) in &page.facts {
+                    div { dt { (name) } dd { (render_cell(cell, now_ms)) } }
+                }
+            }
+        }
+        @if let Some(data) = &page.data {
+            section.card {
+                h2 { "Data" }
+                pre { @for line in data.lines() { (escape::line(&line.replace('\t', "    "))) "\n" } }
+            }
+        }
+        @for one in &page.tables { (render_table(one, now_ms)) }
+    }
+}
+
+fn render_details(finding: &Finding, now_ms: i64) -> Markup {
+    let since = finding.since_ms.map(|ms| ("Since ", ms));
+    let since = since.or(finding
+        .noticed_ms
+        .map(|ms| ("First seen on this page at ", ms)));
+    html! {
+        @if let Some(why) = &finding.why { p.why { (escape::line(why)) } }
+        p.details {
+            @if let Some((words, ms)) = since {
+                span { (words) (format_clock(ms, now_ms)) ", " (format_age(ms, now_ms)) }
+            }
+            @if let Some(command) = &finding.command { code { (escape::line(command)) } }
+            @if let Some(href) = &finding.href { a href=(href) { "Details" } }
+        }
+    }
+}
+
+fn render_table(table: &Table, now_ms: i64) -> Markup {
+    let cells = |column: usize| table.rows.iter().filter_map(move |row| row.get(column));
+    // A column without any value is left out.
+    let is_shown = |column: &usize| cells(*column).any(|cell| !matches!(cell, Cell::Unknown));
+    let class = |column: usize| {
+        let is_number = |cell: &Cell| matches!(cell, Cell::Number(_) | Cell::Bytes(_));
+        let is_sentence = |cell: &Cell| matches!(cell, Cell::Text(text) if text.len() > 40);
+        let is_wide = |cell: &Cell| match cell {
+            Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.len() > 10,
+            Cell::State(_, word) => word.len() > 10,
+            _ => matches!(cell, Cell::Time(_) | Cell::Disk { .. } | Cell::Replicas(_)),
+        };
+        if cells(column).any(is_number) {
+            Some("number")
+        } else if cells(column).any(is_sentence) {
+            Some("long")
+        } else {
+            cells(column).any(is_wide).then_some("wide")
+        }
+    };
+    let columns = (0..table.columns.len()).filter(is_shown);
+    let columns: Vec<_> = columns.map(|column| (column, class(column))).collect();
+    let number = |count: usize| format_thousands(i64::try_from(count).unwrap_or(i64::MAX));
+    html! {
+        section.card id=(table.id) {
+            table {
+                caption { (table.title) " " span.count { (number(table.total)) } }
+                thead { tr {
+                    @for (column, class) in &columns {
+                        th scope="col" class=[class] { (table.columns[*column]) }
+                    }
+                } }
+                tbody {
+                    @for row in &table.rows {
+                        tr {
+                            @for (column, class) in &columns {
+                                td class=[class] data-label=(table.columns[*column]) {
+                                    (render_cell(row.get(*column).unwrap_or(&Cell::Unknown), now_ms))
+                                }
+                            }
+                        }
+                    }
+                }
+            }
+            @if !table.links.is_empty() {
+                p.pager {
+                    span {
+                        (number(table.skipped + 1)) " to " (number(table.skipped + table.rows.len()))
+                        " of " (number(table.total))
+                    }
+                    @for (text, href) in &table.links { a href=(href) { (text) } }
+                }
+            }
+        }
+    }
+}
+
+fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
+    match cell {
+        Cell::Unknown => html! { span.unknown { "–" } },
+        Cell::Text(text) => html! { (escape::line(text)) },
+        Cell::Code(text) => html! { code { (escape::line(text)) } },
+        Cell::Number(number) => html! { (format_thousands(*number)) },
+        Cell::Bytes(bytes) => html! { (size(*bytes)) },
+        Cell::Time(ms) => html! {
+            span.time { (format_clock(*ms, now_ms)) " " small { (format_age(*ms, now_ms)) } }
+        },
+        Cell::Link(text, href) => html! {
+            a href=(href) { @if text.is_empty() { "(empty)" } @else { (escape::line(text)) } }
+        },
+        Cell::State(level, word) => html! { span class={ "state " (level.name()) } { (word) } },
+        Cell::Replicas(replicas) => html! {
+            @for (id, is_in_sync) in replicas {
+                a.replica.behind[!is_in_sync] href={ "?broker=" (id) } {
+                    (id) @if !is_in_sync { " out" }
+                }
+                " "
+            }
+        },
+        Cell::Disk { free, total } => html! {
+            span.disk {
+                meter value=(total.saturating_sub(*free)) max=(total) high=(total - total / 10) optimum="0"
+                    aria-label="used" {}
+                (size(*free)) " free"
+            }
+        },
+    }
+}

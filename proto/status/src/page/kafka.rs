@@ -1,0 +1,670 @@
+//! A Kafka cluster on the page: its findings, and the tables of brokers, topics and partitions. A broker fills it in from
+//! its metadata, zk-server from znodes.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use proto_runtime::process::disk_space::Shortage;
+
+use super::ensemble::Server;
+use super::model::{Cell, Finding, Level, Page, Table};
+use super::query::{Query, Subject};
+use super::text::{format_count, on_host, ping_command, size};
+use crate::history::Question;
+
+/// Partitions that a finding names.
+const NAMED_PARTITIONS: usize = 3;
+/// A disk with less than one part in this many free is a warning.
+const LOW_DISK_PART: u64 = 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum BrokerState {
+    Up,
+    /// registered, but it does not answer
+    Silent,
+    /// not registered
+    #[default]
+    Down,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Broker {
+    pub state: BrokerState,
+    /// host and port; the last known ones of a broker that is down
+    pub address: Option<(String, i32)>,
+    pub rack: Option<String>,
+    /// beginning of the state, in milliseconds since 1970
+    pub since_ms: Option<i64>,
+    pub log_dirs: Vec<LogDir>,
+}
+
+#[derive(Debug, Clone)]
+pub struct LogDir {
+    pub path: String,
+    pub has_failed: bool,
+    /// the amount that ends the state of a full disk, as its broker names it
+    pub shortage: Option<String>,
+    /// free and total bytes of its disk
+    pub space: Option<(u64, u64)>,
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Partition {
+    pub index: i32,
+    /// negative: none
+    pub leader: i32,
+    pub replicas: Vec<i32>,
+    pub in_sync: Vec<i32>,
+    /// last change of the leader or the ISR, in milliseconds since 1970
+    pub changed_ms: Option<i64>,
+    /// bytes of the log on each broker that has answered
+    pub sizes: Vec<(i32, u64)>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Topic {
+    pub min_in_sync: Option<usize>,
+    /// sorted by index
+    pub partitions: Vec<Partition>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Cluster {
+    pub controller: Option<i32>,
+    pub brokers: BTreeMap<i32, Broker>,
+    pub topics: BTreeMap<String, Topic>,
+}
+
+/// The state of a partition, the worst last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Health {
+    InSync,
+    UnderReplicated,
+    BelowMinimum,
+    Leaderless,
+}
+
+/// A partition with its topic's name and its state.
+type Rated<'a> = (&'a str, &'a Partition, Health);
+
+impl Health {
+    fn level(self) -> Level {
+        match self {
+            Self::InSync => Level::Ok,
+            Self::UnderReplicated => Level::Warning,
+            Self::BelowMinimum | Self::Leaderless => Level::Error,
+        }
+    }
+
+    fn cell(self) -> Cell {
+        let word = match self {
+            Self::InSync => "in sync",
+            Self::UnderReplicated => "under-replicated",
+            Self::BelowMinimum => "below minimum",
+            Self::Leaderless => "no leader",
+        };
+        Cell::State(self.level(), word)
+    }
+}
+
+impl Partition {
+    /// Bytes of the largest replica.
+    fn size(&self) -> Option<u64> {
+        self.sizes.iter().map(|(_, bytes)| *bytes).max()
+    }
+
+    fn is_in_sync(&self, broker: i32) -> bool {
+        self.leader >= 0 && self.in_sync.contains(&broker)
+    }
+
+    fn replicas_cell(&self) -> Cell {
+        let replicas = self.replicas.iter();
+        Cell::Replicas(replicas.map(|id| (*id, self.is_in_sync(*id))).collect())
+    }
+}
+
+impl Topic {
+    pub fn health(&self, partition: &Partition) -> Health {
+        let in_sync = partition.in_sync.len();
+        if partition.leader < 0 {
+            Health::Leaderless
+        } else if in_sync < self.min_in_sync.unwrap_or(1).min(partition.replicas.len()) {
+            Health::BelowMinimum
+        } else if in_sync < partition.replicas.len() {
+            Health::UnderReplicated
+        } else {
+            Health::InSync
+        }
+    }
+
+    fn worst_health(&self) -> Health {
+        let each = self.partitions.iter().map(|one| self.health(one));
+        each.max().unwrap_or(Health::InSync)
+    }
+
+    /// Bytes without and with replicas.
+    fn sizes(&self) -> (Option<u64>, Option<u64>) {
+        let add = |a: u64, b: u64| a.saturating_add(b);
+        let all = self.partitions.iter().flat_map(|one| &one.sizes);
+        let once = self.partitions.iter().filter_map(Partition::size);
+        (once.reduce(add), all.map(|(_, bytes)| *bytes).reduce(add))
+    }
+}
+
+impl Broker {
+    fn host(&self) -> Option<&str> {
+        self.address.as_ref().map(|(host, _)| host.as_str())
+    }
+
+    /// `3 (pi-node15)`
+    fn name(&self, id: i32) -> String {
+        match self.host() {
+            Some(host) => format!("{id} ({host})"),
+            None => id.to_string(),
+        }
+    }
+
+    fn address_cell(&self) -> Cell {
+        let address = self.address.as_ref();
+        address.map_or(Cell::Unknown, |(host, port)| {
+            Cell::Text(format!("{host}:{port}"))
+        })
+    }
+
+    /// The disk with the least free space.
+    fn disk_cell(&self) -> Cell {
+        disk_cell(self.log_dirs.iter().filter_map(|dir| dir.space).min())
+    }
+
+    fn size(&self) -> Option<u64> {
+        let sizes = self.log_dirs.iter().map(|dir| dir.bytes);
+        sizes.reduce(u64::saturating_add)
+    }
+}
+
+fn disk_cell(space: Option<(u64, u64)>) -> Cell {
+    space.map_or(Cell::Unknown, |(free, total)| Cell::Disk { free, total })
+}
+
+impl Cluster {
+    /// Adds the brokers that have replicas and are not registered.
+    pub fn add_missing_brokers(&mut self) {
+        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
+        for id in partitions.flat_map(|partition| &partition.replicas) {
+            self.brokers.entry(*id).or_default();
+        }
+    }
+
+    /// All partitions: the worst first, and of these the internal ones last.
+    fn partitions_by_health(&self) -> Vec<Rated<'_>> {
+        let mut all = Vec::new();
+        for (name, topic) in &self.topics {
+            let partitions = topic.partitions.iter();
+            all.extend(partitions.map(|one| (name.as_str(), one, topic.health(one))));
+        }
+        all.sort_by_key(|(topic, _, health)| (Reverse(*health), topic.starts_with("__")));
+        all
+    }
+
+    fn state_cell(&self, id: i32, broker: &Broker) -> Cell {
+        match broker.state {
+            BrokerState::Down => Cell::State(Level::Error, "down"),
+            BrokerState::Silent => Cell::State(Level::Warning, "no answer"),
+            BrokerState::Up if self.controller == Some(id) => Cell::State(Level::Ok, "controller"),
+            BrokerState::Up => Cell::State(Level::Neutral, "up"),
+        }
+    }
+
+    /// The sentence about a cluster without findings.
+    pub fn summary(&self) -> String {
+        let partitions = self.topics.values().map(|topic| topic.partitions.len());
+        format!(
+            "Kafka has {} up and {} in sync.",
+            format_count(self.brokers.len(), "broker"),
+            format_count(partitions.sum(), "partition")
+        )
+    }
+
+    /// Adds the findings, the facts and the table of brokers to an overview. `servers` are those of ZooKeeper.
+    pub fn add_brokers(&self, query: &Query, servers: &[Server], page: &mut Page) {
+        let rated = self.partitions_by_health();
+        for (id, broker) in &self.brokers {
+            page.findings
+                .extend(broker_findings(*id, broker, &rated, servers));
+        }
+        let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
+        let up = self.brokers.values().filter(is_up).count();
+        let is_registered = |broker: &Broker| broker.state != BrokerState::Down;
+        if self.controller.is_none() && self.brokers.values().any(is_registered) {
+            let sentence = "Kafka has no controller: no partition gets a new leader.".to_owned();
+            let finding = Finding::new(Level::Error, "no-controller", "", sentence);
+            page.findings
+                .push(finding.with_command("kafka-doctor.sh".to_owned()));
+        }
+        page.findings
+            .extend(partition_findings(&rated, Some("?table=trouble&page=1")));
+        page.facts.extend([
+            (
+                "Brokers up",
+                Cell::Text(format!("{up} of {}", self.brokers.len())),
+            ),
+            ("Topics", Cell::count(self.topics.len())),
+            ("Partitions", Cell::count(rated.len())),
+        ]);
+        let brokers: Vec<_> = self.brokers.iter().collect();
+        let columns = &[
+            "Broker",
+            "Machine",
+            "State",
+            "Rack",
+            "Leads",
+            "Replicas",
+            "Out of sync",
+            "Size",
+            "Disk",
+        ];
+        let row = |at: usize| {
+            let (&id, broker) = brokers[at];
+            let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
+            vec![
+                Cell::broker(id),
+                broker.address_cell(),
+                self.state_cell(id, broker),
+                broker.rack.as_deref().map_or(Cell::Unknown, Cell::text),
+                leads,
+                replicas,
+                out_of_sync,
+                Cell::bytes(broker.size()),
+                broker.disk_cell(),
+            ]
+        };
+        page.add(Table::new(
+            query,
+            ("brokers", "Kafka brokers"),
+            columns,
+            brokers.len(),
+            &row,
+        ));
+    }
+
+    /// The partitions that are not in sync, the worst first.
+    pub fn unhealthy_table(&self, query: &Query) -> Table {
+        let mut rated = self.partitions_by_health();
+        rated.retain(|(.., health)| *health != Health::InSync);
+        partition_table(query, ("trouble", "Partitions with problems"), &rated, None)
+    }
+
+    /// All topics: those with problems first, internal ones last.
+    pub fn topic_table(&self, query: &Query) -> Table {
+        let topics = self.topics.iter();
+        let mut topics: Vec<_> = topics
+            .map(|(name, topic)| (name, topic, topic.worst_health()))
+            .collect();
+        topics.sort_by_key(|(name, _, health)| (Reverse(*health), name.starts_with("__")));
+        let columns = &[
+            "Topic",
+            "State",
+            "Partitions",
+            "Replicas",
+            "Size",
+            "With replicas",
+        ];
+        let row = |at: usize| {
+            let (name, topic, health) = topics[at];
+            let replicas = topic.partitions.iter().map(|one| one.replicas.len()).min();
+            let (once, all) = topic.sizes();
+            vec![
+                Cell::topic(name),
+                health.cell(),
+                Cell::count(topic.partitions.len()),
+                replicas.map_or(Cell::Unknown, Cell::count),
+                Cell::bytes(once),
+                Cell::bytes(all),
+            ]
+        };
+        Table::new(query, ("topics", "Topics"), columns, topics.len(), &row)
+    }
+
+    pub fn broker_page(&self, query: &Query, id: &str, servers: &[Server]) -> Page {
+        let title = format!("Broker {id}");
+        let found = id
+            .parse()
+            .ok()
+            .and_then(|id: i32| self.brokers.get_key_value(&id));
+        let Some((&id, broker)) = found else {
+            return Page::missing(title, "This broker is not registered, and has no replicas.");
+        };
+        let mut rated = self.partitions_by_health();
+        rated.retain(|(_, partition, _)| partition.replicas.contains(&id));
+        let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
+        let mut page = Page::titled(title);
+        page.summary = Some(format!("Broker {} is up.", broker.name(id)));
+        page.findings = broker_findings(id, broker, &rated, servers);
+        for finding in &mut page.findings {
+            finding.href = None;
+        }
+        page.findings.extend(partition_findings(&rated, None));
+        page.facts = vec![
+            ("Machine", broker.address_cell()),
+            ("State", self.state_cell(id, broker)),
+            ("Since", Cell::time(broker.since_ms)),
+            ("Leads", leads),
+            ("Replicas", replicas),
+            ("Out of sync", out_of_sync),
+        ];
+        let row = |at: usize| {
+            let dir = &broker.log_dirs[at];
+            let state = match (dir.has_failed, dir.shortage.is_some()) {
+                (true, _) => Cell::State(Level::Error, "failed"),
+                (false, true) => Cell::State(Level::Error, "full"),
+                (false, false) => Cell::State(Level::Ok, "online"),
+            };
+            vec![
+                Cell::Code(dir.path.clone()),
+                state,
+                Cell::Bytes(dir.bytes),
+                disk_cell(dir.space),
+            ]
+        };
+        let (name, columns) = (
+            ("log_dirs", "Log directories"),
+            &["Path", "State", "Size", "Disk"],
+        );
+        page.add(Table::new(
+            query,
+            name,
+            columns,
+            broker.log_dirs.len(),
+            &row,
+        ));
+        page.add(partition_table(
+            query,
+            ("partitions", "Partitions"),
+            &rated,
+            Some(id),
+        ));
+        page
+    }
+
+    /// The page of a topic. `offsets` returns the first offset, the end offset and the time of the oldest record.
+    pub fn topic_page(
+        &self,
+        query: &Query,
+        name: &str,
+        offsets: &dyn Fn(i32) -> [Option<i64>; 3],
+    ) -> Page {
+        let title = format!("Topic {name}");
+        let Some(topic) = self.topics.get(name) else {
+            return Page::missing(title, "This topic does not exist.");
+        };
+        let partitions = topic.partitions.iter();
+        let rated: Vec<Rated<'_>> = partitions
+            .map(|one| (name, one, topic.health(one)))
+            .collect();
+        let (once, all) = topic.sizes();
+        let mut page = Page::titled(title);
+        page.summary =
+            Some("Each partition has a leader, and all replicas are in sync.".to_owned());
+        page.findings = partition_findings(&rated, None);
+        page.facts = vec![
+            ("Partitions", Cell::count(rated.len())),
+            (
+                "Minimum in sync",
+                topic.min_in_sync.map_or(Cell::Unknown, Cell::count),
+            ),
+            ("Size", Cell::bytes(once)),
+            ("With replicas", Cell::bytes(all)),
+        ];
+        let columns = &[
+            "Partition",
+            "State",
+            "Leader",
+            "Replicas",
+            "Changed",
+            "Size",
+            "First offset",
+            "End offset",
+            "Oldest record",
+        ];
+        let row = |at: usize| {
+            let (_, partition, health) = rated[at];
+            let [first, end, oldest_ms] = offsets(partition.index);
+            vec![
+                Cell::Number(partition.index.into()),
+                health.cell(),
+                Cell::broker(partition.leader),
+                partition.replicas_cell(),
+                Cell::time(partition.changed_ms),
+                Cell::bytes(partition.size()),
+                Cell::number(first),
+                Cell::number(end),
+                Cell::time(oldest_ms),
+            ]
+        };
+        page.add(Table::new(
+            query,
+            ("partitions", "Partitions"),
+            columns,
+            rated.len(),
+            &row,
+        ));
+        page
+    }
+}
+
+/// Partitions that a broker leads, its replicas, and those of them that are out of sync.
+fn replica_counts(id: i32, rated: &[Rated<'_>]) -> [Cell; 3] {
+    let all = rated.iter().map(|(_, partition, _)| partition);
+    let own = all.filter(|partition| partition.replicas.contains(&id));
+    let leads = own
+        .clone()
+        .filter(|partition| partition.leader == id)
+        .count();
+    let out_of_sync = own.clone().filter(|partition| !partition.is_in_sync(id));
+    [leads, own.count(), out_of_sync.count()].map(Cell::count)
+}
+
+fn broker_findings(
+    id: i32,
+    broker: &Broker,
+    rated: &[Rated<'_>],
+    servers: &[Server],
+) -> Vec<Finding> {
+    let (name, host) = (broker.name(id), broker.host());
+    let mut findings = Vec::new();
+    let mut add = |level, kind, sentence, command| {
+        let finding = Finding::new(level, kind, &id.to_string(), sentence).with_command(command);
+        findings.push(finding.with_link(Subject::Broker(id.to_string()).href()));
+    };
+    match broker.state {
+        BrokerState::Up => {}
+        BrokerState::Silent => {
+            let sentence = format!("Broker {name} is registered, but does not answer.");
+            add(
+                Level::Warning,
+                "broker-silent",
+                sentence,
+                ping_command(host.unwrap_or_default()),
+            );
+        }
+        BrokerState::Down => {
+            let own = rated
+                .iter()
+                .filter(|(_, one, _)| one.replicas.contains(&id));
+            let stopped = own
+                .filter(|(.., health)| health.level() == Level::Error)
+                .count();
+            let (level, effect) = match stopped {
+                0 => (Level::Warning, String::new()),
+                _ => (
+                    Level::Error,
+                    format!(
+                        ": producers cannot write to {}",
+                        format_count(stopped, "partition")
+                    ),
+                ),
+            };
+            let sentence = format!("Broker {name} is down{effect}.");
+            let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
+            let command = match host {
+                Some(host) if is_unreachable(host) => ping_command(host),
+                _ => on_host(host, "sudo systemctl start kafka"),
+            };
+            add(level, "broker-down", sentence, command);
+        }
+    }
+    for dir in &broker.log_dirs {
+        let path = &dir.path;
+        let (free, total) = dir.space.unwrap_or_default();
+        if dir.has_failed {
+            let sentence = format!("The log directory {path} of broker {name} has failed.");
+            add(
+                Level::Error,
+                "log-dir-failed",
+                sentence,
+                on_host(host, "sudo dmesg"),
+            );
+        } else if let Some(shortage) = &dir.shortage {
+            let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
+            let command = on_host(host, Shortage::command(shortage));
+            add(Level::Error, "disk-full", sentence, command);
+        } else if free < total / LOW_DISK_PART {
+            let (free, total) = (size(free), size(total));
+            let sentence = format!("Broker {name} has only {free} of {total} free for {path}.");
+            add(Level::Warning, "disk-low", sentence, on_host(host, "df -h"));
+        }
+    }
+    if broker.state == BrokerState::Down {
+        findings[0].since_ms = broker.since_ms;
+    }
+    findings
+}
+
+/// One finding for each bad state that partitions have.
+fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
+    let kinds = [
+        (Health::Leaderless, "no-leader", "without a leader"),
+        (
+            Health::BelowMinimum,
+            "below-minimum",
+            "below min.insync.replicas, where acks=all is refused",
+        ),
+        (
+            Health::UnderReplicated,
+            "under-replicated",
+            "with replicas out of sync",
+        ),
+    ];
+    let mut findings = Vec::new();
+    for (kind, id, words) in kinds {
+        let all = rated.iter().filter(|(.., health)| *health == kind);
+        let count = all.clone().count();
+        if count == 0 {
+            continue;
+        }
+        let named = all.clone().take(NAMED_PARTITIONS);
+        let named: Vec<String> = named
+            .map(|(topic, one, _)| format!("{topic}-{}", one.index))
+            .collect();
+        let rest = match count - named.len() {
+            0 => String::new(),
+            rest => format!(" and {rest} more"),
+        };
+        let sentence = format!(
+            "{} {words}: {}{rest}.",
+            format_count(count, "partition"),
+            named.join(", ")
+        );
+        let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
+        let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);
+        let since_ms = oldest.and_then(|(_, one, _)| one.changed_ms);
+        let mut finding = Finding::new(kind.level(), id, "", sentence).with_since(since_ms);
+        finding.href = href.map(str::to_owned);
+        finding.question =
+            oldest.map(|(topic, one, _)| Question::Topic((*topic).to_owned(), Some(one.index)));
+        findings.push(finding);
+    }
+    findings
+}
+
+/// Partitions of several topics, with the size of their replica on `broker` if one is given.
+fn partition_table(
+    query: &Query,
+    name: (&'static str, &'static str),
+    rated: &[Rated<'_>],
+    broker: Option<i32>,
+) -> Table {
+    let columns = &[
+        "Topic",
+        "Partition",
+        "State",
+        "Leader",
+        "Replicas",
+        "Changed",
+        "Size",
+    ];
+    let row = |at: usize| {
+        let (topic, partition, health) = rated[at];
+        let size = partition.sizes.iter().find(|(id, _)| Some(*id) == broker);
+        vec![
+            Cell::topic(topic),
+            Cell::Number(partition.index.into()),
+            health.cell(),
+            Cell::broker(partition.leader),
+            partition.replicas_cell(),
+            Cell::time(partition.changed_ms),
+            Cell::bytes(size.map(|(_, bytes)| *bytes)),
+        ]
+    };
+    Table::new(query, name, columns, rated.len(), &row)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::page::ensemble::State;
+
+    #[test]
+    fn commands_fit_the_machine_and_silent_brokers_are_not_up() {
+        let broker = |state, host: Option<&str>| Broker {
+            state,
+            address: host.map(|host| (host.to_owned(), 9092)),
+            ..Broker::default()
+        };
+        let brokers = [
+            broker(BrokerState::Up, Some("pi1")),
+            broker(BrokerState::Silent, Some("pi2")),
+            broker(BrokerState::Down, Some("pi3")),
+            broker(BrokerState::Down, Some("pi4")),
+            broker(BrokerState::Down, None),
+        ];
+        let cluster = Cluster {
+            controller: Some(1),
+            brokers: (1..).zip(brokers).collect(),
+            ..Cluster::default()
+        };
+        let servers = [("pi3", true), ("pi4", false)].map(|(host, is_silent)| Server {
+            host: host.to_owned(),
+            state: State::Down,
+            is_silent,
+            ..Server::default()
+        });
+        let mut page = Page::default();
+        cluster.add_brokers(&Query::parse(&[], false), &servers, &mut page);
+        let commands = page
+            .findings
+            .iter()
+            .filter_map(|one| one.command.as_deref());
+        assert_eq!(
+            commands.collect::<Vec<_>>(),
+            [
+                "ping -c 3 pi2",
+                "ping -c 3 pi3",
+                "ssh pi4 sudo systemctl start kafka",
+                "ssh HOST sudo systemctl start kafka"
+            ]
+        );
+        assert!(matches!(&page.facts[0], ("Brokers up", Cell::Text(up)) if up == "1 of 5"));
+    }
+}

@@ -1,0 +1,6 @@
+//! Text as Java reads it: properties, JAAS files, encodings, and the mistakes that people make in them.
+
+pub mod config_lint;
+pub mod jaas;
+pub mod properties;
+pub mod text;

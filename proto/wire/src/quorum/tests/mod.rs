@@ -1,0 +1,3 @@
+//! Tests that span several files of `quorum`.
+
+mod golden;

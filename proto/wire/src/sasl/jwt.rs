@@ -1,0 +1,180 @@
+//! JSON Web Tokens (RFC 7519): their parts, and the rules for the claims of signed ones. The caller verifies the
+//! signature. Mirrors `ValidatorAccessTokenValidator`, and the `JwtConsumer` of jose4j as Kafka configures it.
+
+use base64::Engine;
+use base64::alphabet;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use serde_json::{Map, Value};
+
+use super::oauthbearer::{TokenRefusal, ValidToken};
+
+/// With padding or without.
+const LENIENT: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::URL_SAFE,
+    GeneralPurposeConfig::new()
+        .with_decode_allow_trailing_bits(true)
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// Decodes base64 of either alphabet.
+pub fn decode(text: &str) -> Option<Vec<u8>> {
+    LENIENT
+        .decode(text.replace('+', "-").replace('/', "_"))
+        .ok()
+}
+
+/// A token whose signature is not verified yet.
+pub struct Jwt<'a> {
+    header: Map<String, Value>,
+    pub(super) claims: Map<String, Value>,
+    /// the part that the signature covers
+    pub signed: &'a str,
+    pub signature: Vec<u8>,
+}
+
+impl<'a> Jwt<'a> {
+    /// Reads `HEADER.CLAIMS.SIGNATURE`.
+    pub fn read(token: &'a str) -> Result<Self, TokenRefusal> {
+        let read = || {
+            let (signed, signature) = token.rsplit_once('.')?;
+            let (header, claims) = signed.split_once('.')?;
+            Some(Self {
+                header: serde_json::from_slice(&decode(header)?).ok()?,
+                claims: serde_json::from_slice(&decode(claims)?).ok()?,
+                signed,
+                signature: decode(signature)?,
+            })
+        };
+        read().ok_or_else(|| TokenRefusal::invalid("The token is not a JSON Web Token"))
+    }
+
+    /// A text of the header: `alg`, `kid`.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.header.get(name)?.as_str()
+    }
+
+    /// The claim `exp`, in milliseconds since 1970.
+    pub fn expires_ms(&self) -> Option<i64> {
+        self.time_ms("exp").ok().flatten()
+    }
+
+    pub(super) fn refuse_critical_headers(&self) -> Result<(), String> {
+        match self.header.contains_key("crit") {
+            true => Err("The token has critical headers, which are not supported".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    fn time_ms(&self, claim: &str) -> Result<Option<i64>, String> {
+        let Some(value) = self.claims.get(claim) else {
+            return Ok(None);
+        };
+        match value.as_f64() {
+            Some(seconds) if seconds >= 0.0 => Ok(Some((seconds * 1000.0) as i64)),
+            _ => Err(format!("The claim {claim} is not a time")),
+        }
+    }
+
+    /// The elements of a claim that is a text or a list of them.
+    pub(super) fn claim_strings(&self, claim: &str) -> Vec<&str> {
+        match self.claims.get(claim) {
+            Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
+            one => Vec::from_iter(one.and_then(Value::as_str)),
+        }
+    }
+}
+
+/// Requirements for the claims of signed tokens: the keys `sasl.oauthbearer.*`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClaimRules {
+    /// A token needs one of these audiences. If the list is empty, a token must not have an audience.
+    pub audiences: Vec<String>,
+    pub issuer: Option<String>,
+    pub clock_skew_ms: i64,
+    pub principal_claim: String,
+    pub scope_claim: String,
+}
+
+impl ClaimRules {
+    /// Checks a token whose signature is verified. The reason of a refusal may quote its claims.
+    pub fn check(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, TokenRefusal> {
+        let check = || -> Result<ValidToken, String> {
+            token.refuse_critical_headers()?;
+            self.check_parties(token)?;
+            self.check_scope(token)?;
+            Ok(ValidToken {
+                expires_ms: self.check_times(token, now_ms)?,
+                principal: self.principal(token)?,
+            })
+        };
+        check().map_err(TokenRefusal::invalid)
+    }
+
+    fn check_parties(&self, token: &Jwt<'_>) -> Result<(), String> {
+        let audiences = token.claim_strings("aud");
+        let is_for_us = match self.audiences.is_empty() {
+            true => token.claims.get("aud").is_none_or(Value::is_null),
+            false => self.audiences.iter().any(|one| audiences.contains(&&**one)),
+        };
+        if !is_for_us {
+            return Err(format!(
+                "The token is for the audience {audiences:?}, and sasl.oauthbearer.expected.audience has {:?}",
+                self.audiences
+            ));
+        }
+        let issuer = token.claims.get("iss").and_then(Value::as_str);
+        match &self.issuer {
+            Some(expected) if issuer != Some(expected.as_str()) => Err(format!(
+                "The token has the issuer {:?}, and sasl.oauthbearer.expected.issuer is {expected:?}",
+                issuer.unwrap_or_default()
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_scope(&self, token: &Jwt<'_>) -> Result<(), String> {
+        let scope = token.claim_strings(&self.scope_claim).into_iter();
+        let mut scope: Vec<&str> = scope.map(str::trim).collect();
+        scope.sort_unstable();
+        if scope.first() == Some(&"") || scope.windows(2).any(|pair| pair[0] == pair[1]) {
+            let claim = &self.scope_claim;
+            return Err(format!(
+                "The claim {claim} has an empty or a repeated value"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the end of the login.
+    fn check_times(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, String> {
+        let required = |claim: &str| {
+            let time = token.time_ms(claim)?;
+            time.ok_or_else(|| format!("The token has no claim {claim}"))
+        };
+        let (expires, issued) = (required("exp")?, required("iat")?);
+        let begins = token.time_ms("nbf")?.unwrap_or(0);
+        let tolerated = expires.saturating_add(self.clock_skew_ms);
+        let problem = if expires < issued.max(begins) {
+            "The token expires before it is valid"
+        } else if now_ms >= tolerated {
+            "The token has expired, by the clock of this broker"
+        } else if now_ms.saturating_add(self.clock_skew_ms) < begins {
+            "The token is not valid yet, by the clock of this broker"
+        } else {
+            // a session that has ended already would serve no request
+            return Ok(if now_ms < expires { expires } else { tolerated });
+        };
+        Err(problem.to_owned())
+    }
+
+    fn principal(&self, token: &Jwt<'_>) -> Result<String, String> {
+        let name = token.claims.get(&self.principal_claim);
+        match name.and_then(Value::as_str).map(crate::java::text::trim) {
+            None | Some("") => Err(format!(
+                "The token has no text in the claim {} (sasl.oauthbearer.sub.claim.name)",
+                self.principal_claim
+            )),
+            Some(name) => Ok(name.to_owned()),
+        }
+    }
+}

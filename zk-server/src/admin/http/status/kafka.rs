@@ -1,0 +1,167 @@
+//! A Kafka cluster as its znodes describe it (Java: `kafka.zk.ZkData`). A znode that cannot be read or parsed is left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proto_status::page::kafka::{Broker, BrokerState, Cluster, Partition, Topic};
+use serde_json::Value;
+
+use super::tree::PublicTree;
+use crate::tree::nodes::{NodeId, ROOT};
+
+/// Children of the root that are searched for a cluster.
+const MAX_CHROOTS: usize = 100;
+
+/// Host and port by broker. The znode of a broker that is down is gone.
+pub(super) type Addresses = BTreeMap<i32, (String, i32)>;
+
+pub(super) struct Kafka {
+    /// empty: the root
+    pub(super) chroot: String,
+    pub(super) cluster: Cluster,
+    /// the last transaction in which a broker registered or left
+    pub(super) brokers_zxid: i64,
+}
+
+impl Kafka {
+    /// Finds the cluster at the root, else the one below the child of the root whose name sorts first.
+    pub(super) fn find(tree: &PublicTree) -> Option<Self> {
+        let mut chroots: Vec<_> = tree.children(ROOT).take(MAX_CHROOTS).collect();
+        chroots.sort_unstable();
+        let mut tops = std::iter::once(ROOT).chain(chroots.into_iter().map(|(_, id)| id));
+        tops.find_map(|top| {
+            let cluster = read_cluster(tree, top)?;
+            let ids = tree.node(tree.find_below(top, "brokers/ids")?)?;
+            Some(Self {
+                chroot: tree.path_of(top),
+                cluster,
+                brokers_zxid: ids.stat().pzxid,
+            })
+        })
+    }
+
+    /// Gives the brokers that are down their addresses from `known`, and keeps those of the others there.
+    pub(super) fn sync_addresses(&mut self, known: &mut Addresses) {
+        known.retain(|id, _| self.cluster.brokers.contains_key(id));
+        for (id, broker) in &mut self.cluster.brokers {
+            match &broker.address {
+                Some(address) => drop(known.insert(*id, address.clone())),
+                None => broker.address = known.get(id).cloned(),
+            }
+        }
+    }
+}
+
+fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
+    let ids = tree.find_below(top, "brokers/ids")?;
+    // Brokers that have moved to KRaft leave stale znodes.
+    if tree.node(ids).is_none() || tree.find_below(top, "migration").is_some() {
+        return None;
+    }
+    let children = |path| {
+        let parent = tree.find_below(top, path).into_iter();
+        parent.flat_map(|parent| tree.children(parent))
+    };
+    let controller = tree
+        .find_below(top, "controller")
+        .and_then(|id| read_json(tree, id));
+    let mut cluster = Cluster {
+        controller: controller.and_then(|(value, _)| int(&value["brokerid"])),
+        ..Cluster::default()
+    };
+    for (name, id) in tree.children(ids) {
+        if let Ok(number) = name.parse() {
+            cluster.brokers.insert(number, read_broker(tree, id));
+        }
+    }
+    let deleted: BTreeSet<&str> = children("admin/delete_topics")
+        .map(|(name, _)| name)
+        .collect();
+    let configs: BTreeMap<&str, NodeId> = children("config/topics").collect();
+    for (name, id) in children("brokers/topics").filter(|(name, _)| !deleted.contains(name)) {
+        let config = configs.get(name).and_then(|id| read_json(tree, *id));
+        let min_in_sync = config.and_then(|(value, _)| {
+            value["config"]["min.insync.replicas"]
+                .as_str()?
+                .parse()
+                .ok()
+        });
+        if let Some(partitions) = read_partitions(tree, id) {
+            cluster.topics.insert(
+                name.to_owned(),
+                Topic {
+                    min_in_sync,
+                    partitions,
+                },
+            );
+        }
+    }
+    cluster.add_missing_brokers();
+    Some(cluster)
+}
+
+fn read_broker(tree: &PublicTree, id: NodeId) -> Broker {
+    let (value, changed_ms) = read_json(tree, id).unzip();
+    let value = value.unwrap_or_default();
+    let of_endpoint = || {
+        let (_, address) = value["endpoints"][0].as_str()?.split_once("://")?;
+        let (host, port) = address.rsplit_once(':')?;
+        Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+    };
+    let of_version_1 = || Some((value["host"].as_str()?.to_owned(), int(&value["port"])?));
+    Broker {
+        state: BrokerState::Up,
+        address: of_endpoint().or_else(of_version_1),
+        rack: value["rack"].as_str().map(str::to_owned),
+        since_ms: changed_ms,
+        log_dirs: Vec::new(),
+    }
+}
+
+fn read_partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
+    let (assignment, _) = read_json(tree, topic)?;
+    let parent = tree.find_below(topic, "partitions").into_iter();
+    let folders: BTreeMap<&str, NodeId> = parent.flat_map(|id| tree.children(id)).collect();
+    let partition = |(index, replicas): (&String, &Value)| {
+        let mut partition = Partition {
+            index: index.parse().ok()?,
+            leader: -1,
+            replicas: ints(replicas),
+            ..Partition::default()
+        };
+        // A partition has no state until it gets its first leader.
+        if let Some(state) = folders
+            .get(index.as_str())
+            .and_then(|id| tree.find_below(*id, "state"))
+        {
+            let (state, changed_ms) = read_json(tree, state)?;
+            partition.leader = int(&state["leader"])?;
+            partition.in_sync = ints(&state["isr"]);
+            partition.changed_ms = Some(changed_ms);
+        }
+        Some(partition)
+    };
+    let all = assignment["partitions"].as_object()?.iter();
+    let mut partitions: Vec<Partition> = all.filter_map(partition).collect();
+    partitions.sort_unstable_by_key(|partition| partition.index);
+    Some(partitions)
+}
+
+/// The content of a znode, and the time of its last change.
+fn read_json(tree: &PublicTree, id: NodeId) -> Option<(Value, i64)> {
+    let node = tree.node(id)?;
+    let value = serde_json::from_slice(node.data()?).ok()?;
+    Some((value, node.stat().mtime))
+}
+
+fn int(value: &Value) -> Option<i32> {
+    value.as_i64()?.try_into().ok()
+}
+
+fn ints(value: &Value) -> Vec<i32> {
+    value
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(int)
+        .collect()
+}

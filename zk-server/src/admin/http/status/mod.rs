@@ -1,0 +1,228 @@
+//! The status page of zk-server: the ensemble, the znodes that `world` may read, and a Kafka cluster among them.
+
+mod kafka;
+mod reasons;
+mod servers;
+mod tree;
+mod znodes;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use proto_status::http::{Request, Response};
+use proto_status::page::events::{self, Answers};
+use proto_status::page::{
+    Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble,
+};
+
+use crate::net::Net;
+use kafka::{Addresses, Kafka};
+use servers::Servers;
+use tree::PublicTree;
+
+const MENU: &[(&str, &str)] = &[
+    ("Overview", "?"),
+    ("Znodes", "?znode=/"),
+    ("Largest", "?largest"),
+    ("Events", "?table=events&page=1"),
+];
+
+/// Viewers share the state of the cluster for this time.
+const CLUSTER_LIFETIME: Duration = Duration::from_secs(1);
+/// Viewers share a walk through all znodes for this time.
+const LARGEST_LIFETIME: Duration = Duration::from_secs(10);
+/// A certificate that expires within this many days is a finding.
+const CERTIFICATE_WARNING_DAYS: i64 = 30;
+
+const NO_KAFKA: &str = "This server has no znodes of Kafka that `world` may read.";
+
+pub(super) struct StatusPage {
+    site: Site,
+    servers: Shared<Servers>,
+    kafka: Shared<Option<Kafka>>,
+    largest: Shared<Option<znodes::Largest>>,
+    answers: Answers,
+    broker_addresses: Mutex<Addresses>,
+}
+
+impl StatusPage {
+    pub(super) fn new(net: &Net) -> Self {
+        let config = &net.config;
+        let name = match config.server_id.filter(|_| config.members.distributed) {
+            Some(id) => format!("server {id}"),
+            None => "server".to_owned(),
+        };
+        let access = ("admin.status", config.admin.status);
+        Self {
+            site: Site::new(
+                ("ZooKeeper", name),
+                MENU,
+                access,
+                net.admin_port.unwrap_or(0),
+            ),
+            servers: Shared::new(CLUSTER_LIFETIME),
+            kafka: Shared::new(CLUSTER_LIFETIME),
+            largest: Shared::new(LARGEST_LIFETIME),
+            answers: Answers::default(),
+            broker_addresses: Mutex::default(),
+        }
+    }
+
+    /// Returns `None` for a request that is not for the page.
+    pub(super) fn route(&self, request: &Request) -> Option<Route> {
+        self.site.route(request)
+    }
+
+    pub(super) async fn answer(&self, route: Route, net: &Net) -> Response {
+        match route {
+            Route::Done(response) => response,
+            Route::Why(question) => reasons::respond(net, &question).await,
+            Route::Page(query) => self.site.respond(&query, self.page(&query, net).await),
+        }
+    }
+
+    async fn page(&self, query: &Query, net: &Net) -> Page {
+        match &query.subject {
+            Subject::Overview => self.overview_page(query, net).await,
+            Subject::Znode(path) => {
+                let mut page = znodes::znode_page(query, net, path).await;
+                // The search reads the transaction log.
+                if page.is_missing || query.table.as_deref() == Some("history") {
+                    reasons::add_history(query, &mut page, net, &self.answers, ("znode", path))
+                        .await;
+                }
+                page
+            }
+            Subject::Largest => {
+                let largest = self
+                    .largest
+                    .get(PublicTree::read(net, znodes::Largest::find))
+                    .await;
+                znodes::largest_page(query, net, (*largest).as_ref())
+            }
+            Subject::Broker(id) => match &*self.cached_kafka(net).await {
+                Some(kafka) => {
+                    let servers = self.servers.get(Servers::query_all(net)).await;
+                    let mut page = kafka.cluster.broker_page(query, id, &servers.all);
+                    self.explain_brokers(&mut page, net, kafka).await;
+                    page
+                }
+                None => Page::missing(format!("Broker {id}"), NO_KAFKA),
+            },
+            Subject::Topic(name) => match &*self.cached_kafka(net).await {
+                Some(kafka) => kafka.cluster.topic_page(query, name, &|_| [None; 3]),
+                None => Page::missing(format!("Topic {name}"), NO_KAFKA),
+            },
+            Subject::Group(name) => Page::missing(
+                format!("Group {name}"),
+                "Groups are on the status page of a broker.",
+            ),
+            Subject::Session(id) => {
+                let mut page = Page::titled(format!("Session {id}"));
+                reasons::add_history(query, &mut page, net, &self.answers, ("session", id)).await;
+                page
+            }
+        }
+    }
+
+    async fn cached_kafka(&self, net: &Net) -> Arc<Option<Kafka>> {
+        let read = async {
+            let mut kafka = PublicTree::read(net, Kafka::find).await??;
+            let known = self.broker_addresses.lock();
+            kafka.sync_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
+            Some(kafka)
+        };
+        self.kafka.get(read).await
+    }
+
+    async fn explain_brokers(&self, page: &mut Page, net: &Net, kafka: &Kafka) {
+        for finding in &mut page.findings {
+            if finding.id == "broker-down" {
+                reasons::explain_broker(finding, net, &self.answers, kafka).await;
+            }
+        }
+    }
+
+    async fn overview_page(&self, query: &Query, net: &Net) -> Page {
+        let servers = self.servers.get(Servers::query_all(net)).await;
+        let kafka = self.cached_kafka(net).await;
+        let mut page = Page::default();
+        let mut summary = servers.summary();
+        page.findings = servers.findings();
+        let recent = events::recent();
+        for finding in page
+            .findings
+            .iter_mut()
+            .filter(|finding| finding.id == "server-down")
+        {
+            reasons::explain_server(finding, &recent, &servers.all);
+        }
+        page.add(ensemble::server_table(query, &servers.all));
+        add_own_state(net, &mut page);
+        if let Some(kafka) = &*kafka {
+            let Kafka {
+                chroot, cluster, ..
+            } = kafka;
+            summary = format!("{summary} {}", cluster.summary());
+            cluster.add_brokers(query, &servers.all, &mut page);
+            self.explain_brokers(&mut page, net, kafka).await;
+            page.add(cluster.unhealthy_table(query));
+            page.add(cluster.topic_table(query));
+            if !chroot.is_empty() {
+                page.facts
+                    .push(("Kafka in", znodes::link_cell(chroot, chroot)));
+            }
+        }
+        events::add_recent(query, &mut page, &recent);
+        page.summary = Some(summary);
+        page
+    }
+}
+
+/// Adds the facts and findings about this server alone.
+fn add_own_state(net: &Net, page: &mut Page) {
+    let counts = net.core.with_server(|server| {
+        let znodes = server.database().tree().node_count();
+        [znodes, server.session_count(), server.watch_count()].map(Cell::count)
+    });
+    page.facts.extend(
+        ["Znodes", "Sessions", "Watches"]
+            .into_iter()
+            .zip(counts.into_iter().flatten()),
+    );
+    let syncs = net.log.metrics().fsync_ms.clone();
+    if syncs.count() > 0 {
+        page.facts
+            .push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
+    }
+    let (free, shortage) = net.log.disk_space();
+    if free > 0 || shortage.is_some() {
+        page.facts.push(("Disk free", Cell::Bytes(free)));
+    }
+    if let Some(shortage) = shortage {
+        let free = proto_runtime::process::disk_space::format_megabytes(free);
+        let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
+        let command = proto_runtime::process::disk_space::Shortage::command(&sentence);
+        let finding = Finding::new(Level::Error, "disk-full", "", sentence);
+        page.findings.push(finding.with_command(command.to_owned()));
+    }
+    let days = net.secure.as_ref().and_then(|secure| secure.days_left());
+    if let Some(days) = days.filter(|days| *days < CERTIFICATE_WARNING_DAYS) {
+        let (level, sentence) = match days {
+            ..0 => (
+                Level::Error,
+                "The certificate of this server has expired.".to_owned(),
+            ),
+            _ => (
+                Level::Warning,
+                format!(
+                    "The certificate of this server expires within {} days.",
+                    days + 1
+                ),
+            ),
+        };
+        let finding = Finding::new(level, "certificate", "", sentence);
+        page.findings
+            .push(finding.with_command("zkServer.sh --check".to_owned()));
+    }
+}

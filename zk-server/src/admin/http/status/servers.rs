@@ -1,0 +1,238 @@
+//! The servers of the ensemble: their answers to `srvr`, corrected by what this server knows from its own connections. A
+//! client port that is closed to this server is therefore not a finding.
+
+use proto::quorum::PeerState;
+use proto_runtime::net::listen::is_every_interface;
+use proto_status::page::ensemble::{self, Server, State};
+use proto_status::page::{Finding, Level, format_count};
+
+use crate::admin::monitor::ServerStats;
+use crate::config::QuorumServer;
+use crate::election::links::Contact;
+use crate::net::Net;
+use crate::peer::PeerStatus;
+use crate::quorum::View;
+use crate::zab::leader::LearnerStatus;
+
+pub(super) struct Servers {
+    pub(super) all: Vec<Server>,
+    /// `None`: this server is standalone
+    view: Option<View>,
+}
+
+impl Servers {
+    pub(super) async fn query_all(net: &Net) -> Self {
+        let own = own_state(net);
+        let Some(view) = net.core.peer_status().map(|peer| peer.active) else {
+            return Self {
+                all: vec![own],
+                view: None,
+            };
+        };
+        let listed = &view.config().servers;
+        let server = |line: &QuorumServer| {
+            let (id, host) = (Some(line.id), host_of(line).to_owned());
+            match id == net.config.server_id {
+                true => Server {
+                    id,
+                    host,
+                    ..own.clone()
+                },
+                false => Server {
+                    id,
+                    host,
+                    client: client_address(net, line, listed),
+                    ..Server::default()
+                },
+            }
+        };
+        let mut all: Vec<Server> = listed.iter().map(server).collect();
+        all.sort_by_key(|server| server.id);
+        ensemble::query_servers(&mut all).await;
+        fill_from_own_view(net, &mut all);
+        Self {
+            all,
+            view: Some(view),
+        }
+    }
+
+    fn leader(&self) -> Option<&Server> {
+        self.all.iter().find(|server| server.state == State::Leader)
+    }
+
+    /// The sentence about an ensemble without findings.
+    pub(super) fn summary(&self) -> String {
+        match self.leader() {
+            Some(leader) => {
+                let servers = format_count(self.all.len(), "ZooKeeper server");
+                format!("Server {} leads {servers}.", leader.name())
+            }
+            None => "ZooKeeper runs on one server.".to_owned(),
+        }
+    }
+
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let Some(view) = &self.view else {
+            return Vec::new();
+        };
+        let is_down = |server: &&Server| server.state == State::Down;
+        let is_voter = |server: &Server| server.id.is_some_and(|id| view.is_voter(id));
+        let running = self
+            .all
+            .iter()
+            .filter(|server| is_voter(server) && !is_down(server));
+        let running: Vec<i64> = running.filter_map(|server| server.id).collect();
+        let mut findings = Vec::new();
+        let has_leader = self.leader().is_some();
+        if !has_leader {
+            let down: Vec<String> = self.all.iter().filter(is_down).map(Server::name).collect();
+            let cause = match down.as_slice() {
+                _ if view.is_quorum(&running) => "an election is under way".to_owned(),
+                [] => "too few servers answer".to_owned(),
+                [one] => format!("server {one} is down"),
+                several => format!("servers {} are down", several.join(" and ")),
+            };
+            let sentence = format!("ZooKeeper has no leader and accepts no writes: {cause}.");
+            findings.push(Finding::new(Level::Error, "no-quorum", "", sentence));
+        }
+        let is_needed = |lost: &i64| !view.is_quorum(running.iter().filter(|id| *id != lost));
+        let is_at_limit = has_leader && running.iter().any(is_needed);
+        // Without a leader no server serves.
+        for server in self
+            .all
+            .iter()
+            .filter(|server| has_leader || is_down(server))
+        {
+            let effect = match is_at_limit && is_voter(server) {
+                true => ": one more loss stops all writes",
+                false => "",
+            };
+            findings.extend(server.finding(&self.all, effect));
+        }
+        findings
+    }
+}
+
+fn own_state(net: &Net) -> Server {
+    let host = proto_runtime::net::names::host_name();
+    if net.core.with_server(|_| ()).is_none() {
+        return Server {
+            host,
+            state: State::NotServing,
+            ..Server::default()
+        };
+    }
+    let stats = ServerStats::collect(net);
+    Server {
+        host,
+        state: State::from_mode(stats.mode.name()),
+        zxid: Some(stats.zxid),
+        connections: stats.connections.try_into().ok(),
+        znodes: stats.node_count.try_into().ok(),
+        ..Server::default()
+    }
+}
+
+fn host_of(server: &QuorumServer) -> &str {
+    server
+        .addresses
+        .first()
+        .map_or("", |(host, ..)| host.as_str())
+}
+
+/// The client address in a server's line. Without one, servers on machines of their own have this server's port.
+fn client_address(net: &Net, server: &QuorumServer, all: &[QuorumServer]) -> Option<(String, u16)> {
+    let host = host_of(server);
+    match &server.client {
+        Some((client, port)) if is_every_interface(client) => Some((host.to_owned(), *port)),
+        Some(client) => Some(client.clone()),
+        None => {
+            let is_alone = all.iter().filter(|other| host_of(other) == host).count() == 1;
+            Some((host.to_owned(), net.bound.get().filter(|_| is_alone)?))
+        }
+    }
+}
+
+/// Replaces the states that `srvr` has not shown.
+fn fill_from_own_view(net: &Net, all: &mut [Server]) {
+    let known = net.core.with_peer(|peer| {
+        (
+            peer.status(),
+            peer.leader().map(|leader| leader.status().learners),
+        )
+    });
+    let (Some((peer, learners)), Some(ensemble)) = (known, net.core.ensemble()) else {
+        return;
+    };
+    let contacts = ensemble.election.contacts();
+    let connections = Connections {
+        peer: &peer,
+        learners: learners.as_deref(),
+        is_serving: all
+            .iter()
+            .any(|server| server.id == Some(peer.id) && server.state != State::NotServing),
+        reaches_client_ports: all
+            .iter()
+            .any(|server| server.client.is_some() && server.state != State::Down),
+        has_observer_masters: net.config.ensemble.observer_port.is_some(),
+    };
+    let now = net.core.now();
+    let wall_ms = |mono_us: u64| {
+        now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
+    };
+    for server in all.iter_mut().filter(|server| server.id != Some(peer.id)) {
+        let contact = contacts
+            .iter()
+            .find(|contact| Some(contact.server) == server.id);
+        server.state = connections.state_of(server, contact);
+        server.is_silent &= server.state == State::Down || connections.reaches_client_ports;
+        server.since_ms = contact.and_then(|one| Some(wall_ms(one.failing.as_ref()?.0)));
+        server.heard_ms = contact.and_then(|one| one.last_message_at).map(wall_ms);
+    }
+}
+
+/// The connections of this server to the others.
+struct Connections<'a> {
+    peer: &'a PeerStatus,
+    /// `None`: this server does not lead
+    learners: Option<&'a [LearnerStatus]>,
+    is_serving: bool,
+    /// another server has answered `srvr`
+    reaches_client_ports: bool,
+    has_observer_masters: bool,
+}
+
+impl Connections<'_> {
+    fn state_of(&self, server: &Server, election: Option<&Contact>) -> State {
+        let is_observer = server.id.is_some_and(|id| self.peer.active.is_observer(id));
+        // A leader with `leaderServes=no` answers that it does not serve.
+        let is_learner = matches!(self.peer.state, PeerState::Following | PeerState::Observing);
+        if is_learner && self.is_serving && self.peer.leader == server.id {
+            return State::Leader;
+        }
+        if !matches!(server.state, State::Down | State::Unknown | State::Running) {
+            return server.state;
+        }
+        let mut learners = self.learners.into_iter().flatten();
+        let learner = learners.find(|learner| learner.server == server.id);
+        // The connections to an unplugged machine stay open for a while.
+        if server.is_silent && self.reaches_client_ports {
+            return State::Down;
+        }
+        let is_connected = election.is_some_and(|contact| contact.connected);
+        let has_failed = election.is_some_and(|contact| contact.failing.is_some());
+        let is_led_here = self.learners.is_some() && !(is_observer && self.has_observer_masters);
+        let is_expected = !is_observer || self.peer.active.is_voter(self.peer.id);
+        match learner {
+            Some(learner) if !learner.synced => State::NotServing,
+            Some(_) if is_observer => State::Observer,
+            Some(_) => State::Follower,
+            None if server.state == State::Running => State::Running,
+            None if is_led_here => State::Down,
+            None if is_connected && (self.is_serving || !server.is_silent) => State::Running,
+            None if is_expected || has_failed => State::Down,
+            // Observers have no connection to each other.
+            None => server.state,
+        }
+    }
+}

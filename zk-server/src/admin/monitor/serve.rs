@@ -1,0 +1,79 @@
+//! The ports for Prometheus (Java: `PrometheusMetricsProvider`). A port that cannot be served never stops the server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use proto_runtime::logging::STARTUP;
+use proto_status::http::{Https, Limits, Request, Response, serve_with_tls};
+
+use crate::net::Net;
+
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_CONNECTIONS: usize = 32;
+
+/// Serves `/metrics` on the configured ports, until the runtime ends.
+pub async fn serve(net: &Arc<Net>) {
+    let ports = &net.config.metrics.ports;
+    let is_unified = ports.plain == ports.secure;
+    if let Some(port) = ports.plain.filter(|_| !is_unified) {
+        serve_port(net, ("metricsProvider.httpPort", port), None).await;
+    }
+    let Some(port) = ports.secure else {
+        return;
+    };
+    match ports.acceptor() {
+        Ok(acceptor) => {
+            let https = Https {
+                acceptor,
+                plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
+            };
+            serve_port(net, ("metricsProvider.httpsPort", port), Some(https)).await;
+        }
+        Err(why) => {
+            tracing::warn!(target: STARTUP, "The server runs without metrics over HTTPS: {why}")
+        }
+    }
+}
+
+async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Https>) {
+    let metrics = &net.config.metrics;
+    let host = &metrics.host;
+    let listener = match proto_runtime::net::listen::bind_host(host, port).await {
+        Ok(listener) => listener,
+        Err(error) => {
+            let who = proto_runtime::net::port_holder::find_holder(port)
+                .map_or_else(String::new, |who| format!(", held by {who}"));
+            tracing::warn!(
+                target: STARTUP,
+                "The server runs without metrics for Prometheus: cannot bind {host}:{port}{who}: \
+                 {error}. Change {key} in zoo.cfg"
+            );
+            return;
+        }
+    };
+    let scheme = if https.is_some() { "HTTPS" } else { "HTTP" };
+    tracing::info!(
+        "Starting /metrics {scheme} endpoint at host: {host}, port: {port}, exportJvmInfo: {}",
+        metrics.export_process
+    );
+    let limits = Limits {
+        idle: IDLE_TIMEOUT,
+        connections: MAX_CONNECTIONS,
+        crowded_from: net.descriptors.crowded_threshold(),
+    };
+    let net = net.clone();
+    tokio::spawn(serve_with_tls(
+        listener,
+        https,
+        limits,
+        move |request: Request| {
+            let net = net.clone();
+            async move {
+                match request.path.as_str() {
+                    "/metrics" => Response::metrics(&request, super::prometheus_families(&net)),
+                    _ => Response::not_found(),
+                }
+            }
+        },
+    ));
+}

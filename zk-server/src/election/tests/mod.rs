@@ -1,0 +1,5 @@
+//! Tests that span several files of `election`.
+
+mod links;
+mod scenarios;
+mod weights;

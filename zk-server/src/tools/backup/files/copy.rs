@@ -1,0 +1,408 @@
+//! An incremental backup into a `version-2` folder.
+//!
+//! Each run adds the new snapshots, and the new transactions as logs of their own. Files are written as `writing.*`,
+//! synced, and renamed in an order in which a server can start from the folder after each step. The manifest lists them last.
+
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use proto::zk::OpCode;
+use proto::zk::txn::TxnHeader;
+use proto_runtime::process::progress::{self, Unit};
+
+use super::manifest::{LOG_MARK, Manifest};
+use super::transactions::{Transactions, find_boundary};
+use super::verify::{Depth, check, find_manifest};
+use super::{BackupError, Folders, copy_content, file_name, remove_staged, staging_path, sync_dir};
+use crate::ids::Zxid;
+use crate::store::epochs::{self, Epoch};
+use crate::store::error::StoreError;
+use crate::store::facade::VERSION_DIR;
+use crate::store::lock::FolderLock;
+use crate::store::names::{self, Named};
+use crate::store::purge::files_to_purge;
+use crate::store::reader::Entry;
+use crate::store::real::RealDisk;
+use crate::store::{cut, snapshot, txnlog};
+
+const MAX_LOG_BYTES: usize = 64 << 20;
+/// Age at which a proposal counts as committed: a leader without a quorum resigns after `syncLimit`, which is 10 s in the
+/// sample configuration.
+const MAX_PROPOSAL_AGE_MS: i64 = 10_000;
+/// The file that marks a backup of `kafka-backup.sh`.
+const KAFKA_MANIFEST: &str = "manifest.json";
+
+/// Result of one run.
+#[derive(Debug, Default)]
+pub struct Copied {
+    pub snapshots: usize,
+    pub transactions: u64,
+    /// the zxid at which the backup ends
+    pub end: Zxid,
+    /// remarks for the operator
+    pub notes: Vec<String>,
+    pub removed: Vec<PathBuf>,
+}
+
+/// Brings the backup in `dir` up to date with `source`. With `keep`, only that number of snapshots remains.
+pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copied, BackupError> {
+    let (backup, mut manifest, _lock) = open(source, dir)?;
+    // Listed before the logs are read: a fuzzy snapshot needs the transactions that were applied while it was written.
+    let mut snapshots = source.snapshots()?;
+    let mut copied = Copied::default();
+    let had = backup.snapshots()?;
+    let had_newest = had.last().map(|file| file.zxid);
+    let tail = find_boundary(&backup, &|_| true)?.last;
+
+    let resumed = match tail {
+        Some(tail) => {
+            let notes = &mut copied.notes;
+            find_resume_zxid(source, &snapshots, &backup, &mut manifest, tail, notes)?
+        }
+        None => None,
+    };
+    let after = match resumed {
+        Some(after) => after,
+        None => {
+            let end = had_newest.max(tail.map(|tail| Zxid(tail.zxid)));
+            let base = base_snapshot(source, &snapshots, &backup, end)?;
+            snapshots.retain(|file| file.zxid >= base);
+            if let Some(end) = end.filter(|end| *end < base) {
+                copied.notes.push(format!(
+                    "The server no longer has the transactions between {:#x} and {:#x}. The backup continues after them",
+                    end.0, base.0
+                ));
+            }
+            // The snapshot's own transaction lets the next run recognise the history.
+            Zxid(base.0 - i64::from(tail.is_none()))
+        }
+    };
+
+    let kept = backup.snapshots()?;
+    let mut newest = kept.last().map(|file| file.zxid);
+    snapshots.retain(|file| {
+        (file.zxid > after || Some(file.zxid) > newest)
+            && !kept.iter().any(|other| other.zxid == file.zxid)
+    });
+    let mut staged = Vec::new();
+    let total = snapshots.iter().map(|file| file.len).sum();
+    let step = progress::begin("Copying snapshots", Some(total), Unit::Bytes);
+    for file in &snapshots {
+        match stage_snapshot(file, &backup.snapshot_dir)? {
+            Ok(path) => {
+                newest = newest.max(Some(file.zxid));
+                staged.push((file.zxid, path));
+            }
+            Err(why) => copied.notes.push(format!(
+                "{} is left out, as it is unfinished or damaged: {why}",
+                file.path.display()
+            )),
+        }
+    }
+    drop(step);
+    let newest = newest.ok_or_else(|| no_snapshot_error(source))?;
+    copied.snapshots = staged.len();
+    copied.end = newest.max(after);
+
+    let mut logs = LogWriter::new(&backup.log_dir);
+    let mut logged = Vec::new();
+    let mut transactions = Transactions::open_after(source, after)?;
+    let step = progress::begin("Copying logs", None, Unit::Items("transactions"));
+    while let Some(entry) = transactions.next_record()? {
+        progress::advance(1);
+        logs.append(&entry)?;
+        copied.transactions += 1;
+        copied.end = copied.end.max(entry.zxid());
+        if staged.iter().any(|(zxid, _)| *zxid == entry.zxid()) {
+            logged.push(entry.zxid());
+        }
+    }
+    let mut gaps = transactions.gaps().iter();
+    if let Some((last, next)) = gaps.find(|(_, next)| next.0 - 1 > newest.0) {
+        return Err(BackupError::Refused(format!(
+            "The transactions between {:#x} and {:#x} are missing in {}. Back up another member",
+            last.0,
+            next.0,
+            source.log_dir.display()
+        )));
+    }
+    let logs = logs.finish()?;
+    drop(step);
+
+    copy_epoch(source, &backup, &mut manifest, copied.end)?;
+    // A snapshot that the log does not lead to is the base of the transactions after it. The others need their log.
+    let (later, bases): (Vec<_>, Vec<_>) = staged
+        .into_iter()
+        .partition(|(zxid, _)| logged.contains(zxid));
+    let bases = bases.into_iter().rev().map(|(_, path)| path);
+    let later = later.into_iter().map(|(_, path)| path);
+    for path in bases.chain(logs).chain(later) {
+        fs::rename(staging_path(&path), &path).map_err(StoreError::io("create", &path))?;
+        sync_dir(&backup.log_dir)?;
+    }
+    manifest.list_new_files(&backup.log_dir)?;
+    if let Some(count) = keep {
+        copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
+    }
+    Ok(copied)
+}
+
+/// Creates, locks and verifies the folder, and removes the remains of an interrupted run.
+fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock), BackupError> {
+    let inner = dir.join(VERSION_DIR);
+    let real = |path: &Path| path.canonicalize().map_err(StoreError::io("find", path));
+    let sources = [real(&source.snapshot_dir)?, real(&source.log_dir)?];
+    if dir.join(KAFKA_MANIFEST).exists() && !inner.exists() {
+        return Err(BackupError::Refused(format!(
+            "{} has a {KAFKA_MANIFEST}, as a backup of kafka-backup.sh does. Name another folder for the znodes",
+            dir.display()
+        )));
+    }
+    fs::create_dir_all(&inner).map_err(StoreError::io("create", &inner))?;
+    sync_dir(dir)?;
+    let refused = |why: &str| BackupError::Refused(format!("{} {why}", inner.display()));
+    if sources.contains(&real(&inner)?) {
+        return Err(refused("is the folder to back up. Name another one"));
+    }
+    let lock = FolderLock::acquire_folder(&inner).map_err(|error| match error {
+        StoreError::InUse { .. } => refused("is in use by a server or by another backup"),
+        other => other.into(),
+    })?;
+    let backup = Folders::new(&inner, &inner);
+    let manifest = find_manifest(&backup)?;
+    check(&backup, manifest.as_ref(), Depth::Checksums)?;
+    remove_staged(&inner)?;
+    let mut manifest = manifest.unwrap_or_default();
+    manifest.list_new_files(&inner)?;
+    Ok((backup, manifest, lock))
+}
+
+/// Removes all but the newest `count` snapshots, and their logs. Returns the removed paths.
+fn purge(dir: &Path, manifest: &mut Manifest, count: usize) -> Result<Vec<PathBuf>, StoreError> {
+    let files = files_to_purge(&RealDisk, dir, dir, count)?;
+    let mut paths: Vec<PathBuf> = files.into_iter().map(|file| file.path).collect();
+    manifest.unlist(dir, paths.iter().map(|path| file_name(path)))?;
+    // Snapshots go first: one without its logs would look like damage.
+    paths.sort_by_key(|path| names::has_prefix(&file_name(path), names::LOG));
+    for path in &paths {
+        fs::remove_file(path).map_err(StoreError::io("remove", path))?;
+        sync_dir(dir)?;
+    }
+    Ok(paths)
+}
+
+/// Returns the zxid after which the logs of `source` continue those of the backup, if they do.
+fn find_resume_zxid(
+    source: &Folders,
+    snapshots: &[Named],
+    backup: &Folders,
+    manifest: &mut Manifest,
+    tail: TxnHeader,
+    notes: &mut Vec<String>,
+) -> Result<Option<Zxid>, BackupError> {
+    let theirs = find_boundary(source, &|header| header.zxid <= tail.zxid)?;
+    let Some(common) = theirs.last else {
+        return Ok(None);
+    };
+    if common == tail {
+        return Ok(Some(Zxid(tail.zxid)));
+    }
+    let ours = find_boundary(backup, &|header| header.zxid <= common.zxid)?.last;
+    match ours.filter(|ours| ours.zxid == common.zxid) {
+        Some(ours) if ours == common => {}
+        Some(_) => return Err(other_history_error(source, backup, Zxid(tail.zxid))),
+        None => return Ok(None),
+    }
+    // A log that passes the backup's end in a new epoch, without a snapshot between, has dropped proposals.
+    let common = Zxid(common.zxid);
+    let has_dropped = theirs.next.is_some_and(|next| {
+        let is_between = |file: &Named| file.zxid > common && file.zxid.0 < next.zxid;
+        next.zxid >> 32 > tail.zxid >> 32 && !snapshots.iter().any(is_between)
+    });
+    if !has_dropped {
+        return Ok(None);
+    }
+    if !may_be_uncommitted(backup, common, tail)? {
+        return Err(other_history_error(source, backup, Zxid(tail.zxid)));
+    }
+    let (dir, logs) = (&backup.log_dir, backup.logs()?);
+    let changed = names::logs_after(&logs, common).iter();
+    manifest.unlist(dir, changed.map(|file| file_name(&file.path)))?;
+    cut::truncate(&RealDisk, dir, dir, common)?;
+    manifest.list_new_files(dir)?;
+    notes.push(format!(
+        "The server has dropped the transactions after {:#x} up to {:#x}. The backup keeps them as dropped.*",
+        common.0, tail.zxid
+    ));
+    Ok(Some(common))
+}
+
+/// Whether all transactions after `common`, up to the backup's `tail`, can have been mere proposals when they were copied.
+/// An ensemble that was restored from an older copy also continues in a new epoch, but has lost committed ones.
+fn may_be_uncommitted(
+    backup: &Folders,
+    common: Zxid,
+    tail: TxnHeader,
+) -> Result<bool, BackupError> {
+    let has_snapshot = backup.snapshots()?.iter().any(|file| file.zxid > common);
+    let Some(log) = backup.logs()?.pop().filter(|_| !has_snapshot) else {
+        return Ok(false);
+    };
+    let metadata = fs::metadata(&log.path).map_err(StoreError::io("read", &log.path))?;
+    // The leader's clock may be ahead of this machine's.
+    let copied_ms = metadata.mtime().saturating_mul(1000).max(tail.time);
+    let mut new_sessions = HashSet::new();
+    let mut transactions = Transactions::open_after(backup, common)?;
+    while let Some(Entry { header, .. }) = transactions.next_record()? {
+        // A client can use its session only after the creation is committed.
+        if copied_ms.saturating_sub(header.time) > MAX_PROPOSAL_AGE_MS
+            || new_sessions.contains(&header.client_id)
+        {
+            return Ok(false);
+        }
+        if header.op == OpCode::CreateSession.code() {
+            new_sessions.insert(header.client_id);
+        }
+    }
+    Ok(true)
+}
+
+/// Chooses the snapshot to begin with: the newest for a new backup, otherwise the first from the backup's `end` on.
+fn base_snapshot(
+    source: &Folders,
+    snapshots: &[Named],
+    backup: &Folders,
+    end: Option<Zxid>,
+) -> Result<Zxid, BackupError> {
+    let is_sound = |file: &&Named| snapshot::verify(&RealDisk, &file.path).is_ok();
+    let found = match end {
+        None => snapshots.iter().rev().find(is_sound),
+        Some(end) => snapshots.iter().filter(|f| f.zxid >= end).find(is_sound),
+    };
+    found.map(|file| file.zxid).ok_or_else(|| match end {
+        Some(end) if !snapshots.is_empty() => other_history_error(source, backup, end),
+        _ => no_snapshot_error(source),
+    })
+}
+
+fn no_snapshot_error(source: &Folders) -> BackupError {
+    let dir = source.snapshot_dir.display();
+    BackupError::Refused(format!("{dir} has no snapshot that this user can load"))
+}
+
+fn other_history_error(source: &Folders, backup: &Folders, end: Zxid) -> BackupError {
+    BackupError::Refused(format!(
+        "The backup in {} ends with the transaction {:#x}, which {} does not have: that server is behind, has lost \
+         data, was restored from an older copy, or belongs to another ensemble. The backup is unchanged. Keep it, and name a \
+         new folder",
+        backup.log_dir.display(),
+        end.0,
+        source.log_dir.display()
+    ))
+}
+
+/// Copies a snapshot to its staging path, and returns its final path. The inner error says why it is not whole.
+fn stage_snapshot(file: &Named, dir: &Path) -> Result<Result<PathBuf, String>, StoreError> {
+    let path = dir.join(file.path.file_name().unwrap_or_default());
+    let staged = staging_path(&path);
+    let mut from = File::open(&file.path).map_err(StoreError::io("open", &file.path))?;
+    let mut copy = || -> io::Result<()> {
+        let mut to = File::create(&staged)?;
+        copy_content(&mut from, &mut to)?;
+        // The time of the file dates a snapshot whose transaction is in no log.
+        to.set_modified(from.metadata()?.modified()?)?;
+        to.sync_all()
+    };
+    copy().map_err(StoreError::io("write", &staged))?;
+    let verified = snapshot::verify(&RealDisk, &staged);
+    if verified.is_err() {
+        fs::remove_file(&staged).map_err(StoreError::io("remove", &staged))?;
+    }
+    Ok(verified.map(|_| path))
+}
+
+/// Writes the epochs of a member. They are never older than the last transaction.
+fn copy_epoch(
+    source: &Folders,
+    backup: &Folders,
+    manifest: &mut Manifest,
+    end: Zxid,
+) -> Result<(), StoreError> {
+    let dir = &backup.snapshot_dir;
+    let had = epochs::read(&RealDisk, dir, Epoch::Current)?;
+    let current = epochs::read(&RealDisk, &source.snapshot_dir, Epoch::Current)?;
+    let wanted = current.max(had).map(|epoch| epoch.max(end.0 >> 32));
+    if let Some(epoch) = wanted.filter(|_| wanted != had) {
+        let changed = [Epoch::Accepted, Epoch::Current];
+        manifest.unlist(dir, changed.map(|file| file.file_name().to_owned()))?;
+        epochs::write(&RealDisk, dir, Epoch::Accepted, epoch)?;
+        epochs::write(&RealDisk, dir, Epoch::Current, epoch)?;
+    }
+    Ok(())
+}
+
+/// Writes records into staged logs, without padding.
+struct LogWriter<'a> {
+    dir: &'a Path,
+    /// final paths, oldest first
+    paths: Vec<PathBuf>,
+    file: Option<BufWriter<File>>,
+    file_bytes: usize,
+    buffer: Vec<u8>,
+}
+
+impl<'a> LogWriter<'a> {
+    fn new(dir: &'a Path) -> Self {
+        Self {
+            dir,
+            paths: Vec::new(),
+            file: None,
+            file_bytes: 0,
+            buffer: Vec::new(),
+        }
+    }
+
+    fn append(&mut self, entry: &Entry<'_>) -> Result<(), StoreError> {
+        let written = self.write(entry);
+        written.map_err(StoreError::io("write a log into", self.dir))
+    }
+
+    fn write(&mut self, entry: &Entry<'_>) -> io::Result<()> {
+        self.buffer.clear();
+        if self.file_bytes >= MAX_LOG_BYTES {
+            self.close()?;
+        }
+        let file = match &mut self.file {
+            Some(file) => file,
+            empty => {
+                let path = self.dir.join(names::log_name(entry.zxid()));
+                let file = File::create(staging_path(&path))?;
+                self.paths.push(path);
+                self.buffer.extend(txnlog::MAGIC);
+                self.buffer.extend(txnlog::VERSION.to_be_bytes());
+                self.buffer.extend(LOG_MARK);
+                empty.insert(BufWriter::with_capacity(1 << 18, file))
+            }
+        };
+        txnlog::push_record(&mut self.buffer, entry.bytes);
+        self.file_bytes += self.buffer.len();
+        file.write_all(&self.buffer)
+    }
+
+    fn close(&mut self) -> io::Result<()> {
+        self.file_bytes = 0;
+        match self.file.take() {
+            Some(file) => file.into_inner()?.sync_all(),
+            None => Ok(()),
+        }
+    }
+
+    fn finish(mut self) -> Result<Vec<PathBuf>, StoreError> {
+        let closed = self.close();
+        closed.map_err(StoreError::io("write a log into", self.dir))?;
+        Ok(self.paths)
+    }
+}

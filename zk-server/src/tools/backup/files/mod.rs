@@ -1,0 +1,129 @@
+//! Reads the files of a running server, or a backup of them, without changing them: the work of `zkBackup.sh`.
+//!
+//! | module | what it is |
+//! | --- | --- |
+//! | `transactions` | the records of logs that may still grow |
+//! | `copy` | an incremental backup |
+//! | `manifest` | the sizes and checksums of a backup's files |
+//! | `verify` | whether a backup is whole |
+//! | `past` | the znodes of a subtree at a moment |
+//! | `counters` | the highest sequence numbers of these znodes |
+//! | `data_dir` | the data folders of a server, from a backup |
+
+mod copy;
+mod counters;
+mod data_dir;
+mod manifest;
+mod past;
+mod transactions;
+mod verify;
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use proto_runtime::process::progress;
+
+use crate::store::disk::Disk;
+use crate::store::error::StoreError;
+use crate::store::facade::VERSION_DIR;
+use crate::store::names::{self, LOG, Named, SNAPSHOT, WRITING};
+use crate::store::real::RealDisk;
+
+pub use copy::{Copied, back_up};
+pub use counters::Counters;
+pub use data_dir::DataDirRestore;
+pub use past::{Moment, Past, Scope, Znode, format_time, is_within};
+pub use transactions::{Transactions, operations};
+pub use verify::{Verified, check_source, verify};
+
+const COPY_CHUNK_BYTES: u64 = 4 << 20;
+
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// The `version-2` folders of a server or of a backup.
+#[derive(Debug, Clone)]
+pub struct Folders {
+    pub snapshot_dir: PathBuf,
+    pub log_dir: PathBuf,
+}
+
+impl Folders {
+    /// Takes `dataDir` and `dataLogDir`, or the `version-2` in them.
+    pub fn new(data_dir: &Path, log_dir: &Path) -> Self {
+        let inner = |dir: &Path| {
+            let below = dir.join(VERSION_DIR);
+            if below.is_dir() {
+                below
+            } else {
+                dir.to_owned()
+            }
+        };
+        Self {
+            snapshot_dir: inner(data_dir),
+            log_dir: inner(log_dir),
+        }
+    }
+
+    /// Lists the snapshots, oldest first.
+    fn snapshots(&self) -> Result<Vec<Named>, StoreError> {
+        list(&self.snapshot_dir, SNAPSHOT)
+    }
+
+    /// Lists the logs, oldest first.
+    fn logs(&self) -> Result<Vec<Named>, StoreError> {
+        list(&self.log_dir, LOG)
+    }
+}
+
+fn list(dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
+    let entries = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
+    Ok(names::sorted_by_zxid(dir, &entries, prefix))
+}
+
+fn damaged_error(dir: &Path, why: &str) -> BackupError {
+    BackupError::Refused(format!(
+        "The backup in {} is damaged: {why}. Use another copy of it, and write new backups to a new folder",
+        dir.display()
+    ))
+}
+
+fn file_name(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
+fn staging_path(path: &Path) -> PathBuf {
+    path.with_file_name(format!("{WRITING}{}", file_name(path)))
+}
+
+/// Copies the rest of a file, and counts the bytes as progress.
+fn copy_content(from: &mut File, to: &mut File) -> io::Result<()> {
+    loop {
+        match io::copy(&mut from.by_ref().take(COPY_CHUNK_BYTES), to)? {
+            0 => return Ok(()),
+            count => progress::advance(count),
+        }
+    }
+}
+
+/// Removes the remains of an interrupted run.
+fn remove_staged(dir: &Path) -> Result<(), StoreError> {
+    for entry in RealDisk.list(dir).map_err(StoreError::io("list", dir))? {
+        if entry.name.starts_with(WRITING) {
+            let path = dir.join(entry.name);
+            fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
+        }
+    }
+    Ok(())
+}
+
+fn sync_dir(dir: &Path) -> Result<(), StoreError> {
+    RealDisk.sync_dir(dir).map_err(StoreError::io("sync", dir))
+}

@@ -1,0 +1,217 @@
+//! `zkBackup.sh`: backs up a running server, shows its znodes at a past moment, and restores them. Apache's has no
+//! such tool.
+//!
+//! | file | what it is |
+//! | --- | --- |
+//! | `arguments` | the command line |
+//! | `moment` | times as people type them |
+//! | `show` | get, ls, diff, history, export |
+//! | `restore` | the connection and the messages of a subtree's restore |
+//! | `plan` | the differences between the past and the ensemble |
+//! | `execute` | the writes of a plan |
+//! | `kafka` | the znodes that Kafka's brokers own, and their notifications |
+
+mod arguments;
+mod execute;
+pub mod files;
+mod kafka;
+mod moment;
+mod plan;
+mod restore;
+mod show;
+
+use std::io;
+use std::path::Path;
+use std::process::ExitCode;
+
+use jiff::Zoned;
+use nix::sys::stat::{Mode, umask};
+use proto_runtime::process::progress;
+
+use crate::config;
+use crate::store::StoreConfig;
+use crate::store::facade::VERSION_DIR;
+use crate::tools::backup::files::{
+    BackupError, DataDirRestore, Folders, Moment, Past, Scope, Verified, back_up, check_source,
+    format_time, verify,
+};
+use crate::tools::cli::fail::Failure;
+use arguments::{Action, Options, USAGE};
+
+const INVALID_INVOCATION: u8 = 2;
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        Self::new(error.to_string())
+    }
+}
+
+pub fn run(args: &[String]) -> ExitCode {
+    let (action, options) = match arguments::parse(args, &Zoned::now()) {
+        Ok(parsed) => parsed,
+        Err(why) => {
+            err!("{why}\nzkBackup.sh --help lists the options.");
+            return ExitCode::from(INVALID_INVOCATION);
+        }
+    };
+    match execute(action, &options) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            err!("{}", failure.message);
+            ExitCode::from(u8::try_from(failure.code).unwrap_or(1))
+        }
+    }
+}
+
+fn execute(action: Action, options: &Options) -> Result<(), Failure> {
+    let advice = match &action {
+        Action::Help => {
+            out!("{USAGE}");
+            return Ok(());
+        }
+        Action::BackUp { .. } => {
+            "The backup keeps what earlier runs have written. Run the same command again to complete this run."
+        }
+        _ => "Nothing was changed. Run the same command to begin again.",
+    };
+    progress::start(advice).map_err(|error| Failure::new(format!("no signal handler: {error}")))?;
+    let source = source_folders(options)?;
+    if options.from.is_some() && !matches!(action, Action::Verify | Action::RestoreDataDir) {
+        print_notes(&check_source(&source)?);
+    }
+    match action {
+        Action::Help => Ok(()),
+        Action::BackUp { to, keep } => copy(&source, &to, keep),
+        Action::Show(view, path) => {
+            let mut out = io::BufWriter::new(io::stdout().lock());
+            show::print(&source, options.at, view, &path, &mut out)
+        }
+        Action::Restore(path) => {
+            let past = load_existing(&source, options.at, &path, usize::MAX)?;
+            restore::run(&source, &past, &path, options)
+        }
+        Action::Verify => verify_and_report(&source).map(drop),
+        Action::RestoreDataDir => restore_data_dir(&source, options),
+    }
+}
+
+fn print_notes(notes: &[String]) {
+    for note in notes {
+        err!("{note}");
+    }
+}
+
+/// Reads a key of the server's `zoo.cfg`.
+fn configured_value(options: &Options, key: &str) -> Result<Option<String>, Failure> {
+    let Some(file) = &options.zoo_cfg else {
+        return Ok(None);
+    };
+    let value = config::read_value(Path::new(file), key);
+    let value = value.map_err(|error| Failure::new(error.to_string()))?;
+    Ok(value.filter(|value| !value.is_empty()))
+}
+
+/// Reads the data folders from `zoo.cfg`. `advice` follows the error for a missing `dataDir`.
+fn configured_folders(options: &Options, advice: &str) -> Result<StoreConfig, Failure> {
+    let data_dir = configured_value(options, "dataDir")?;
+    let data_dir =
+        data_dir.ok_or_else(|| Failure::new(format!("zoo.cfg has no dataDir. {advice}")))?;
+    let mut config = StoreConfig::new(Path::new(&data_dir));
+    if let Some(log_dir) = configured_value(options, "dataLogDir")? {
+        config.log_dir = log_dir.into();
+    }
+    Ok(config)
+}
+
+fn source_folders(options: &Options) -> Result<Folders, Failure> {
+    if let Some(dir) = &options.from {
+        return Ok(Folders::new(dir, dir));
+    }
+    let config = configured_folders(options, "Name the folder with --from DIR")?;
+    Ok(Folders::new(&config.data_dir, &config.log_dir))
+}
+
+/// Loads `root` and `levels` levels below it. Fails if the znode did not exist at that moment.
+fn load_existing(
+    folders: &Folders,
+    at: Option<Moment>,
+    root: &str,
+    levels: usize,
+) -> Result<Past, Failure> {
+    let past = Past::load(folders, at.unwrap_or(Moment::End), Scope { root, levels })?;
+    if past.get(root).is_none() {
+        return Err(Failure::new(format!(
+            "{root} does not exist at {}. The command \"history {root}\" lists its changes, and --at chooses the moment",
+            past.describe()
+        )));
+    }
+    Ok(past)
+}
+
+fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), Failure> {
+    // The files have the data of all znodes, whatever their ACLs are.
+    umask(Mode::S_IRWXG | Mode::S_IRWXO);
+    let to = match to.ends_with(VERSION_DIR) {
+        true => crate::store::cut::folder_of(to),
+        false => to,
+    };
+    let copied = back_up(source, to, keep)?;
+    print_notes(&copied.notes);
+    out!(
+        "Added {} snapshot(s) and {} transaction(s) to {}. The backup ends with zxid {:#x}.",
+        copied.snapshots,
+        copied.transactions,
+        to.display(),
+        copied.end.0
+    );
+    for path in &copied.removed {
+        out!("Removed {}", path.display());
+    }
+    Ok(())
+}
+
+fn verify_and_report(backup: &Folders) -> Result<Verified, Failure> {
+    let verified = verify(backup)?;
+    print_notes(&verified.notes);
+    out!(
+        "Verified {} snapshot(s) and {} transaction(s) in {}. The backup ends with zxid {:#x}.",
+        verified.snapshots,
+        verified.transactions,
+        backup.log_dir.display(),
+        verified.end.0
+    );
+    Ok(verified)
+}
+
+fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), Failure> {
+    let config = configured_folders(options, "Name the server's configuration with --config DIR")?;
+    let verified = verify_and_report(backup)?;
+    if let Some(time_ms) = verified.end_time_ms {
+        out!(
+            "The last transaction is of {}. For a Kafka cluster, this backup must have been made after that of the topics.",
+            format_time(time_ms)
+        );
+    }
+    let restore = DataDirRestore::new(backup, &verified, config);
+    let files = restore.plan()?.len();
+    out!(
+        "copy the snapshots to {}",
+        restore.target.snapshot_dir.display()
+    );
+    out!("copy the logs to {}", restore.target.log_dir.display());
+    if !options.is_executing {
+        out!("Nothing was changed. Add --execute to copy {files} file(s).");
+        return Ok(());
+    }
+    let advice =
+        "The data folders are incomplete. Run the same command again before you start the server.";
+    progress::set_advice(advice);
+    restore
+        .execute()
+        .map_err(|error| Failure::new(format!("{error}. {advice}")))?;
+    out!(
+        "Restored {files} file(s). The server starts with zxid {:#x}.",
+        verified.end.0
+    );
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! Restores a subtree through a client: compares the past with the running ensemble, and writes the difference.
+//!
+//! It deletes nothing. A restore that was interrupted continues when it is run again.
+
+use proto::zk::ErrorCode;
+use proto::zk::client::ConnectString;
+use proto_client::zk_client::{ClientConfig, Error, ZkClient};
+use proto_runtime::process::progress;
+
+use super::arguments::Options;
+use super::configured_value;
+use super::execute::execute;
+use super::plan::{COUNTER_CHILD, Plan};
+use crate::tools::backup::files::{Counters, Folders, Moment, Past, is_within};
+use crate::tools::cli::arguments::Arguments;
+use crate::tools::cli::fail::Failure;
+use crate::tools::cli::shell::client_config;
+
+const INCOMPLETE: &str = "The restore is incomplete. Run the command again";
+
+pub(super) fn run(
+    source: &Folders,
+    past: &Past,
+    root: &str,
+    options: &Options,
+) -> Result<(), Failure> {
+    if is_within(root, "/zookeeper") {
+        return Err(Failure::new(
+            "/zookeeper belongs to the servers, and is not restored",
+        ));
+    }
+    let config = connection_config(options)?;
+    let logins = read_logins(options)?;
+    let counters = (!options.is_skipping_counters).then(|| {
+        let mut counters = Counters::new(past);
+        if let Err(error) = counters.read(source) {
+            err!("Warning: sequence numbers from after this damage may repeat. {error}");
+        }
+        counters
+    });
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::new(format!("no runtime: {error}")))?;
+    runtime.block_on(async {
+        let (server, timeout) = (config.connect.clone(), config.session_timeout);
+        let connected = ZkClient::connect(config);
+        let (zk, _events) = connected.map_err(|error| Failure::new(error.to_string()))?;
+        if let Err(error) = zk.wait_connected(timeout).await {
+            let why = zk.reach().describe_failures();
+            return Err(Failure::new(format!(
+                "No session with {server}: {error}. {why}"
+            )));
+        }
+        for (scheme, secret) in &logins {
+            zk.add_auth(scheme, Some(secret.as_bytes())).await;
+        }
+        out!("Restore of {root} at {} into {server}:", past.describe());
+        let done = restore(&zk, past, counters.as_ref(), root, options).await;
+        zk.close().await;
+        done
+    })
+}
+
+/// Collects the settings as `zkCli.sh` does, with the server of `zoo.cfg` as the default.
+fn connection_config(options: &Options) -> Result<ClientConfig, Failure> {
+    let value = |key| configured_value(options, key).ok().flatten();
+    let mut args = Vec::new();
+    if let Some(port) = value("clientPort") {
+        let host = value("clientPortAddress").filter(|host| host != "0.0.0.0");
+        args.push(match host.as_deref().unwrap_or("localhost") {
+            host if host.contains(':') && !host.starts_with('[') => {
+                format!("-server=[{host}]:{port}")
+            }
+            host => format!("-server={host}:{port}"),
+        });
+    }
+    args.extend_from_slice(&options.connection);
+    let config = client_config(&Arguments::parse(&args).map_err(Failure::new)?)?;
+    let parsed = ConnectString::parse(&config.connect);
+    if parsed.is_ok_and(|parsed| !matches!(parsed.chroot.as_str(), "" | "/")) {
+        return Err(Failure::new(
+            "The files have whole paths: write the chroot into the path of --restore, not into --server",
+        ));
+    }
+    Ok(config)
+}
+
+/// Reads the schemes and secrets of `--auth-file`.
+fn read_logins(options: &Options) -> Result<Vec<(String, String)>, Failure> {
+    let Some(file) = &options.auth_file else {
+        return Ok(Vec::new());
+    };
+    let bytes = std::fs::read(file).map_err(|error| Failure::new(format!("{file}: {error}")))?;
+    let mut logins = Vec::new();
+    for (number, line) in (1..).zip(proto::java::text::decode(&bytes).lines()) {
+        let line = line.trim();
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let (scheme, secret) = line.split_once([' ', '\t']).ok_or_else(|| {
+            Failure::new(format!("{file}, line {number}: write digest USER:PASSWORD"))
+        })?;
+        logins.push((scheme.to_owned(), secret.trim_start().to_owned()));
+    }
+    Ok(logins)
+}
+
+async fn restore(
+    zk: &ZkClient,
+    past: &Past,
+    counters: Option<&Counters<'_>>,
+    root: &str,
+    options: &Options,
+) -> Result<(), Failure> {
+    let planned = Plan::compare(zk, past, counters, root).await;
+    let plan = planned.map_err(|error| explain_error(error, "Nothing was changed."))?;
+    plan.print();
+    if plan.is_root_refused {
+        return Err(Failure::new(format!(
+            "{root} belongs to Kafka's brokers, and is not restored. Nothing was changed."
+        )));
+    }
+    let steps = plan.steps();
+    if steps == 0 {
+        out!("Nothing to restore.");
+    } else if options.is_executing {
+        let advice = match options.at {
+            // "10 min ago" is another moment in the next run.
+            Some(Moment::Time(_)) => format!(
+                "{INCOMPLETE} with --at {:#x} to continue it.",
+                past.zxid().0
+            ),
+            _ => format!("{INCOMPLETE} to continue it."),
+        };
+        progress::set_advice(&advice);
+        let executed = execute(zk, past, &plan).await;
+        executed.map_err(|error| explain_error(error, &advice))?;
+        out!("Restored {root} in {steps} step(s).");
+    } else {
+        out!("Nothing was changed. Add --execute to carry out these {steps} step(s).");
+    }
+    Ok(())
+}
+
+fn explain_error(error: Error, state: &str) -> Failure {
+    let is_counter =
+        matches!(&error, Error::Keeper { path: Some(path), .. } if path.ends_with(COUNTER_CHILD));
+    let advice = match error.code() {
+        Some(ErrorCode::NoAuth) if is_counter => {
+            " Raising a counter needs the rights c and d. Log in with --auth-file, or add --skip-counters."
+        }
+        Some(ErrorCode::NoAuth) => {
+            " Log in with --auth-file or --client-configuration as a user that the ACLs allow."
+        }
+        Some(ErrorCode::Unimplemented) => " TTL znodes need extendedTypesEnabled=true.",
+        _ => "",
+    };
+    Failure::new(format!("{}.{advice} {state}", Failure::from(error).message))
+}

@@ -1,0 +1,35 @@
+//! `zkCli.sh`: ZooKeeper's command line (Java: `ZooKeeperMain` and the package `cli`). Output,
+//! messages and exit codes are those of Java's 3.9, so that scripts written for it go on working.
+//!
+//! | file | what it is |
+//! | --- | --- |
+//! | `arguments` | the program's own options, and its settings |
+//! | `shell` | prompt, history, redo, connect, quit |
+//! | `input` | lines from a terminal, with editing and completion, or from a pipe |
+//! | `history_expansion` | `!!` and its kin |
+//! | `words` | a line into words |
+//! | `options` | the options of a command, as Apache Commons CLI reads them |
+//! | `table` | every command: name, usage, options |
+//! | `nodes`, `access`, `watching`, `quota`, `ensemble` | what the commands do |
+//! | `tree` | walks over a subtree |
+//! | `text` | Stats, dates, events, hex dumps, as Java prints them |
+//! | `fail` | why a command failed, and its exit code |
+
+mod access;
+pub(super) mod arguments;
+mod ensemble;
+pub(super) mod fail;
+mod history_expansion;
+mod input;
+mod nodes;
+mod options;
+mod quota;
+pub(super) mod shell;
+mod table;
+mod text;
+mod tls;
+mod tree;
+mod watching;
+mod words;
+
+pub use shell::run;

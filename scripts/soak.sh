@@ -38,47 +38,29 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root" || exit 1
 # shellcheck source=scripts/setup.sh
 . scripts/setup.sh
-# shellcheck source=integration-tests/programs.sh
-. integration-tests/programs.sh
 need_rust
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # With CI=true a machine that cannot run them is a failure, not a pass.
 histories() {
-  CI=true HISTORY_MINUTES=$minutes cargo test --workspace --test zk_histories -- --nocapture --exact registers_and_locks_are_linearizable
+  CI=true HISTORY_MINUTES=$minutes cargo test --workspace --test zk -- --nocapture --exact histories::registers_and_locks_are_linearizable
 }
 if [ "$only" = histories ]; then
   histories
   exit
 fi
 status=0
-if [ "${SOAK_MIXTURES:-yes}" != no ]; then
-  export ENSEMBLES=all
-  log=$target/soak.log
-  for program in zk_ensemble zk_members zk_sync broker_mixed_clusters broker_live_swap; do
-    again="cargo test --workspace --test $program --"
-    $again --nocapture --test-threads 1 2>&1 | tee "$log" && continue
-    status=1
-    failed_tests "$log" | sed "s/^/FAILED, again: ENSEMBLES=all $again --exact /"
-  done
-fi
-if [ "${SOAK_CLIENTS:-yes}" != no ]; then
-  integration-tests/suites/librdkafka/run all || status=1
-fi
-if [ "${SOAK_TUTORIALS:-yes}" != no ]; then
-  cargo test --workspace --test tutorials_streaming -- --ignored --test-threads 1 || status=1
-fi
-# shellcheck disable=SC2046 # a word each
-cargo build --quiet --workspace --bin zk-sim --bin broker-sim --test tidy $(simulator_options broker) || exit
-# The simulator of brokers has to find the known bugs of Kafka's that are put into ours.
-# shellcheck disable=SC2046
-cargo test --quiet --workspace --test broker_sim_mutants $(simulator_options broker) || status=1
+further() { TEST_MATCH=$1 scripts/test.sh all clients integration || status=1; }
+[ "${SOAK_MIXTURES:-yes}" = no ] || further '^zk::(ensemble|members|sync)::|^broker::(mixed_clusters|live_swap)::'
+[ "${SOAK_CLIENTS:-yes}" = no ] || further '^suites::librdkafka'
+[ "${SOAK_TUTORIALS:-yes}" = no ] || further '^scripts::tutorials_streaming::'
+cargo build --quiet --profile soak -p sim --bins || exit
 recording=
 if [ "${SOAK_HISTORIES:-yes}" != no ]; then
   histories &> "$target/soak-histories.log" &
   recording=$!
 fi
 for simulator in zk-sim broker-sim; do
-  "$target/debug/$simulator" --minutes $(((minutes + 1) / 2)) --jobs "${TEST_THREADS:-2}" ${TEST_SEED:+--first "$TEST_SEED"} ||
+  "$target/soak/$simulator" --minutes $(((minutes + 1) / 2)) --jobs "${TEST_THREADS:-2}" ${TEST_SEED:+--first "$TEST_SEED"} ||
     status=1
 done
 if [ -n "$recording" ]; then

@@ -1,5 +1,5 @@
-//! Rules of the repository that no compiler checks, and the harness itself.
+//! Rules of the repository that no compiler checks, and the runner of the tests.
 
-mod child_processes;
 mod docs;
+mod runner;
 mod tidy;

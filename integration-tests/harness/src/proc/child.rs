@@ -92,8 +92,21 @@ impl Process {
         let _ = self.child.wait();
     }
 
+    /// Sends a signal. After `SIGSTOP` it waits until no thread runs, because each thread stops only when it is scheduled.
     pub fn signal(&self, signal: Signal) {
         kill(Pid::from_raw(self.pid() as i32), signal).expect("our own child");
+        if signal == Signal::SIGSTOP {
+            wait_until(&format!("{} to stop", self.name), || self.is_stopped());
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid()));
+        threads.into_iter().flatten().flatten().all(|thread| {
+            let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            let after_name = stat.rsplit_once(") ");
+            after_name.is_none_or(|(_, rest)| rest.starts_with(['T', 't', 'Z', 'X']))
+        })
     }
 
     /// Asks it to end (SIGTERM) and waits for that.

@@ -9,12 +9,14 @@ mod java;
 mod kafka;
 mod maven;
 mod python;
+mod recorded;
 
 pub(crate) use java::KEEP_CLASSES;
 pub use java::{Java, MEASURED, java};
 pub(crate) use kafka::broker_command;
 pub use kafka::{JavaBroker, broker_count};
 pub use python::python;
+pub use recorded::{first_or_all, is_full_run, recorded};
 
 /// Returns the Java machine, or skips the test without one: `let java = java_or_skip!();`
 #[macro_export]

@@ -8,7 +8,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// An event is one line of a history. tests/zk_histories/history.rs writes it.
+// An event is one line of a history. process/tests/zk/histories/history.rs writes it.
 type event struct {
 	Key     string
 	Client  string

@@ -289,7 +289,12 @@ fn keys_held_by_stories_reach_what_the_stories_are_about() {
 
 /// Names of all functions marked `#[test]` of this crate and of the integration tests.
 fn test_functions() -> Vec<String> {
-    tests_in(&["src", "tests", "../integration-tests/tests"])
+    tests_in(&[
+        "src",
+        "tests",
+        "../integration-tests/process/tests",
+        "../integration-tests/sim/tests",
+    ])
 }
 
 /// Names of the tests in these folders and files.
@@ -312,8 +317,11 @@ fn tests_in(places: &[&str]) -> Vec<String> {
     }
     /// Whether the file belongs to the broker, whose tests may have equal names.
     fn of_the_broker(path: &Path) -> bool {
-        let name = path.file_name().and_then(|name| name.to_str());
-        name.is_some_and(|name| name.starts_with("broker") || name.starts_with("kafka"))
+        let path = path.to_string_lossy();
+        let inner = path.rsplit("/tests/").next().unwrap_or_default();
+        let is_shared =
+            inner.starts_with("broker/secured/") || inner.starts_with("broker/disk_errors");
+        (inner.contains("broker") || inner.contains("kafka")) && !is_shared
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();

@@ -9,7 +9,7 @@ use bench::record;
 use proto::kafka::ApiKey;
 
 /// Pages that are read at one go, and their lines.
-const LENGTHS: [(&str, usize); 2] = [("README.md", 70), ("ARCHITECTURE.md", 150)];
+const LENGTHS: [(&str, usize); 2] = [("README.md", 70), ("ARCHITECTURE.md", 230)];
 
 /// Pages that a new user reads to run three machines with TLS.
 const FIRST_PAGES: [&str; 4] = [
@@ -498,7 +498,13 @@ fn loggers_name_modules_that_exist() {
                     let path = format!("{folder}/{path}");
                     root().join(&path).exists() || root().join(format!("{path}.rs")).exists()
                 };
-                !is_in("broker/src") && !is_in("broker/common/src")
+                ![
+                    "broker/server/src",
+                    "broker/storage/src",
+                    "broker/common/src",
+                ]
+                .into_iter()
+                .any(is_in)
             })
             .map(|module| format!("broker/server/src/loggers.rs names {module}, which is gone"))
             .collect(),

@@ -133,7 +133,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         &[
             In("old snapshots and logs are purged"),
             Test(
-                "zk-server/src/store/tests.rs",
+                "zk-server/src/store/tests/mod.rs",
                 "logs_without_a_snapshot_are_not_trusted",
             ),
         ],
@@ -157,7 +157,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
                 "messages_of_all_ages_are_read",
             ),
             Test(
-                "proto/wire/src/quorum/golden_tests.rs",
+                "proto/wire/src/quorum/tests/golden.rs",
                 "notifications_are_javas",
             ),
             Test(

@@ -44,6 +44,7 @@ fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), pro
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_log_that_is_cut_to_the_high_watermark() {
     is_found(
         Mutant::CutToHighWatermark,
@@ -59,22 +60,7 @@ fn a_log_that_is_cut_to_the_high_watermark() {
 }
 
 #[test]
-#[ignore = "no random run gets into this situation yet"]
-fn an_epoch_that_only_the_leader_has() {
-    is_found(
-        Mutant::TrustOtherEpoch,
-        "KAFKA-6361",
-        &[
-            "InSyncHasAll",
-            "OneHistory",
-            "LeaderHasAll",
-            "SameEpochSameRecord",
-            "Heals",
-        ],
-    );
-}
-
-#[test]
+#[ignore = "further seeds"]
 fn a_follower_that_is_about_to_cut_its_log_and_counts() {
     is_found(
         Mutant::CountDiverging,
@@ -84,16 +70,7 @@ fn a_follower_that_is_about_to_cut_its_log_and_counts() {
 }
 
 #[test]
-#[ignore = "no random run gets into this situation yet"]
-fn a_follower_in_sync_that_is_missing_records_of_the_last_leader() {
-    is_found(
-        Mutant::JoinBeforeEpochStart,
-        "KIP-101",
-        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
-    );
-}
-
-#[test]
+#[ignore = "further seeds"]
 fn an_isr_that_is_smaller_before_it_is_written() {
     is_found(
         Mutant::ShrinkAtOnce,
@@ -103,21 +80,13 @@ fn an_isr_that_is_smaller_before_it_is_written() {
 }
 
 #[test]
-#[ignore = "no random run gets into this situation yet"]
-fn a_leader_that_was_away_and_knows_where_its_followers_were() {
-    is_found(
-        Mutant::TrustFormerPositions,
-        "KIP-101",
-        &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
-    );
-}
-
-#[test]
+#[ignore = "further seeds"]
 fn a_controller_that_writes_after_its_time() {
     is_found(Mutant::WriteUnfenced, "KAFKA-6082", &["WritesAreFenced"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_broker_that_obeys_the_last_controller() {
     is_found(
         Mutant::ObeyFormerController,
@@ -127,6 +96,7 @@ fn a_broker_that_obeys_the_last_controller() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_broker_that_obeys_what_its_last_run_was_sent() {
     is_found(
         Mutant::ObeyForFormerRun,
@@ -136,16 +106,19 @@ fn a_broker_that_obeys_what_its_last_run_was_sent() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_broker_that_stops_and_joins() {
     is_found(Mutant::LetStoppingJoin, "KAFKA-14140", &["IsrIsAlive"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_leader_that_was_not_in_sync() {
     is_found(Mutant::LeadOutsideIsr, "KIP-497", &["LeaderIsInSync"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_silent_broker_that_is_taken_for_dead() {
     is_found_with(
         Some(Mutant::SilenceIsDeath),
@@ -160,6 +133,7 @@ fn a_silent_broker_that_is_taken_for_dead() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn an_append_that_is_acknowledged_too_early() {
     is_found(
         Mutant::AcknowledgeAtOnce,
@@ -169,46 +143,43 @@ fn an_append_that_is_acknowledged_too_early() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn an_old_commit_that_a_new_coordinator_knows() {
     is_found(Mutant::LoadFirstCommit, "KAFKA-5600", &["CommitsAreKept"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_commit_that_is_acknowledged_too_early() {
     is_found(Mutant::CommitAtOnce, "KIP-101", &["CommitsAreKept"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_consumer_that_reads_on_in_another_log() {
     is_found(Mutant::ForgetReadersEpoch, "KIP-320", &["TruncationIsTold"]);
 }
 
 #[test]
-#[ignore = "no random run gets into this situation yet"]
-fn a_record_that_comes_after_its_transaction() {
-    is_found(
-        Mutant::TakeLateRecords,
-        "KIP-890",
-        &["StableMovesOn", "TransactionsAreWhole"],
-    );
-}
-
-#[test]
+#[ignore = "further seeds"]
 fn open_transactions_that_are_read() {
     is_found(Mutant::ReadUndecided, "KIP-98", &["StableIsDecided"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_transaction_whose_decision_is_acknowledged_too_early() {
     is_found(Mutant::DecideAtOnce, "KIP-98", &["TransactionsAreWhole"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn a_transaction_that_dies_with_its_coordinator() {
     is_found(Mutant::ForgetDecided, "KIP-98", &["StableMovesOn"]);
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn replaced_leader_acknowledges() {
     is_found_with(
         Some(Mutant::ServeWithoutLease),
@@ -219,6 +190,7 @@ fn replaced_leader_acknowledges() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn replaced_coordinator_answers() {
     is_found_with(
         Some(Mutant::ServeWithoutLease),
@@ -229,6 +201,7 @@ fn replaced_coordinator_answers() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn leader_resumes_before_it_knows_its_partitions() {
     is_found(
         Mutant::ResumeBeforeLeaderAndIsr,
@@ -238,6 +211,7 @@ fn leader_resumes_before_it_knows_its_partitions() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn successor_ignores_its_vouch() {
     is_found(
         Mutant::IgnoreOwnVouch,
@@ -247,6 +221,7 @@ fn successor_ignores_its_vouch() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn leader_without_peers_is_replaced() {
     is_found_with(
         Some(Mutant::ReplaceWithoutChallenge),
@@ -257,6 +232,7 @@ fn leader_without_peers_is_replaced() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn lost_packets_are_taken_for_death() {
     is_found_with(
         Some(Mutant::ReplaceWithoutChallenge),
@@ -271,6 +247,7 @@ fn lost_packets_are_taken_for_death() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn firewall_is_taken_for_death() {
     is_found_with(
         Some(Mutant::RefusalIsDeath),
@@ -281,6 +258,7 @@ fn firewall_is_taken_for_death() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn unclean_election_beside_live_leader() {
     is_found_with(
         Some(Mutant::ElectUncleanEarly),
@@ -291,6 +269,7 @@ fn unclean_election_beside_live_leader() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn only_replica_goes_offline() {
     is_found_with(
         Some(Mutant::DropLeaderEarly),
@@ -301,6 +280,7 @@ fn only_replica_goes_offline() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn default_session_is_shorter_than_apaches() {
     is_found_with(
         None,
@@ -311,6 +291,7 @@ fn default_session_is_shorter_than_apaches() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn full_leader_keeps_leading() {
     is_found(
         Mutant::FullLeaderKeepsLeading,
@@ -320,6 +301,7 @@ fn full_leader_keeps_leading() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn full_follower_stays_in_isr() {
     is_found(
         Mutant::FullFollowerStaysInIsr,
@@ -329,6 +311,7 @@ fn full_follower_stays_in_isr() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn full_follower_frees_no_room() {
     is_found_with(
         Some(Mutant::FullFollowerLearnsNothing),
@@ -339,10 +322,62 @@ fn full_follower_frees_no_room() {
 }
 
 #[test]
+#[ignore = "further seeds"]
 fn full_leader_hands_over_too_early() {
     is_found(
         Mutant::HandOverBeforeCaughtUp,
         "full-leader",
         &["LiveLeaderLosesNothing"],
     );
+}
+
+/// Bugs that no scenario reaches. `run_tests.py` leaves them out.
+mod unreached {
+    use super::*;
+
+    #[test]
+    #[ignore = "no random run gets into this situation yet"]
+    fn an_epoch_that_only_the_leader_has() {
+        is_found(
+            Mutant::TrustOtherEpoch,
+            "KAFKA-6361",
+            &[
+                "InSyncHasAll",
+                "OneHistory",
+                "LeaderHasAll",
+                "SameEpochSameRecord",
+                "Heals",
+            ],
+        );
+    }
+
+    #[test]
+    #[ignore = "no random run gets into this situation yet"]
+    fn a_follower_in_sync_that_is_missing_records_of_the_last_leader() {
+        is_found(
+            Mutant::JoinBeforeEpochStart,
+            "KIP-101",
+            &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
+        );
+    }
+
+    #[test]
+    #[ignore = "no random run gets into this situation yet"]
+    fn a_leader_that_was_away_and_knows_where_its_followers_were() {
+        is_found(
+            Mutant::TrustFormerPositions,
+            "KIP-101",
+            &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
+        );
+    }
+
+    #[test]
+    #[ignore = "no random run gets into this situation yet"]
+    fn a_record_that_comes_after_its_transaction() {
+        is_found(
+            Mutant::TakeLateRecords,
+            "KIP-890",
+            &["StableMovesOn", "TransactionsAreWhole"],
+        );
+    }
 }

@@ -1,15 +1,14 @@
-//! Ensembles in the deterministic world: some seeds of random faults, and that a seed is a run. The many
-//! seeds of `scripts/test.sh`, and the situations of the known bugs, are run by the program zk-sim.
+//! Ensembles in the deterministic world: some seeds of random faults, and that a seed is a run.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test")]
 
 use std::process::Command;
 
-use harness::proc::binary;
+use harness::proc::{binary, repo_root};
 use harness::rng::seed;
 use sim::Coverage;
 use sim::ensemble::{KNOWN_BUGS, Plan, SCENARIOS, Scenario, Shown, World};
 
-const SEEDS: u64 = 5;
+const SEEDS: u64 = 100;
 
 fn run(plan: Plan) -> Coverage {
     let mut world = World::new(plan);
@@ -46,11 +45,39 @@ fn faults_of_all_kinds_break_nothing() {
     assert_eq!(coverage.simulated_us, runs * 60_000_000);
 }
 
+/// Runs the program, which prints the command that repeats a failed seed.
+fn simulate(arguments: &str) {
+    let mut simulator = Command::new(binary("zk-sim"));
+    let status = simulator.args(arguments.split_whitespace()).status();
+    assert!(status.unwrap().success(), "zk-sim {arguments}");
+}
+
+#[test]
+fn situations_of_known_bugs_break_nothing() {
+    let first = seed() % 1_000_000_000;
+    simulate(&format!("--first {first} --seeds 0 --scenarios 2 --jobs 1"));
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn many_seeds_exercise_every_fault_and_invariant() {
+    simulate("--first 0 --seeds 2000 --scenarios 10 --all");
+}
+
+#[test]
+fn seeds_that_have_failed_once_pass() {
+    let list = repo_root().join("integration-tests/scenarios/failed-seeds.txt");
+    let list = std::fs::read_to_string(list).unwrap();
+    let lines = list.lines().filter_map(|line| line.split('#').next());
+    let runs: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
+    assert!(!runs.is_empty());
+    runs.into_iter().for_each(simulate);
+}
+
 /// The table of the known bugs names scenarios and tests that are there.
 #[test]
 fn every_known_bug_is_held_by_something() {
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let read = |file: &str| std::fs::read_to_string(root.join(file)).unwrap();
+    let read = |file: &str| std::fs::read_to_string(repo_root().join(file)).unwrap();
     for (bug, shown) in KNOWN_BUGS {
         assert!(!shown.is_empty(), "{bug}");
         for shown in *shown {

@@ -9,6 +9,7 @@ use proto::java::properties::Properties;
 use super::key::{Key, Kind, Status};
 use super::{Config, JvmFlags, Sources, keys};
 use crate::core::Settings;
+use crate::ids::ServerId;
 use crate::threads::{member, prepare, start};
 
 const BASE: &str = "dataDir=/data\nclientPort=2181\n";
@@ -627,7 +628,7 @@ fn a_switch_that_is_neither_on_nor_off_is_warned_about() {
 fn an_address_that_is_not_checked_has_the_whole_cnx_timeout() {
     let timeout = |line: &str| {
         let config = with(&format!("cnxTimeout=9000\n{line}\n")).unwrap();
-        member::election_net_settings(&config, 1, None)
+        member::election_net_settings(&config, ServerId(1), None)
             .tcp_user_timeout(true)
             .as_millis()
     };

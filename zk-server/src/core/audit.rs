@@ -10,6 +10,7 @@ use proto::zk::acl::Acl;
 use proto::zk::request::CreateMode;
 
 use crate::auth::acl::format_permissions;
+use crate::ids::SessionId;
 use crate::tree::Applied;
 
 use super::conn::Conn;
@@ -20,7 +21,7 @@ use super::server::Server;
 /// Audited request of a client, until it is done.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    session: i64,
+    session: SessionId,
     user: String,
     address: String,
     operation: &'static str,
@@ -33,7 +34,7 @@ pub(crate) struct Asked {
 /// The fields that there are, in Java's order.
 #[derive(Debug, Default)]
 struct Fields<'a> {
-    session: i64,
+    session: SessionId,
     user: &'a str,
     address: &'a str,
     operation: &'a str,
@@ -205,14 +206,14 @@ impl Server {
     }
 
     /// The ephemerals that go with a session's end; none where there is no audit log.
-    pub(crate) fn ephemerals_to_audit(&self, op: OpCode, session: i64) -> Vec<String> {
+    pub(crate) fn ephemerals_to_audit(&self, op: OpCode, session: SessionId) -> Vec<String> {
         match &self.settings.audit {
             Some(_) if op == OpCode::CloseSession => self.db.tree().ephemerals_of(session),
             _ => Vec::new(),
         }
     }
 
-    pub(crate) fn audit_ephemerals(&mut self, session: i64, paths: &[String]) {
+    pub(crate) fn audit_ephemerals(&mut self, session: SessionId, paths: &[String]) {
         let own_user = self.settings.audit.clone().unwrap_or_default();
         for path in paths {
             self.write_audit(&Fields {

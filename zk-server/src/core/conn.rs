@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::auth::sasl::LoginStep;
 use crate::auth::{Identity, ip};
-use crate::ids::{ConnId, Now};
+use crate::ids::{ConnId, Now, SessionId};
 
 use super::byte_arena::ByteArena;
 use super::lease::ConnLease;
@@ -90,7 +90,7 @@ pub struct Conn {
     pub peer: SocketAddr,
     pub phase: Phase,
     /// 0 before there is one
-    pub session: i64,
+    pub session: SessionId,
     /// negotiated
     pub timeout_ms: i32,
     /// clients before 3.4 do not know the read-only flag
@@ -136,7 +136,7 @@ impl Conn {
             id,
             peer,
             phase: Phase::New,
-            session: 0,
+            session: SessionId::NONE,
             timeout_ms: 0,
             knows_read_only: true,
             ids,

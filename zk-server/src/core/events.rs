@@ -5,13 +5,14 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::auth::sasl::LoginFailure;
+use crate::ids::{SessionId, Zxid};
 use crate::session::expiry::Expiry;
 
 /// Something an operator should read; the driver logs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     SessionExpired {
-        session: i64,
+        session: SessionId,
     },
     /// The end of an expired session is applied here.
     Expiry(Box<Expiry>),
@@ -36,8 +37,8 @@ pub enum Event {
     /// A client was refused because it has seen a later zxid than this server has.
     ClientAhead {
         client: SocketAddr,
-        seen: i64,
-        ours: i64,
+        seen: Zxid,
+        ours: Zxid,
     },
     /// A request cannot be read; its connection is closed.
     Malformed {
@@ -85,15 +86,15 @@ pub enum Event {
     },
     /// A local session has become one of the ensemble.
     SessionUpgraded {
-        session: i64,
+        session: SessionId,
     },
     /// A write was refused because its session has moved to another server; its connection is closed.
     SessionMoved {
-        session: i64,
+        session: SessionId,
     },
     /// The tree is not the leader's after this transaction. Reported once; the rest is counted.
     DigestMismatch {
-        zxid: i64,
+        zxid: Zxid,
     },
     /// The most used paths, and how often each was counted (`pathStats.enabled`).
     TopPaths {

@@ -7,6 +7,7 @@ use super::conn::{Conn, Phase};
 use super::events::Event;
 use super::io::Mode;
 use super::server::Server;
+use crate::ids::SessionId;
 use crate::session::expiry::{Expiry, LastConnection, MAX_NAMED_EPHEMERALS};
 
 impl Server {
@@ -26,7 +27,7 @@ impl Server {
     }
 
     /// Takes a CloseSession before it is applied. One without a client's xid is the leader's, for an expired session.
-    pub(crate) fn note_close_session(&mut self, session: i64, record: &[u8]) {
+    pub(crate) fn note_close_session(&mut self, session: SessionId, record: &[u8]) {
         let is_expiry = TxnHeader::from_bytes(record).is_ok_and(|header| header.cxid == 0);
         match self.db.sessions().get(&session) {
             Some(&timeout_ms) if is_expiry => self.note_expiry(session, timeout_ms),
@@ -34,7 +35,7 @@ impl Server {
         }
     }
 
-    pub(super) fn note_expiry(&mut self, session: i64, timeout_ms: i32) {
+    pub(super) fn note_expiry(&mut self, session: SessionId, timeout_ms: i32) {
         let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0);
         let is_shared = self.mode != Mode::Standalone && !self.tracker.is_local(session);
         let now = self.now.mono_us;

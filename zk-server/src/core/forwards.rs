@@ -9,7 +9,7 @@ use proto::zk::OpCode;
 use proto::zk::txn::TxnHeader;
 
 use super::proposals::Requester;
-use crate::ids::ConnId;
+use crate::ids::{ConnId, SessionId, Zxid};
 
 /// A write that the leader has been asked for.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct Forwarded {
     pub(crate) op: OpCode,
     pub(crate) xid: i32,
     /// the last proposal that was here when it left: none of those before is its own
-    pub(crate) after: i64,
+    pub(crate) after: Zxid,
     /// `None` for what the server itself asked for
     pub(crate) requester: Option<Requester>,
 }
@@ -34,7 +34,7 @@ pub(crate) enum Sync {
 /// Requests that wait for the leader.
 #[derive(Debug, Default)]
 pub(crate) struct Forwards {
-    by_session: HashMap<i64, VecDeque<Forwarded>>,
+    by_session: HashMap<SessionId, VecDeque<Forwarded>>,
     writes: usize,
     /// the leader answers them in order
     pub(crate) syncs: VecDeque<Sync>,
@@ -47,7 +47,7 @@ impl Forwards {
         self.writes + self.syncs.len()
     }
 
-    pub(crate) fn push(&mut self, session: i64, forwarded: Forwarded) {
+    pub(crate) fn push(&mut self, session: SessionId, forwarded: Forwarded) {
         self.writes += 1;
         let queue = self.by_session.entry(session).or_default();
         queue.push_back(forwarded);
@@ -55,16 +55,17 @@ impl Forwards {
 
     /// The request that this transaction answers, if it came through this server.
     pub(crate) fn pop_answered(&mut self, header: &TxnHeader) -> Option<Forwarded> {
-        let queue = self.by_session.get_mut(&header.client_id)?;
+        let session = SessionId(header.client_id);
+        let queue = self.by_session.get_mut(&session)?;
         let oldest = queue.front()?;
         let failed = header.op == OpCode::Error.code();
         let same_op = failed || header.op == oldest.op.code();
-        if oldest.xid != header.cxid || header.zxid <= oldest.after || !same_op {
+        if oldest.xid != header.cxid || Zxid(header.zxid) <= oldest.after || !same_op {
             return None;
         }
         let answered = queue.pop_front();
         if queue.is_empty() {
-            self.by_session.remove(&header.client_id);
+            self.by_session.remove(&session);
         }
         self.writes -= 1;
         answered

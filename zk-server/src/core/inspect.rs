@@ -9,7 +9,7 @@ use super::io::Output;
 use super::server::Server;
 use super::settings::Settings;
 use super::stats::Stats;
-use crate::ids::{ConnId, Zxid};
+use crate::ids::{ConnId, SessionId, Zxid};
 use crate::tree::Database;
 
 /// One connection (Java: `ServerCnxn.getConnectionInfo`).
@@ -17,8 +17,8 @@ use crate::tree::Database;
 pub struct ConnInfo<'a> {
     pub id: ConnId,
     pub peer: SocketAddr,
-    /// 0 while it has none
-    pub session: i64,
+    /// `SessionId::NONE` until it has one.
+    pub session: SessionId,
     pub timeout_ms: i32,
     /// the session is established
     pub open: bool,
@@ -111,20 +111,26 @@ impl Server {
     }
 
     /// Data watches by path: the sessions.
-    pub fn watches_by_path(&self) -> BTreeMap<String, BTreeSet<i64>> {
-        let mut map: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
+    pub fn watches_by_path(&self) -> BTreeMap<String, BTreeSet<SessionId>> {
+        let mut map: BTreeMap<String, BTreeSet<SessionId>> = BTreeMap::new();
         self.watches.for_each_data(|path, watcher| {
-            let session = self.conns.get(watcher).map_or(0, |conn| conn.session);
+            let session = self
+                .conns
+                .get(watcher)
+                .map_or(SessionId::NONE, |conn| conn.session);
             map.entry(path.to_owned()).or_default().insert(session);
         });
         map
     }
 
     /// Data watches by session: the paths.
-    pub fn watches_by_session(&self) -> BTreeMap<i64, BTreeSet<String>> {
-        let mut map: BTreeMap<i64, BTreeSet<String>> = BTreeMap::new();
+    pub fn watches_by_session(&self) -> BTreeMap<SessionId, BTreeSet<String>> {
+        let mut map: BTreeMap<SessionId, BTreeSet<String>> = BTreeMap::new();
         self.watches.for_each_data(|path, watcher| {
-            let session = self.conns.get(watcher).map_or(0, |conn| conn.session);
+            let session = self
+                .conns
+                .get(watcher)
+                .map_or(SessionId::NONE, |conn| conn.session);
             map.entry(session).or_default().insert(path.to_owned());
         });
         map
@@ -145,7 +151,7 @@ impl Server {
     }
 
     /// Ephemeral znodes by the session that owns them.
-    pub fn ephemerals(&self) -> BTreeMap<i64, BTreeSet<String>> {
+    pub fn ephemerals(&self) -> BTreeMap<SessionId, BTreeSet<String>> {
         let tree = self.db.tree();
         tree.ephemeral_owners()
             .map(|session| (session, tree.ephemerals_of(session).into_iter().collect()))
@@ -153,7 +159,7 @@ impl Server {
     }
 
     /// Sessions by the monotonic millisecond at which they expire if nothing more comes from their clients.
-    pub fn sessions_by_expiry(&self) -> BTreeMap<u64, Vec<i64>> {
+    pub fn sessions_by_expiry(&self) -> BTreeMap<u64, Vec<SessionId>> {
         self.tracker.by_expiry()
     }
 

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use proto_security::kerberos::{KerberosError, ServerStep};
 
 use crate::auth::Identity;
-use crate::ids::{ConnId, LinkId, Zxid};
+use crate::ids::{ConnId, LinkId, ServerId, SessionId, Zxid};
 use crate::image::Image;
 use crate::quorum::View;
 
@@ -22,7 +22,7 @@ use crate::quorum::View;
 pub struct RemoteRequest {
     /// by whom; the owner of the session from here on
     pub link: LinkId,
-    pub session: i64,
+    pub session: SessionId,
     /// the client's xid
     pub xid: i32,
     pub op: i32,
@@ -70,15 +70,15 @@ pub enum FromQuorum {
     /// Leader: a request that came through a learner.
     Remote(RemoteRequest),
     /// Leader: a learner has got something from the client of this session.
-    Touch { session: i64, timeout_ms: i32 },
+    Touch { session: SessionId, timeout_ms: i32 },
     /// Leader: a learner asks whether this session lives, and owns it then.
     Revalidate {
         link: LinkId,
-        session: i64,
+        session: SessionId,
         timeout_ms: i32,
     },
     /// Learner: the leader's answer to [`ToQuorum::Revalidate`].
-    Revalidated { session: i64, valid: bool },
+    Revalidated { session: SessionId, valid: bool },
     /// Leader, learner: the oldest `sync` may be answered.
     Synced,
     /// No later leader existed at that time of the monotonic clock.
@@ -90,7 +90,7 @@ pub enum FromQuorum {
     Views { active: View, seen: View },
     /// Leader: the learners that have caught up and take part in broadcast (Java: `forwardingFollowers` that
     /// are `synced`), without the leader itself. Sent when it changes.
-    SyncedLearners(BTreeSet<i64>),
+    SyncedLearners(BTreeSet<ServerId>),
 }
 
 /// Messages from a server to the rest of the ensemble.
@@ -98,18 +98,18 @@ pub enum FromQuorum {
 pub enum ToQuorum {
     /// Learner: this goes to the leader (Java: `Leader.REQUEST`); `sync` too. Leader: a `sync`.
     Forward {
-        session: i64,
+        session: SessionId,
         xid: i32,
         op: i32,
         body: Bytes,
         ids: Arc<Vec<Identity>>,
     },
     /// Learner: ask the leader whether this session lives.
-    Revalidate { session: i64, timeout_ms: i32 },
+    Revalidate { session: SessionId, timeout_ms: i32 },
     /// Leader: the answer to [`FromQuorum::Revalidate`].
     Revalidated {
         link: LinkId,
-        session: i64,
+        session: SessionId,
         valid: bool,
     },
     /// Leader, learner: a lease needs a confirmation before the next ping.

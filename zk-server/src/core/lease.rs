@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::ConnId;
+use crate::ids::{ConnId, SessionId};
 use crate::mutants::{self, Mutant};
 
 use super::conn::{Conn, Phase};
@@ -57,7 +57,7 @@ struct Handshake {
 #[derive(Debug)]
 struct Report {
     sent_us: u64,
-    sessions: Vec<i64>,
+    sessions: Vec<SessionId>,
 }
 
 /// The state that the leases of all connections share. Times are on the monotonic clock.
@@ -252,7 +252,7 @@ impl Server {
 
     /// Learner: the sessions whose clients have sent something since the last call, with their timeouts. The caller sends
     /// them to the leader, and a renewal behind them. Each call is answered by one `FromQuorum::Renewed`.
-    pub fn take_report(&mut self, now_us: u64) -> Vec<(i64, i32)> {
+    pub fn take_report(&mut self, now_us: u64) -> Vec<(SessionId, i32)> {
         let mut touched: Vec<_> = self.touched.drain().collect();
         touched.sort_unstable();
         self.leases.reports.push_back(Report {

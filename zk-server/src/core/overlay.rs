@@ -8,6 +8,7 @@ use std::sync::Arc;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use proto::zk::stat::StatPersisted;
 
+use crate::ids::SessionId;
 use crate::mutants::{self, Mutant};
 use crate::tree::DataTree;
 use crate::tree::acls::AclList;
@@ -47,7 +48,7 @@ pub(crate) struct Overlay {
     changes: HashTable<Entry>,
     /// how many of them are ephemerals of a session: when thousands expire at once, none of them is to
     /// look at what all the others leave
-    owned: HashMap<i64, usize, DefaultHashBuilder>,
+    owned: HashMap<SessionId, usize, DefaultHashBuilder>,
     hasher: DefaultHashBuilder,
     /// of paths that are gone: each write takes a few for a moment
     spare: Vec<String>,
@@ -67,9 +68,9 @@ struct Undo {
 }
 
 impl Change {
-    /// The session whose ephemeral it will be; 0 for none.
-    fn owner(&self) -> i64 {
-        self.record.as_ref().map_or(0, |r| r.stat.ephemeral_owner)
+    /// The session whose ephemeral it will be, or `SessionId::NONE`.
+    fn owner(&self) -> SessionId {
+        SessionId(self.record.as_ref().map_or(0, |r| r.stat.ephemeral_owner))
     }
 }
 
@@ -150,7 +151,7 @@ impl Overlay {
 
     fn set(&mut self, hash: u64, path: &str, change: Change) -> Option<Change> {
         let owner = change.owner();
-        if owner != 0 {
+        if owner != SessionId::NONE {
             *self.owned.entry(owner).or_default() += 1;
         }
         if let Some(entry) = self.changes.find_mut(hash, |e| *e.path == *path) {
@@ -177,8 +178,8 @@ impl Overlay {
         }
     }
 
-    fn decrement_owner(&mut self, owner: i64) {
-        if owner == 0 {
+    fn decrement_owner(&mut self, owner: SessionId) {
+        if owner == SessionId::NONE {
             return;
         }
         if let Some(count) = self.owned.get_mut(&owner) {
@@ -239,7 +240,7 @@ impl Overlay {
 
     /// Makes of the ephemerals that a session has in the tree those that it will have. One that another
     /// session's takes the place of is not its own.
-    pub(crate) fn adjust_ephemerals(&self, session: i64, paths: &mut BTreeSet<String>) {
+    pub(crate) fn adjust_ephemerals(&self, session: SessionId, paths: &mut BTreeSet<String>) {
         paths.retain(|path| {
             self.pending_change(path)
                 .is_none_or(|change| change.owner() == session)
@@ -274,12 +275,15 @@ mod tests {
             Vec::from_iter(paths)
         };
         overlay.put(&tree, "/lock", 1, lock(7));
-        assert_eq!(owned(&overlay, 7, &[]), ["/lock"]);
+        assert_eq!(owned(&overlay, SessionId(7), &[]), ["/lock"]);
         overlay.remove(&tree, "/lock", 2, &lock(7));
-        assert!(owned(&overlay, 7, &["/lock"]).is_empty());
+        assert!(owned(&overlay, SessionId(7), &["/lock"]).is_empty());
         overlay.put(&tree, "/lock", 3, lock(8));
-        assert!(owned(&overlay, 7, &["/lock"]).is_empty());
-        assert_eq!(owned(&overlay, 8, &["/other"]), ["/lock", "/other"]);
+        assert!(owned(&overlay, SessionId(7), &["/lock"]).is_empty());
+        assert_eq!(
+            owned(&overlay, SessionId(8), &["/other"]),
+            ["/lock", "/other"]
+        );
     }
 
     /// Ephemeral owners are counted down by every revert, replacement and commit.
@@ -295,7 +299,7 @@ mod tests {
         overlay.put(&tree, "/b", 3, node.clone());
         overlay.remove(&tree, "/a", 3, &node);
         overlay.roll_back();
-        assert_eq!(overlay.owned.get(&7), Some(&1));
+        assert_eq!(overlay.owned.get(&SessionId(7)), Some(&1));
         overlay.on_applied(2);
         assert!(overlay.owned.is_empty() && overlay.changes.is_empty());
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::zk::OpCode;
 
 use super::audit::Asked;
-use crate::ids::{ConnId, Zxid};
+use crate::ids::{ConnId, SessionId, Zxid};
 
 /// Client that waits for a write.
 #[derive(Debug)]
@@ -27,10 +27,10 @@ pub(crate) struct Requester {
 /// A write that has its zxid and waits to be durable.
 #[derive(Debug)]
 pub(crate) struct Proposal {
-    pub(crate) zxid: i64,
+    pub(crate) zxid: Zxid,
     /// what was asked for; the record may be an error instead
     pub(crate) op: OpCode,
-    pub(crate) session: i64,
+    pub(crate) session: SessionId,
     pub(crate) record: Bytes,
     pub(crate) requester: Option<Requester>,
 }
@@ -63,12 +63,12 @@ impl Proposals {
 
     /// Returns the pending records, as they were appended.
     pub(crate) fn into_records(self) -> Vec<(Zxid, Bytes)> {
-        let record = |p: Proposal| (Zxid(p.zxid), p.record);
+        let record = |p: Proposal| (p.zxid, p.record);
         self.queue.into_iter().map(record).collect()
     }
 
     /// Proposals behind `after` up to `zxid`.
-    pub(crate) fn between(&self, after: i64, zxid: i64) -> impl Iterator<Item = &Proposal> {
+    pub(crate) fn between(&self, after: Zxid, zxid: Zxid) -> impl Iterator<Item = &Proposal> {
         let from = self
             .queue
             .partition_point(|proposal| proposal.zxid <= after);
@@ -76,7 +76,7 @@ impl Proposals {
         rest.take_while(move |proposal| proposal.zxid <= zxid)
     }
 
-    pub(crate) fn pop_to(&mut self, zxid: i64) -> Option<Proposal> {
+    pub(crate) fn pop_to(&mut self, zxid: Zxid) -> Option<Proposal> {
         if self.queue.front()?.zxid > zxid {
             return None;
         }

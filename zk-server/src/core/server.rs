@@ -27,7 +27,7 @@ use super::stats::Stats;
 use super::throttle::ConnectionThrottle;
 use super::top_paths::TopPaths;
 use super::views::Views;
-use crate::ids::{ConnId, Now, Zxid};
+use crate::ids::{ConnId, Epoch, Now, SessionId, Zxid};
 use crate::image::Image;
 use crate::mutants::{self, Mutant};
 use crate::session::expiry::LastConnections;
@@ -61,14 +61,14 @@ pub struct Server {
     by_id: HashMap<ConnId, u32>,
     /// logins with Kerberos that wait for the client
     pub(crate) exchanges: HashMap<ConnId, Box<ServerExchange>>,
-    pub(crate) by_session: HashMap<i64, u32>,
+    pub(crate) by_session: HashMap<SessionId, u32>,
     pub(crate) last_connections: LastConnections,
     pub(crate) proposals: Proposals,
     /// the last zxid given to a write
-    pub(crate) last_assigned: i64,
+    pub(crate) last_assigned: Zxid,
     /// member of an ensemble: this server's log has everything up to here
-    pub(crate) last_logged: i64,
-    pub(crate) next_session: i64,
+    pub(crate) last_logged: Zxid,
+    pub(crate) next_session: SessionId,
     pub(crate) containers: ContainerSweep,
     pub(crate) snapshots: Snapshots,
     /// alone or leader
@@ -95,15 +95,15 @@ pub struct Server {
     /// what waits for the leader; on a leader, `sync` requests
     pub(crate) forwards: Forwards,
     /// learner: connections that wait for the leader's answer whether their session lives
-    pub(crate) revalidations: HashMap<i64, VecDeque<(u32, ConnId)>>,
+    pub(crate) revalidations: HashMap<SessionId, VecDeque<(u32, ConnId)>>,
     /// learner: sessions of the ensemble whose clients have sent something, with their timeouts
-    pub(crate) touched: HashMap<i64, i32>,
+    pub(crate) touched: HashMap<SessionId, i32>,
     /// learner: sessions of the ensemble whose CreateSession has not come here yet
-    pub(crate) upgrading: HashSet<i64>,
+    pub(crate) upgrading: HashSet<SessionId>,
     /// leader: what a reconfig looks at
     pub(crate) views: Option<Box<Views>>,
     /// alone or leader: owners of ephemerals that have no session
-    pub(crate) orphans: Vec<i64>,
+    pub(crate) orphans: Vec<SessionId>,
     pub(crate) abandoned: bool,
     pub(crate) mismatch_reported: bool,
     events: Vec<Event>,
@@ -113,17 +113,17 @@ impl Server {
     /// A standalone server on a restored database. Ephemerals without a session are deleted by
     /// transactions: the snapshot has them, and the next start reads what comes in their place.
     pub fn new(settings: Settings, db: Database, now: Now) -> Self {
-        let last = db.last_zxid().0;
+        let last = db.last_zxid();
         Self::from_parts(settings, Mode::Standalone, db, last, now)
     }
 
     /// A server in its role in an ensemble, on a database that is in step with the leader's. `epoch`
     /// is the leader's: its first zxid is the one after `epoch << 32`.
-    pub fn serve(settings: Settings, mode: Mode, db: Database, epoch: i64, now: Now) -> Self {
+    pub fn serve(settings: Settings, mode: Mode, db: Database, epoch: Epoch, now: Now) -> Self {
         let last = if mode == Mode::Leading {
-            epoch << 32 | i64::from(settings.initial_counter)
+            epoch.zxid(settings.initial_counter)
         } else {
-            db.last_zxid().0
+            db.last_zxid()
         };
         Self::from_parts(settings, mode, db, last, now)
     }
@@ -150,7 +150,7 @@ impl Server {
         settings: Settings,
         mode: Mode,
         db: Database,
-        last_assigned: i64,
+        last_assigned: Zxid,
         now: Now,
     ) -> Self {
         let mut tracker = SessionTracker::new(settings.tick_time_ms, now.mono_us);
@@ -264,7 +264,7 @@ impl Server {
             Input::Drained { conn } => self.on_drained(conn, out),
             Input::Logged { zxid } => {
                 if self.mode == Mode::Standalone {
-                    self.commit_to(zxid.0, out);
+                    self.commit_to(zxid, out);
                 }
             }
             Input::Quorum(message) => self.handle_quorum_input(message, out),
@@ -481,7 +481,7 @@ impl Server {
         }
     }
 
-    pub(super) fn end_session(&mut self, session: i64, out: &mut Vec<Output>) {
+    pub(super) fn end_session(&mut self, session: SessionId, out: &mut Vec<Output>) {
         if self.tracker.is_local(session) {
             self.tracker.remove(session);
             self.close_connection_of(session, out);
@@ -513,6 +513,6 @@ impl Server {
 
     /// The last zxid given to a write; those up to `Database::last_zxid` are committed.
     pub fn last_assigned(&self) -> Zxid {
-        Zxid(self.last_assigned)
+        self.last_assigned
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::auth::Providers;
 use crate::auth::sasl::SaslLogins;
+use crate::ids::ServerId;
 use crate::tree::EphemeralTypes;
 
 use crate::config::{PathStats, ThrottleSettings};
@@ -11,7 +12,7 @@ use crate::config::{PathStats, ThrottleSettings};
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// first byte of session ids: `myid`; 1 for a standalone server, as in Java
-    pub server_id: i64,
+    pub server_id: ServerId,
     /// `tickTime`
     pub tick_time_ms: u64,
     /// `minSessionTimeout`
@@ -107,7 +108,7 @@ impl Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            server_id: 1,
+            server_id: ServerId(1),
             tick_time_ms: 3000,
             min_session_timeout_ms: 6000,
             max_session_timeout_ms: 60_000,

@@ -7,6 +7,7 @@
 //! The first one comes after a random part of the limits, between half and all: that keeps the servers of an ensemble from
 //! taking theirs together, then and later. Java draws a new random number for each, and takes a third more snapshots.
 
+use crate::ids::Zxid;
 use crate::session::id::JavaRandom;
 
 use super::settings::Settings;
@@ -26,7 +27,7 @@ pub(crate) struct Snapshots {
     /// bytes of the last snapshot, about
     last_size: u64,
     /// the zxid at which the next snapshot is due
-    due: Option<i64>,
+    due: Option<Zxid>,
     running: bool,
 }
 
@@ -51,7 +52,7 @@ impl Snapshots {
     }
 
     /// A record was appended. True when the next one belongs into a new file.
-    pub(crate) fn on_appended(&mut self, zxid: i64, bytes: usize) -> bool {
+    pub(crate) fn on_appended(&mut self, zxid: Zxid, bytes: usize) -> bool {
         self.count += 1;
         self.size += bytes as u64;
         self.logged += bytes as u64;
@@ -69,7 +70,7 @@ impl Snapshots {
     }
 
     /// A transaction was applied. Returns whether to take a snapshot of this state, which would have about `size` bytes.
-    pub(crate) fn on_applied(&mut self, zxid: i64, size: u64) -> bool {
+    pub(crate) fn on_applied(&mut self, zxid: Zxid, size: u64) -> bool {
         let now = self.due.is_some_and(|due| due <= zxid);
         if now {
             self.due = None;
@@ -104,10 +105,10 @@ mod tests {
             let mut s = Snapshots::new(&settings, (0, 0), 0);
             let mut rolled = Vec::new();
             for zxid in 1..=50 {
-                if s.on_appended(zxid, 1) {
+                if s.on_appended(Zxid(zxid), 1) {
                     rolled.push(zxid);
-                    assert!(!s.on_applied(zxid - 1, 0));
-                    assert!(s.on_applied(zxid, 0) && !s.on_applied(zxid, 0));
+                    assert!(!s.on_applied(Zxid(zxid - 1), 0));
+                    assert!(s.on_applied(Zxid(zxid), 0) && !s.on_applied(Zxid(zxid), 0));
                     s.on_snapshot_done(true);
                 }
             }
@@ -132,10 +133,10 @@ mod tests {
             let (record, records) = (size / 200_000, 1_000_000);
             let (mut written, mut behind, mut longest) = (0, 0, 0);
             for zxid in 1..=records {
-                s.on_appended(zxid, record as usize);
+                s.on_appended(Zxid(zxid), record as usize);
                 behind += record;
                 longest = longest.max(behind);
-                if s.on_applied(zxid, size) {
+                if s.on_applied(Zxid(zxid), size) {
                     s.on_snapshot_done(true);
                     (written, behind) = (written + size, 0);
                 }
@@ -158,7 +159,7 @@ mod tests {
         let mut s = Snapshots::new(&settings, (0, 0), 0);
         let next = |s: &mut Snapshots, from: i64| {
             let mut zxids = from..from + 100;
-            zxids.find(|&zxid| s.on_appended(zxid, 1) && s.on_applied(zxid, 1 << 30))
+            zxids.find(|&zxid| s.on_appended(Zxid(zxid), 1) && s.on_applied(Zxid(zxid), 1 << 30))
         };
         let first = next(&mut s, 1).unwrap();
         s.on_snapshot_done(false);

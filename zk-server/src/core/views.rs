@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::ids::ServerId;
 use crate::quorum::View;
 
 /// Configurations of the ensemble, as the leader knows them.
@@ -13,5 +14,5 @@ pub(crate) struct Views {
     /// the last that was proposed
     pub(crate) seen: View,
     /// learners that take part in broadcast
-    pub(crate) synced: BTreeSet<i64>,
+    pub(crate) synced: BTreeSet<ServerId>,
 }

@@ -5,48 +5,49 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::quorum::{Notification, PeerState};
 
+use crate::ids::{Epoch, ServerId, Zxid};
 use crate::mutants::{self, Mutant};
 
 /// History of a server that starts to look for a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Basis {
     /// the last zxid in its log; -1: it has lost its data, or never had any
-    pub zxid: i64,
+    pub zxid: Zxid,
     /// its `currentEpoch`
-    pub epoch: i64,
+    pub epoch: Epoch,
 }
 
 impl Basis {
     /// Whether this server has a history to vote with. One without looks for a leader that others have
     /// elected.
     pub(super) fn has_vote(&self) -> bool {
-        self.zxid != -1
+        self.zxid != Zxid::NONE
     }
 }
 
 /// A vote for a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Vote {
-    pub leader: i64,
-    pub zxid: i64,
+    pub leader: ServerId,
+    pub zxid: Zxid,
     /// the election in which it was given
     pub round: i64,
-    pub peer_epoch: i64,
+    pub peer_epoch: Epoch,
 }
 
 impl Vote {
     /// Every other vote is better than this one, whomever it names.
-    pub(super) fn abstention(leader: i64, round: i64) -> Self {
+    pub(super) fn abstention(leader: ServerId, round: i64) -> Self {
         Self {
             leader,
-            zxid: i64::MIN,
+            zxid: Zxid(i64::MIN),
             round,
-            peer_epoch: i64::MIN,
+            peer_epoch: Epoch(i64::MIN),
         }
     }
 
     pub(super) fn is_abstention(&self) -> bool {
-        self.zxid == i64::MIN
+        self.zxid == Zxid(i64::MIN)
     }
 
     /// Whether that leader's history is at least this long.
@@ -59,8 +60,8 @@ impl Vote {
     pub(super) fn is_better_than(
         &self,
         other: &Self,
-        weight: impl Fn(i64) -> i64,
-        passed_over: impl Fn(i64) -> bool,
+        weight: impl Fn(ServerId) -> i64,
+        passed_over: impl Fn(ServerId) -> bool,
     ) -> bool {
         if mutants::is_active(Mutant::VoteById) {
             return self.leader > other.leader;
@@ -68,7 +69,7 @@ impl Vote {
         // A server of weight 0 votes for itself at first, but no other server does. Among equals it yields, because a
         // reconfiguration may need its vote (in Java its high id never yields).
         let id = |vote: &Self| match weight(vote.leader) {
-            0 => i64::MIN,
+            0 => ServerId(i64::MIN),
             _ => vote.leader,
         };
         let order = |vote: &Self| {
@@ -94,10 +95,10 @@ impl Ballot {
     pub(super) fn from_notification(notification: &Notification) -> Self {
         Self {
             vote: Vote {
-                leader: notification.leader,
-                zxid: notification.zxid,
+                leader: ServerId(notification.leader),
+                zxid: Zxid(notification.zxid),
                 round: notification.round,
-                peer_epoch: notification.peer_epoch,
+                peer_epoch: Epoch(notification.peer_epoch),
             },
             state: notification.state,
             version: notification.version,
@@ -131,10 +132,10 @@ impl Ballot {
 }
 
 /// The last ballot of each server.
-pub(super) type Ballots = BTreeMap<i64, Ballot>;
+pub(super) type Ballots = BTreeMap<ServerId, Ballot>;
 
 /// Servers with an equal ballot.
-pub(super) fn supporters(ballots: &Ballots, like: &Ballot) -> BTreeSet<i64> {
+pub(super) fn supporters(ballots: &Ballots, like: &Ballot) -> BTreeSet<ServerId> {
     let same = ballots
         .iter()
         .filter(|(_, ballot)| like.agrees_with(ballot));

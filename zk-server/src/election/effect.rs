@@ -3,17 +3,21 @@
 use proto::quorum::{Notification, PeerState};
 
 use super::ballot::Vote;
+use crate::ids::ServerId;
 use crate::quorum::View;
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// The newest for a server takes the place of an unsent older one.
-    Notify { to: i64, notification: Notification },
+    Notify {
+        to: ServerId,
+        notification: Notification,
+    },
     /// The election is over: this server leads (`vote.leader` is its own id), follows or observes.
     Decided { vote: Vote, state: PeerState },
     /// A voter has a newer configuration with other members. To take it: `set_views`, then `look`.
     NewerView(View),
     /// A server that had a leader looks for one while this one has one (Java:
     /// `Leader.reportLookingSid`). `later`: in a round after the one that this decision is of.
-    LooksAgain { server: i64, later: bool },
+    LooksAgain { server: ServerId, later: bool },
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use proto::quorum::{Address, InitialMessage};
 
 use crate::config::is_wildcard;
-use crate::ids::Now;
+use crate::ids::{Now, ServerId};
 
 /// A connection, named by the driver; never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -38,14 +38,14 @@ const MAX_OWN_ADDRESSES: usize = 8;
 /// As many short connections in a row are no accident.
 const SHORT_LINKS_IN_A_ROW: u32 = 4;
 /// The id that observers without an id of their own come with.
-const ANY_OBSERVER: i64 = i64::MAX;
+const ANY_OBSERVER: ServerId = ServerId(i64::MAX);
 
 /// Order to the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
     /// Answered by `on_dialled` or `on_dial_failed`. The first of these that answers, in this order.
     Dial {
-        server: i64,
+        server: ServerId,
         addresses: Vec<Address>,
     },
     /// The newest takes the place of an unsent older one.
@@ -60,11 +60,11 @@ pub enum Order {
     /// Messages of this connection are this server's.
     Keep {
         wire: Wire,
-        server: i64,
+        server: ServerId,
     },
     /// A server refuses connections, or its machine acknowledges nothing: nothing runs there. Or it is back.
     Reach {
-        server: i64,
+        server: ServerId,
         gone: bool,
     },
     /// For the operator.
@@ -109,12 +109,12 @@ struct Peer {
 
 #[derive(Debug)]
 pub struct Links {
-    me: i64,
+    me: ServerId,
     own: Vec<Address>,
-    known: BTreeMap<i64, Vec<Address>>,
-    peers: BTreeMap<i64, Peer>,
-    next_observer: i64,
-    clashes: BTreeSet<(i64, IpAddr)>,
+    known: BTreeMap<ServerId, Vec<Address>>,
+    peers: BTreeMap<ServerId, Peer>,
+    next_observer: ServerId,
+    clashes: BTreeSet<(ServerId, IpAddr)>,
     /// the last warning about a server with this server's own id
     own_id_warned_at: Option<u64>,
     /// the last warning about too many servers that are in no configuration
@@ -124,7 +124,7 @@ pub struct Links {
 /// State of the connection to another server, for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contact {
-    pub server: i64,
+    pub server: ServerId,
     pub addresses: Vec<Address>,
     pub connected: bool,
     /// when its last message came
@@ -134,13 +134,13 @@ pub struct Contact {
 }
 
 impl Links {
-    pub fn new(me: i64) -> Self {
+    pub fn new(me: ServerId) -> Self {
         Self {
             me,
             own: Vec::new(),
             known: BTreeMap::new(),
             peers: BTreeMap::new(),
-            next_observer: -1,
+            next_observer: ServerId(-1),
             clashes: BTreeSet::new(),
             own_id_warned_at: None,
             non_members_warned_at: None,
@@ -149,7 +149,7 @@ impl Links {
 
     /// The other servers of the configuration.
     pub fn contacts(&self) -> Vec<Contact> {
-        let contact = |(id, addresses): (&i64, &Vec<Address>)| {
+        let contact = |(id, addresses): (&ServerId, &Vec<Address>)| {
             let peer = self.peers.get(id);
             let failing = peer.filter(|peer| peer.wire.is_none());
             let failing = failing.and_then(|peer| match peer.offering_since {
@@ -168,7 +168,7 @@ impl Links {
     }
 
     /// Servers with which there is a connection.
-    pub fn connected_servers(&self) -> Vec<i64> {
+    pub fn connected_servers(&self) -> Vec<ServerId> {
         let connected = self.peers.iter().filter(|(_, peer)| peer.wire.is_some());
         connected.map(|(id, _)| *id).collect()
     }
@@ -185,7 +185,7 @@ impl Links {
     /// Where this server and the others listen, of the active and of a proposed configuration. Open connections are kept. A
     /// server that the configuration does not name yet, or no longer names, keeps sending its former addresses: its peers
     /// refuse a connection without one.
-    pub fn configure(&mut self, mut servers: BTreeMap<i64, Vec<Address>>) {
+    pub fn configure(&mut self, mut servers: BTreeMap<ServerId, Vec<Address>>) {
         if let Some(own) = servers.remove(&self.me) {
             self.own = own;
         }
@@ -199,13 +199,20 @@ impl Links {
     /// The first message on a connection that this server dials.
     pub fn initial_message(&self) -> InitialMessage {
         InitialMessage {
-            server: self.me,
+            server: self.me.0,
             addresses: self.own.clone(),
         }
     }
 
     /// A message for a server; `looking`: from one that looks for a leader.
-    pub fn send(&mut self, to: i64, message: Bytes, looking: bool, now: Now, out: &mut Vec<Order>) {
+    pub fn send(
+        &mut self,
+        to: ServerId,
+        message: Bytes,
+        looking: bool,
+        now: Now,
+        out: &mut Vec<Order>,
+    ) {
         if to == self.me || !self.has_room_for(to) {
             return;
         }
@@ -221,7 +228,7 @@ impl Links {
     /// A connection to a server stands and `initial` was written.
     pub fn on_dialled(
         &mut self,
-        server: i64,
+        server: ServerId,
         wire: Wire,
         remote: IpAddr,
         now: Now,
@@ -249,7 +256,7 @@ impl Links {
     /// `refused`: a host answered that nothing listens there, at every address.
     pub fn on_dial_failed(
         &mut self,
-        server: i64,
+        server: ServerId,
         refused: bool,
         reason: &str,
         now: Now,
@@ -304,13 +311,13 @@ impl Links {
         now: Now,
         out: &mut Vec<Order>,
     ) {
-        let mut server = initial.server;
+        let mut server = ServerId(initial.server);
         if server == self.me {
             return self.reject_own_id(wire, remote, &initial, now, out);
         }
         if server == ANY_OBSERVER {
             server = self.next_observer;
-            self.next_observer -= 1;
+            self.next_observer = ServerId(server.0 - 1);
         }
         if !self.has_room_for(server) {
             out.push(Order::Close { wire });
@@ -325,7 +332,7 @@ impl Links {
         let peer = self.peers.entry(server).or_default();
         peer.announced = initial.addresses;
         peer.announced.truncate(MAX_OWN_ADDRESSES);
-        if server > self.me || server < 0 {
+        if server > self.me || server < ServerId(0) {
             peer.mark_reached(server, now, out);
             return self.adopt_connection(server, wire, remote, now, out);
         }
@@ -370,7 +377,7 @@ impl Links {
             peer.retry_at = peer.retry_at.map(|at| at.min(retry_at));
             return;
         }
-        let by_wire = |(_, peer): &(&i64, &mut Peer)| peer.wire == Some(wire);
+        let by_wire = |(_, peer): &(&ServerId, &mut Peer)| peer.wire == Some(wire);
         let Some((&server, peer)) = self.peers.iter_mut().find(by_wire) else {
             return;
         };
@@ -389,7 +396,7 @@ impl Links {
     }
 
     /// A message has come in: its sender runs.
-    pub fn on_received(&mut self, server: i64, wire: Wire, now: Now, out: &mut Vec<Order>) {
+    pub fn on_received(&mut self, server: ServerId, wire: Wire, now: Now, out: &mut Vec<Order>) {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
@@ -410,11 +417,11 @@ impl Links {
     }
 
     pub fn tick(&mut self, now: Now, out: &mut Vec<Order>) {
-        let due = |(id, peer): (&i64, &Peer)| {
+        let due = |(id, peer): (&ServerId, &Peer)| {
             let due = peer.retry_at.is_some_and(|at| at <= now.mono_us);
             due.then_some(*id)
         };
-        let due: Vec<i64> = self.peers.iter().filter_map(due).collect();
+        let due: Vec<ServerId> = self.peers.iter().filter_map(due).collect();
         for server in due {
             if let Some(peer) = self.peers.get_mut(&server) {
                 peer.retry_at = None;
@@ -424,7 +431,7 @@ impl Links {
     }
 
     /// Dials unless there is a connection, or will be.
-    fn connect(&mut self, server: i64, now: Now, out: &mut Vec<Order>) {
+    fn connect(&mut self, server: ServerId, now: Now, out: &mut Vec<Order>) {
         let known = self.known.get(&server);
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
@@ -448,7 +455,7 @@ impl Links {
 
     fn adopt_connection(
         &mut self,
-        server: i64,
+        server: ServerId,
         wire: Wire,
         remote: IpAddr,
         now: Now,
@@ -475,8 +482,8 @@ impl Links {
         });
     }
 
-    fn has_room_for(&self, server: i64) -> bool {
-        let non_member = |id: &&i64| !self.known.contains_key(id);
+    fn has_room_for(&self, server: ServerId) -> bool {
+        let non_member = |id: &&ServerId| !self.known.contains_key(id);
         self.known.contains_key(&server)
             || self.peers.contains_key(&server)
             || self.peers.keys().filter(non_member).count() < MAX_NON_MEMBERS
@@ -504,7 +511,7 @@ impl Links {
     /// Warns when one id comes from two hosts at a time.
     fn warn_of_id_clash(
         &mut self,
-        server: i64,
+        server: ServerId,
         remote: IpAddr,
         initial: &InitialMessage,
         now: Now,
@@ -534,14 +541,14 @@ impl Peer {
     }
 
     /// Holds a connection that the lower id has made.
-    fn hold_offered(&mut self, server: i64, wire: Wire, remote: IpAddr, out: &mut Vec<Order>) {
+    fn hold_offered(&mut self, server: ServerId, wire: Wire, remote: IpAddr, out: &mut Vec<Order>) {
         if let Some((old, _)) = self.offered.replace((wire, remote)) {
             out.push(Order::Close { wire: old });
         }
         out.push(Order::Keep { wire, server });
     }
 
-    fn mark_reached(&mut self, server: i64, now: Now, out: &mut Vec<Order>) {
+    fn mark_reached(&mut self, server: ServerId, now: Now, out: &mut Vec<Order>) {
         if self.failures > 0 {
             let ms = (now.mono_us - self.failing_since) / 1000;
             out.push(Order::Info(format!(
@@ -554,7 +561,13 @@ impl Peer {
 
     /// Two servers with one id take each other's connections. The servers at the other ends log why; the two
     /// themselves see nothing but connections that end.
-    fn on_connection_ended(&mut self, server: i64, me: i64, now: Now, out: &mut Vec<Order>) {
+    fn on_connection_ended(
+        &mut self,
+        server: ServerId,
+        me: ServerId,
+        now: Now,
+        out: &mut Vec<Order>,
+    ) {
         let short = now.mono_us < self.since + CLASH_US;
         self.short = if short { self.short + 1 } else { 0 };
         if self.short >= SHORT_LINKS_IN_A_ROW && is_due(&mut self.short_warned_at, now) {
@@ -571,7 +584,7 @@ impl Peer {
         }
     }
 
-    fn report_reachable(&mut self, server: i64, out: &mut Vec<Order>) {
+    fn report_reachable(&mut self, server: ServerId, out: &mut Vec<Order>) {
         if std::mem::take(&mut self.gone) {
             out.push(Order::Reach {
                 server,

@@ -7,7 +7,7 @@
 //! that no older vote stays on its way to a server that was away; the interval between notifications does not
 //! start over with each message that comes in, and grows to 3 s, not to a minute: one message that got lost
 //! would keep a server out for as long; a server that could not be reached as the leader gives way to the
-//! best of the others (`standing`).
+//! best of the others (`passed_over`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +15,9 @@ use proto::quorum::{Notification, PeerState};
 
 use super::ballot::{Ballot, Ballots, Basis, Vote, supporters};
 use super::effect::Effect;
+use super::passed_over::{PassedOver, endorsed_votes, insistent_votes};
 use super::settings::Settings;
-use super::standing::{PassedOver, endorsed_votes, insistent_votes};
-use crate::ids::Now;
+use crate::ids::{Epoch, Now, ServerId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 
@@ -32,7 +32,7 @@ const MAX_YIELDS: u32 = 3;
 
 #[derive(Debug)]
 pub struct Election {
-    me: i64,
+    me: ServerId,
     settings: Settings,
     view: View,
     /// the answer of the oracle of an ensemble of two (Java: `QuorumOracleMaj`); `None`: no oracle
@@ -47,15 +47,15 @@ pub struct Election {
     looking: Option<Looking>,
     /// it could lead: its quorum port can be had
     can_lead: bool,
-    out_of_reach: BTreeSet<i64>,
+    out_of_reach: BTreeSet<ServerId>,
     /// servers that have sent anything since this server started
-    senders: BTreeSet<i64>,
+    senders: BTreeSet<ServerId>,
     /// servers that have claimed to lead since this server started
-    leaders: BTreeSet<i64>,
-    non_voters: BTreeMap<i64, (u64, Notification)>,
+    leaders: BTreeSet<ServerId>,
+    non_voters: BTreeMap<ServerId, (u64, Notification)>,
     passed_over: PassedOver,
     /// of a leader that votes have elected: the voters that have not turned away since
-    backers: Option<BTreeSet<i64>>,
+    backers: Option<BTreeSet<ServerId>>,
 }
 
 #[derive(Debug)]
@@ -77,7 +77,7 @@ struct Looking {
 
 impl Election {
     /// `basis` makes the vote that others are sent until `start_round` begins.
-    pub fn new(me: i64, settings: Settings, view: View, basis: Basis) -> Self {
+    pub fn new(me: ServerId, settings: Settings, view: View, basis: Basis) -> Self {
         Self {
             me,
             settings,
@@ -169,19 +169,19 @@ impl Election {
     }
 
     /// Reports that this server could not reach the quorum port of the elected one.
-    pub fn on_leader_unreached(&mut self, leader: i64, now: Now) {
+    pub fn on_leader_unreached(&mut self, leader: ServerId, now: Now) {
         if !mutants::is_active(Mutant::ElectUnreachable) {
             self.passed_over.mark_unreached(leader, now.mono_us);
         }
     }
 
     /// Whether that server has ever said that it leads.
-    pub fn has_led(&self, server: i64) -> bool {
+    pub fn has_led(&self, server: ServerId) -> bool {
         self.leaders.contains(&server)
     }
 
     /// Reports that this server is in step with that leader.
-    pub fn on_leader_reached(&mut self, leader: i64) {
+    pub fn on_leader_reached(&mut self, leader: ServerId) {
         self.passed_over.mark_reachable(leader);
     }
 
@@ -200,20 +200,20 @@ impl Election {
 
     /// After synchronisation: others are sent the epoch that the ensemble has now (Java:
     /// `updateElectionVote`).
-    pub fn set_epoch(&mut self, epoch: i64) {
+    pub fn set_epoch(&mut self, epoch: Epoch) {
         self.vote.peer_epoch = epoch;
     }
 
     /// A change of the configuration named the next leader: no election (Java: `updateVote`,
     /// `updateServerState`). Returns what this server is then.
-    pub fn designate_leader(&mut self, leader: i64, zxid: i64) -> PeerState {
+    pub fn designate_leader(&mut self, leader: ServerId, zxid: Zxid) -> PeerState {
         self.looking = None;
         self.backers = None;
         self.vote = Vote {
             leader,
             zxid,
             round: -1,
-            peer_epoch: -1,
+            peer_epoch: Epoch(-1),
         };
         self.state = self.role_under(leader);
         self.state
@@ -221,7 +221,13 @@ impl Election {
 
     /// The network knows that a server does not run (its host refuses connections), or has a new
     /// connection with it. One that goes down is not waited for.
-    pub fn set_unreachable(&mut self, server: i64, gone: bool, now: Now, out: &mut Vec<Effect>) {
+    pub fn set_unreachable(
+        &mut self,
+        server: ServerId,
+        gone: bool,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         if gone {
             self.out_of_reach.insert(server);
             return self.count_votes(now, out);
@@ -303,7 +309,7 @@ impl Election {
         let looks = |ballot: &&Ballot| ballot.state == PeerState::Looking;
         let votes = looking.received.values().filter(looks).map(|b| b.vote);
         let mut best = looking.own;
-        let endorsed: BTreeSet<i64> = endorsed_votes(&looking.received, &best)
+        let endorsed: BTreeSet<ServerId> = endorsed_votes(&looking.received, &best)
             .map(|vote| vote.leader)
             .collect();
         let weight = |id| self.weight(id).max(i64::from(endorsed.contains(&id)));
@@ -321,7 +327,7 @@ impl Election {
 
     pub fn on_notification(
         &mut self,
-        from: i64,
+        from: ServerId,
         notification: &Notification,
         now: Now,
         out: &mut Vec<Effect>,
@@ -344,29 +350,30 @@ impl Election {
         if notification.state == PeerState::Leading {
             self.leaders.insert(from);
         }
-        let asks = notification.state == PeerState::Looking;
+        let ballot = Ballot::from_notification(notification);
+        let asks = ballot.state == PeerState::Looking;
         if self.looking.is_none() {
-            self.note_backer(from, notification);
+            self.note_backer(from, &ballot);
             if asks {
-                let later = self.vote.round > 0 && notification.round > self.vote.round;
+                let later = self.vote.round > 0 && ballot.vote.round > self.vote.round;
                 let server = from;
                 out.push(Effect::LooksAgain { server, later });
                 self.send(from, out);
             }
             return;
         }
-        if self.is_voter(notification.leader) {
-            match notification.state {
-                PeerState::Looking => self.on_looking_vote(from, notification, now, out),
+        if self.is_voter(ballot.vote.leader) {
+            match ballot.state {
+                PeerState::Looking => self.on_looking_vote(from, ballot, now, out),
                 PeerState::Following | PeerState::Leading => {
-                    self.on_established_vote(from, notification, now, out);
+                    self.on_established_vote(from, ballot, now, out);
                 }
                 PeerState::Observing => {}
             }
         }
         // One that votes for less has not seen this vote, or had a leader when it came (Java leaves
         // that one to the next interval).
-        let theirs = Ballot::from_notification(notification).vote;
+        let theirs = ballot.vote;
         let behind = theirs.round < self.round
             || (theirs.round == self.round
                 && self
@@ -377,23 +384,17 @@ impl Election {
         }
     }
 
-    fn on_looking_vote(
-        &mut self,
-        from: i64,
-        notification: &Notification,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) {
+    fn on_looking_vote(&mut self, from: ServerId, ballot: Ballot, now: Now, out: &mut Vec<Effect>) {
         let Some(looking) = &mut self.looking else {
             return;
         };
-        if !looking.basis.has_vote() || notification.zxid == -1 || notification.round < self.round {
+        let Vote { zxid, round, .. } = ballot.vote;
+        if !looking.basis.has_vote() || zxid == Zxid::NONE || round < self.round {
             return;
         }
-        let ballot = Ballot::from_notification(notification);
-        let ahead = ballot.vote.round > self.round;
+        let ahead = round > self.round;
         if ahead {
-            self.round = ballot.vote.round;
+            self.round = round;
             looking.received.clear();
             looking.own.round = self.round;
             (looking.yield_at, looking.yields) = (now.mono_us + INSIST_US, 0);
@@ -430,13 +431,13 @@ impl Election {
     }
 
     /// Notes whether a voter still wants this server to lead, which it was elected for.
-    fn note_backer(&mut self, from: i64, notification: &Notification) {
+    fn note_backer(&mut self, from: ServerId, ballot: &Ballot) {
         let Some(backers) = &mut self.backers else {
             return;
         };
-        let same_round = notification.round == self.vote.round;
-        let follows = notification.state != PeerState::Looking || same_round;
-        if follows && notification.leader == self.me {
+        let same_round = ballot.vote.round == self.vote.round;
+        let follows = ballot.state != PeerState::Looking || same_round;
+        if follows && ballot.vote.leader == self.me {
             backers.insert(from);
         } else {
             backers.remove(&from);
@@ -446,15 +447,14 @@ impl Election {
     /// Joins a leader that a quorum follows. Votes of this round are also counted by themselves.
     fn on_established_vote(
         &mut self,
-        from: i64,
-        notification: &Notification,
+        from: ServerId,
+        ballot: Ballot,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
         let Some(looking) = &mut self.looking else {
             return;
         };
-        let ballot = Ballot::from_notification(notification);
         let same_round = ballot.vote.round == self.round;
         let before = looking.settled.insert(from, ballot);
         let is_new = before.is_none_or(|before| before.vote != ballot.vote);
@@ -518,7 +518,7 @@ impl Election {
         let counts = |vote: &Vote| !vote.is_abstention() && self.weight(vote.leader) != 0;
         let votes = looking.received.iter();
         let votes = votes.filter(|(_, ballot)| counts(&ballot.vote));
-        let voted: BTreeSet<i64> = votes.map(|(&id, _)| id).collect();
+        let voted: BTreeSet<ServerId> = votes.map(|(&id, _)| id).collect();
         if self.vote.is_abstention() || !looking.basis.has_vote() {
             return;
         }
@@ -528,8 +528,8 @@ impl Election {
         }
         // A server that has sent nothing yet is starting, likely: it is waited for. One that has voted in this round for
         // less than this server does has nothing better.
-        let down = |id: &i64| self.out_of_reach.contains(id) && self.senders.contains(id);
-        let settled = |id: &i64| agree.contains(id) || voted.contains(id) || down(id);
+        let down = |id: &ServerId| self.out_of_reach.contains(id) && self.senders.contains(id);
+        let settled = |id: &ServerId| agree.contains(id) || voted.contains(id) || down(id);
         if self.voters().iter().all(settled) {
             return self.conclude(self.vote, out);
         }
@@ -544,7 +544,7 @@ impl Election {
         if let Some(looking) = looking.filter(|_| vote.leader == self.me) {
             let all = looking.received.iter();
             let backers = all.filter(|(_, ballot)| ballot.vote.leader == self.me);
-            let mut backers: BTreeSet<i64> = backers.map(|(&id, _)| id).collect();
+            let mut backers: BTreeSet<ServerId> = backers.map(|(&id, _)| id).collect();
             backers.insert(self.me);
             self.backers = self.is_quorum(&backers).then_some(backers);
         }
@@ -571,7 +571,7 @@ impl Election {
         }
     }
 
-    fn role_under(&self, leader: i64) -> PeerState {
+    fn role_under(&self, leader: ServerId) -> PeerState {
         match leader == self.me {
             true => PeerState::Leading,
             false if self.view.is_observer(self.me) => PeerState::Observing,
@@ -599,13 +599,13 @@ impl Election {
         self.can_lead && self.view.is_voter(self.me)
     }
 
-    fn voters(&self) -> BTreeSet<i64> {
+    fn voters(&self) -> BTreeSet<ServerId> {
         let mut voters = self.view.voters().clone();
         voters.extend(self.next.iter().flat_map(View::voters));
         voters
     }
 
-    fn is_voter(&self, id: i64) -> bool {
+    fn is_voter(&self, id: ServerId) -> bool {
         self.view.is_voter(id) || self.next.as_ref().is_some_and(|next| next.is_voter(id))
     }
 
@@ -621,7 +621,7 @@ impl Election {
     }
 
     /// A quorum of the active configuration, and of a newer one that is proposed.
-    fn is_quorum(&self, ids: &BTreeSet<i64>) -> bool {
+    fn is_quorum(&self, ids: &BTreeSet<ServerId>) -> bool {
         let next = self.proposed_view();
         self.view.is_quorum(ids) && next.is_none_or(|next| next.is_quorum(ids))
     }
@@ -629,12 +629,12 @@ impl Election {
     /// Weight of a server, which lets it lead if one of the configurations gives it any: both need a quorum, and its
     /// history may be the longest. (In Java a server that is to get its first weight waits for others to vote for it,
     /// and they for it, for ever.)
-    fn weight(&self, id: i64) -> i64 {
+    fn weight(&self, id: ServerId) -> i64 {
         let proposed = self.proposed_view().map_or(0, |next| next.weight(id));
         self.view.weight(id).max(proposed)
     }
 
-    fn newer_view(&self, from: i64, notification: &Notification) -> Option<View> {
+    fn newer_view(&self, from: ServerId, notification: &Notification) -> Option<View> {
         let text = &notification.config;
         if !self.settings.reconfig || self.looking.is_none() || text.is_empty() {
             return None;
@@ -647,7 +647,7 @@ impl Election {
         (view.version() > self.view.version()).then(|| view.with_hosts_of(&self.view))
     }
 
-    fn reply_to_non_voter(&mut self, from: i64, now: Now, out: &mut Vec<Effect>) {
+    fn reply_to_non_voter(&mut self, from: ServerId, now: Now, out: &mut Vec<Effect>) {
         let answer = Notification {
             round: self.round,
             ..self.own_notification()
@@ -675,7 +675,7 @@ impl Election {
         }
     }
 
-    fn send(&self, to: i64, out: &mut Vec<Effect>) {
+    fn send(&self, to: ServerId, out: &mut Vec<Effect>) {
         out.push(Effect::Notify {
             to,
             notification: self.own_notification(),
@@ -686,10 +686,10 @@ impl Election {
     pub fn own_notification(&self) -> Notification {
         Notification {
             state: self.state,
-            leader: self.vote.leader,
-            zxid: self.vote.zxid,
+            leader: self.vote.leader.0,
+            zxid: self.vote.zxid.0,
             round: self.vote.round,
-            peer_epoch: self.vote.peer_epoch,
+            peer_epoch: self.vote.peer_epoch.0,
             version: Notification::VERSION,
             config: self.view.text().clone(),
         }

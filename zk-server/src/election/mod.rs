@@ -3,7 +3,7 @@
 //!
 //! - `machine`: [`Election`], one server's part in it; lives as long as the server
 //! - `ballot`: votes, which of two is better, which are the same
-//! - `standing`: servers that are passed over, since they could not be reached as leaders
+//! - `passed_over`: servers that are passed over, since they could not be reached as leaders
 //! - `links`: [`Links`], which connections between the servers' election ports are kept
 //! - `stories`, `weights_tests`, `random`, `testing` (tests): several elections at once
 
@@ -11,10 +11,10 @@ mod ballot;
 mod effect;
 pub mod links;
 mod machine;
+mod passed_over;
 #[cfg(test)]
 mod random;
 mod settings;
-mod standing;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

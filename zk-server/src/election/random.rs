@@ -67,12 +67,12 @@ proptest! {
 
 /// Whether the leader that this server has decided for leads, and a quorum with it.
 fn is_served(table: &Table, id: i64, servers: i64) -> bool {
-    let leader = table.servers[&id].vote().leader;
+    let leader = table.servers[&id].vote().leader.0;
     let Some(lead) = table.servers.get(&leader) else {
         return false;
     };
     let follow =
-        |e: &&super::Election| e.state() != PeerState::Looking && e.vote().leader == leader;
+        |e: &&super::Election| e.state() != PeerState::Looking && e.vote().leader.0 == leader;
     let followers = table.servers.values().filter(follow).count() as i64;
     table.servers[&id].state() != PeerState::Looking
         && lead.state() == PeerState::Leading

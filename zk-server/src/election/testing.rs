@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proto::quorum::{Notification, PeerState};
 
 use super::{Basis, Effect, Election, Settings};
-use crate::ids::Now;
+use crate::ids::{Epoch, Now, ServerId, Zxid};
 use crate::quorum::View;
 
 pub(super) struct Table {
@@ -21,6 +21,13 @@ pub(super) struct Table {
     pub(super) sent: u64,
     pub(super) newer: Vec<(i64, View)>,
     pub(super) looks_again: Vec<(i64, i64, bool)>,
+}
+
+pub(super) fn basis(epoch: i64, zxid: i64) -> Basis {
+    Basis {
+        zxid: Zxid(zxid),
+        epoch: Epoch(epoch),
+    }
 }
 
 pub(super) fn view(lines: &str) -> View {
@@ -57,12 +64,12 @@ impl Table {
 
     /// A server starts with this much in its log and looks for a leader.
     pub(super) fn start(&mut self, id: i64, epoch: i64, zxid: i64) {
-        let basis = Basis { zxid, epoch };
+        let basis = basis(epoch, zxid);
         let settings = Settings {
             reconfig: true,
             ..Settings::default()
         };
-        let election = Election::new(id, settings, self.view.clone(), basis);
+        let election = Election::new(ServerId(id), settings, self.view.clone(), basis);
         self.bases.insert(id, basis);
         self.servers.insert(id, election);
         self.look(id);
@@ -89,15 +96,15 @@ impl Table {
         }
         for effect in out {
             match effect {
-                Effect::Notify { to, notification } => self.post(to, id, notification),
+                Effect::Notify { to, notification } => self.post(to.0, id, notification),
                 Effect::Decided { vote, state } => {
                     let election = &self.servers[&id];
                     assert_eq!((election.vote(), election.state()), (vote, state));
-                    assert_eq!(state == PeerState::Leading, vote.leader == id);
+                    assert_eq!(state == PeerState::Leading, vote.leader == ServerId(id));
                 }
                 Effect::NewerView(view) => self.newer.push((id, view)),
                 Effect::LooksAgain { server, later } => {
-                    self.looks_again.push((id, server, later));
+                    self.looks_again.push((id, server.0, later));
                 }
             }
         }
@@ -139,7 +146,7 @@ impl Table {
         if let Some(key) = mail.filter(|(mail_at, _)| *mail_at <= at) {
             if let Some((to, from, notification)) = self.mail.remove(&key) {
                 self.with(to, |election, now, out| {
-                    election.on_notification(from, &notification, now, out);
+                    election.on_notification(ServerId(from), &notification, now, out);
                 });
             }
         } else if let Some((_, id)) = deadline {
@@ -168,13 +175,13 @@ impl Table {
     }
 
     pub(super) fn states(&self) -> Vec<(i64, PeerState, i64)> {
-        let of = |(id, e): (&i64, &Election)| (*id, e.state(), e.vote().leader);
+        let of = |(id, e): (&i64, &Election)| (*id, e.state(), e.vote().leader.0);
         self.servers.iter().map(of).collect()
     }
 
     /// All have decided for the same leader, and it leads.
     pub(super) fn leader(&self) -> i64 {
-        let leaders: Vec<i64> = self.servers.values().map(|e| e.vote().leader).collect();
+        let leaders: Vec<i64> = self.servers.values().map(|e| e.vote().leader.0).collect();
         let leader = leaders[0];
         assert!(leaders.iter().all(|l| *l == leader), "{:?}", self.states());
         leader

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::core::Server;
 use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
-use crate::ids::{LinkId, Zxid};
+use crate::ids::{Epoch, LinkId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::orders::DiskOrder;
@@ -60,7 +60,7 @@ impl Peer {
                 out.push(PeerOutput::Close { link });
             }
             Effect::Disk(order) => self.send_disk_order(order, out),
-            Effect::Apply { zxid, record } => self.apply(Zxid(zxid), record, out),
+            Effect::Apply { zxid, record } => self.apply(zxid, record, out),
             Effect::Install(database) => {
                 if !self.has_data() {
                     let zxid = database.last_zxid();
@@ -71,13 +71,11 @@ impl Peer {
                 self.db_owner = DatabaseOwner::Idle(database);
                 self.set_commit_log_limit();
             }
-            Effect::InstallRestored { zxid } => self.install_restored(Zxid(zxid), out),
+            Effect::InstallRestored { zxid } => self.install_restored(zxid, out),
             Effect::PersistRestored { epoch } => self.persist_restored(epoch, out),
             Effect::Serve { epoch } => self.serve(epoch, out),
-            Effect::Propose { zxid, record } => self.propose(Zxid(zxid), record, out),
-            Effect::Commit { zxid } => {
-                self.notify_server(FromQuorum::Commit { zxid: Zxid(zxid) }, out)
-            }
+            Effect::Propose { zxid, record } => self.propose(zxid, record, out),
+            Effect::Commit { zxid } => self.notify_server(FromQuorum::Commit { zxid }, out),
             Effect::Request(request) => self.notify_server(FromQuorum::Remote(request), out),
             Effect::Touch {
                 session,
@@ -142,7 +140,7 @@ impl Peer {
     fn apply(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<PeerOutput>) {
         // With a transaction in its log that can't be applied this server would not start again.
         if let Err(error) = Record::check(&record) {
-            let reason = format!("transaction 0x{:x} of the leader: {error}", zxid.0);
+            let reason = format!("transaction 0x{zxid:x} of the leader: {error}");
             return self.effects.push_front(Effect::Abandon { reason });
         }
         let append = DiskOrder::Append {
@@ -155,9 +153,9 @@ impl Peer {
         };
         match database.apply_logged(&record) {
             Ok(_) if mutants::is_active(Mutant::HoleInCommittedLog) => {}
-            Ok(_) => database.committed_mut().push(zxid.0, record),
+            Ok(_) => database.committed_mut().push(zxid, record),
             Err(error) => self.effects.push_front(Effect::Abandon {
-                reason: format!("transaction 0x{:x} of the leader: {error}", zxid.0),
+                reason: format!("transaction 0x{zxid:x} of the leader: {error}"),
             }),
         }
     }
@@ -174,7 +172,7 @@ impl Peer {
         self.send_disk_order(DiskOrder::Append { zxid, record }, out);
     }
 
-    fn serve(&mut self, epoch: i64, out: &mut Vec<PeerOutput>) {
+    fn serve(&mut self, epoch: Epoch, out: &mut Vec<PeerOutput>) {
         let mode = match &self.role {
             Role::Leading(_) => Mode::Leading,
             _ if self.is_observer() => Mode::Observing,
@@ -201,7 +199,7 @@ impl Peer {
         self.report_disk_state();
     }
 
-    pub(super) fn start_server(&mut self, mode: Mode, epoch: i64) {
+    pub(super) fn start_server(&mut self, mode: Mode, epoch: Epoch) {
         self.db_owner = match std::mem::replace(&mut self.db_owner, DatabaseOwner::Moving) {
             DatabaseOwner::Idle(mut database) => {
                 let view = &self.active;
@@ -312,7 +310,7 @@ impl Peer {
 
     /// Learner: sends the leader the sessions that have shown life, and a renewal behind them. `ping`: the zxid of the ping
     /// that this answers. `observer`: the one that waits for the renewal.
-    pub(super) fn report(&mut self, ping: Option<i64>, observer: Option<LinkId>, is_urgent: bool) {
+    pub(super) fn report(&mut self, ping: Option<Zxid>, observer: Option<LinkId>, is_urgent: bool) {
         let reports_disk = self.is_disk_full && !self.is_observer();
         let (Role::Learning(learner), DatabaseOwner::Serving(server)) =
             (&mut self.role, &mut self.db_owner)
@@ -359,7 +357,7 @@ impl Peer {
             }
         };
         let mut effects = std::mem::take(&mut self.spare);
-        leader.on_txn_appended(zxid.0, record, view, self.now, &mut effects);
+        leader.on_txn_appended(zxid, record, view, self.now, &mut effects);
         self.queue_effects(effects);
     }
 

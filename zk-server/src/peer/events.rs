@@ -1,7 +1,7 @@
 //! Events of a peer for the operator; the driver logs them.
 
 use crate::core;
-use crate::ids::Zxid;
+use crate::ids::{Epoch, ServerId, Zxid};
 use crate::zab;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,11 +15,11 @@ pub enum PeerEvent {
     /// The election is over: this one leads.
     Leading { took_us: u64 },
     /// The election is over: that one leads.
-    Following { leader: i64, took_us: u64 },
+    Following { leader: ServerId, took_us: u64 },
     /// The election is over: that one leads, this one has no vote.
-    Observing { leader: i64, took_us: u64 },
+    Observing { leader: ServerId, took_us: u64 },
     /// From here on clients are served.
-    Serving { epoch: i64 },
+    Serving { epoch: Epoch },
     /// A role is over; a new election follows.
     Abandoned { reason: String },
     /// The leader offers an operator's snapshot, taken at `taken`, to the others as its history.

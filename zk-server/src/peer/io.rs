@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use proto::quorum::{Notification, QuorumPacket};
 
 use crate::core::io::{Input, Output};
-use crate::ids::LinkId;
+use crate::ids::{LinkId, ServerId, Zxid};
 use crate::image::Image;
 use crate::quorum::View;
 use crate::store::orders::{DiskDone, DiskOrder};
@@ -22,12 +22,12 @@ pub enum PeerInput {
     Client(Input),
     /// From the election port of another server (or of this one to itself).
     Notification {
-        from: i64,
+        from: ServerId,
         notification: Notification,
     },
     /// The host of that server refuses connections to its election port, or acknowledges nothing; or it answers again.
     OutOfReach {
-        server: i64,
+        server: ServerId,
         gone: bool,
     },
     /// Whether this server's disk is nearly full.
@@ -88,20 +88,20 @@ pub enum PeerOutput {
     Client(Output),
     /// The newest notification for a server takes the place of an unsent older one.
     Notify {
-        to: i64,
+        to: ServerId,
         notification: Notification,
     },
     /// Sends a message to a server that may be gone: `OutOfReach` comes when its machine does not acknowledge it within
     /// [`PROBE_TIMEOUT_MS`]. A process that stands still has a machine that does.
     Probe {
-        server: i64,
+        server: ServerId,
         notification: Notification,
     },
     /// Accept connections on that port alone, or on none.
     Listen(Option<Port>),
     Dial {
         link: LinkId,
-        server: i64,
+        server: ServerId,
         port: Port,
     },
     Send {
@@ -116,7 +116,7 @@ pub enum PeerOutput {
     /// by `Gone`, also when the stream stands still for `initLimit`.
     ReceiveSnapshot {
         link: LinkId,
-        zxid: i64,
+        zxid: Zxid,
     },
     Close {
         link: LinkId,

@@ -5,7 +5,7 @@ use proto::quorum::Notification;
 
 use crate::core::io::Mode;
 use crate::election::{self, Basis};
-use crate::ids::LinkId;
+use crate::ids::{LinkId, ServerId};
 use crate::zab::learner::LINKS;
 use crate::zab::{self, Leader, Learner, Start};
 
@@ -65,7 +65,7 @@ impl Peer {
             return self.begin_role(leader, out);
         }
         let basis = Basis {
-            zxid: self.last_appended.0,
+            zxid: self.last_appended,
             epoch: self.current_epoch,
         };
         let mut from_election = Vec::new();
@@ -76,7 +76,7 @@ impl Peer {
 
     pub(super) fn on_notification(
         &mut self,
-        from: i64,
+        from: ServerId,
         notification: &Notification,
         out: &mut Vec<PeerOutput>,
     ) {
@@ -87,7 +87,12 @@ impl Peer {
         self.check_backing();
     }
 
-    pub(super) fn set_reachable(&mut self, server: i64, gone: bool, out: &mut Vec<PeerOutput>) {
+    pub(super) fn set_reachable(
+        &mut self,
+        server: ServerId,
+        gone: bool,
+        out: &mut Vec<PeerOutput>,
+    ) {
         let mut from_election = Vec::new();
         self.election
             .set_unreachable(server, gone, self.now, &mut from_election);
@@ -100,7 +105,7 @@ impl Peer {
     }
 
     /// Asks a server's machine whether it is there.
-    pub(super) fn probe(&self, server: i64, out: &mut Vec<PeerOutput>) {
+    pub(super) fn probe(&self, server: ServerId, out: &mut Vec<PeerOutput>) {
         let notification = self.election.own_notification();
         out.push(PeerOutput::Probe {
             server,
@@ -196,13 +201,13 @@ impl Peer {
     /// The followers that may serve this observer, in the order in which it tries them (Java: `updateObserverMasterList`,
     /// which shuffles them): the one after its last comes first, and each observer begins with another one. The leader is
     /// not among them, because leaders do not listen on that port.
-    fn observer_masters(&self, leader: i64) -> Vec<i64> {
+    fn observer_masters(&self, leader: ServerId) -> Vec<ServerId> {
         if !self.settings.zab.observer_masters || !self.is_observer() {
             return Vec::new();
         }
         let voters = self.active.voters().iter().copied();
-        let mut masters: Vec<i64> = voters.filter(|&id| id != leader).collect();
-        let first = self.settings.id.unsigned_abs() as usize + self.masters_left;
+        let mut masters: Vec<ServerId> = voters.filter(|&id| id != leader).collect();
+        let first = self.settings.id.0.unsigned_abs() as usize + self.masters_left;
         let first = first.checked_rem(masters.len()).unwrap_or(0);
         masters.rotate_left(first);
         masters
@@ -227,7 +232,7 @@ impl Peer {
         });
     }
 
-    fn begin_role(&mut self, leader: i64, out: &mut Vec<PeerOutput>) {
+    fn begin_role(&mut self, leader: ServerId, out: &mut Vec<PeerOutput>) {
         // the one that served reads while there was no leader
         self.stop_server(out);
         if leader != self.settings.id {
@@ -245,7 +250,7 @@ impl Peer {
             last_seen: self.seen.clone(),
             accepted_epoch: self.accepted_epoch,
             current_epoch: self.current_epoch,
-            last_zxid: self.last_appended.0,
+            last_zxid: self.last_appended,
             oracle: self.settings.oracle,
             connects_us,
             patience_us: self.retries.patience_us(leader),

@@ -9,9 +9,9 @@ use crate::core::Server;
 use crate::core::io::Output;
 use crate::core::stats::Stats;
 use crate::election::{Basis, Election};
-use crate::ids::{ConnId, LinkId, Now, Zxid};
+use crate::ids::{ConnId, Epoch, LinkId, Now, ServerId, Zxid};
 use crate::quorum::View;
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
 use crate::zab::learner::Phase;
@@ -55,8 +55,8 @@ pub struct Peer {
     pub(super) election: Election,
     pub(super) role: Role,
     pub(super) db_owner: DatabaseOwner,
-    pub(super) current_epoch: i64,
-    pub(super) accepted_epoch: i64,
+    pub(super) current_epoch: Epoch,
+    pub(super) accepted_epoch: Epoch,
     pub(super) active: View,
     pub(super) seen: View,
     /// end of the log, durable or not
@@ -72,8 +72,8 @@ pub struct Peer {
     pub(super) is_disk_full: bool,
     /// logged by a learner before it serves, and not committed yet
     pub(super) pending: Vec<(Zxid, bytes::Bytes)>,
-    /// whom a reconfiguration makes the leader, without an election, and its zxid
-    pub(super) designated: Option<(i64, i64)>,
+    /// The leader that a reconfiguration names without an election, and the zxid of that reconfiguration.
+    pub(super) designated: Option<(ServerId, Zxid)>,
     /// an operator's snapshot, until it is this ensemble's state
     pub(super) restoring: Option<Restoring>,
     /// a reconfiguration that the next proposal carries
@@ -116,7 +116,7 @@ impl Peer {
             .set_limit(settings.commit_log_count);
         let last = database.last_zxid();
         let basis = Basis {
-            zxid: last.0,
+            zxid: last,
             epoch: current_epoch,
         };
         let mut election = Election::new(settings.id, settings.election, active.clone(), basis);
@@ -255,11 +255,11 @@ impl Peer {
     fn on_disk_done(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
         match &done {
             DiskDone::EpochWritten { which, value } => match which {
-                Epoch::Current => {
+                EpochFile::Current => {
                     self.current_epoch = *value;
                     self.discovered = true;
                 }
-                Epoch::Accepted => {
+                EpochFile::Accepted => {
                     debug_assert!(*value >= self.accepted_epoch, "an epoch never falls");
                     self.accepted_epoch = *value;
                 }
@@ -373,7 +373,7 @@ impl Peer {
     /// Whether this server has a history. One that has lost it, or never had one, is given all that there is
     /// before it votes.
     pub(super) fn has_data(&self) -> bool {
-        self.last_appended.0 >= 0
+        self.last_appended >= Zxid::ZERO
     }
 
     /// Returns the database from its present owner.
@@ -459,7 +459,7 @@ impl Peer {
             leader,
             current_epoch: self.current_epoch,
             accepted_epoch: self.accepted_epoch,
-            last_processed: self.database().map_or(Zxid(0), Database::last_zxid),
+            last_processed: self.database().map_or(Zxid::ZERO, Database::last_zxid),
             last_appended: self.last_appended,
             active: self.active.clone(),
             seen: self.seen.clone(),

@@ -12,9 +12,9 @@ use proto::zk::OpCode;
 use proto::zk::error::ErrorCode;
 use proto::zk::txn::{ErrorTxn, TxnHeader};
 
-use crate::ids::Zxid;
+use crate::ids::{Epoch, Zxid};
 use crate::mutants::{self, Mutant};
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
 
@@ -72,9 +72,9 @@ impl Peer {
 
     /// A zxid for one more transaction of the epoch that this server leads.
     fn last_in_epoch(&self) -> Option<Zxid> {
-        let last = self.last_appended.0.max(self.current_epoch << 32);
-        let next = last + 1;
-        (next >> 32 == last >> 32 && next as u32 != u32::MAX).then_some(Zxid(next))
+        let last = self.last_appended.max(self.current_epoch.zxid(0));
+        let next = last.next();
+        (next.epoch() == last.epoch() && next.counter() != u32::MAX).then_some(next)
     }
 
     pub(super) fn restore(&mut self, database: Box<Database>, out: &mut Vec<PeerOutput>) {
@@ -137,13 +137,13 @@ impl Peer {
     /// Injects a known bug, for the simulator.
     fn inject_restore_bug(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
         if mutants::is_active(Mutant::RestoreAhead) {
-            let value = (zxid.0 >> 32) + 16;
-            let which = Epoch::Accepted;
+            let value = zxid.epoch().offset(16);
+            let which = EpochFile::Accepted;
             self.send_disk_order(DiskOrder::WriteEpoch { which, value }, out);
             self.persist_restored(value, out);
         }
         if mutants::is_active(Mutant::RestoreUnheard) {
-            let (taken, ours) = (Zxid(0), self.last_appended);
+            let (taken, ours) = (Zxid::ZERO, self.last_appended);
             let replaced = Replaced {
                 at: zxid,
                 taken,
@@ -154,7 +154,7 @@ impl Peer {
     }
 
     /// With this server's files a quorum has it.
-    pub(super) fn persist_restored(&mut self, epoch: i64, out: &mut Vec<PeerOutput>) {
+    pub(super) fn persist_restored(&mut self, epoch: Epoch, out: &mut Vec<PeerOutput>) {
         let (Some(restoring), DatabaseOwner::Idle(database)) =
             (&mut self.restoring, &self.db_owner)
         else {
@@ -164,7 +164,7 @@ impl Peer {
         let image = database.image();
         self.last_appended = database.last_zxid();
         self.send_disk_order(DiskOrder::SaveSnapshot(image), out);
-        let which = Epoch::Current;
+        let which = EpochFile::Current;
         let value = epoch;
         self.send_disk_order(DiskOrder::WriteEpoch { which, value }, out);
     }
@@ -222,9 +222,9 @@ impl Peer {
     pub(super) fn note_restore(&mut self, database: &Database) {
         let ours = self.last_appended;
         let here = self.db_owner.database().and_then(Database::last_restore);
-        let here = here.map_or(Zxid(0), |(at, _)| at);
+        let here = here.map_or(Zxid::ZERO, |(at, _)| at);
         let (at, taken) = database.last_restore().unwrap_or_default();
-        if ours.0 <= 0 || at == here {
+        if ours <= Zxid::ZERO || at == here {
             return;
         }
         self.events.push(if at > here {

@@ -161,7 +161,7 @@ impl Peer {
             if database.apply_logged(&record).is_err() {
                 return false;
             }
-            database.committed_mut().push(zxid.0, record);
+            database.committed_mut().push(zxid, record);
         }
         true
     }

@@ -1,7 +1,7 @@
 //! Delay before this server asks the next leader after a refusal, which may last until an operator corrects a file.
 //! Connections are delayed, and votes are not.
 
-use crate::ids::Now;
+use crate::ids::{Now, ServerId};
 
 const FIRST_US: u64 = 100_000;
 const LONGEST_US: u64 = 2_000_000;
@@ -23,7 +23,7 @@ pub(super) struct Retries {
     /// roles of any kind that took all the patience and ended before this server served
     fruitless: u32,
     /// a leader that has not accepted a connection yet, and how long it has had for that in all its roles
-    unconnected: Option<(i64, u64)>,
+    unconnected: Option<(ServerId, u64)>,
 }
 
 impl Retries {
@@ -41,14 +41,14 @@ impl Retries {
     }
 
     /// A learner's role has ended without a connection. The leader may be elected again at once.
-    pub(super) fn record_connect_failure(&mut self, leader: i64, now: Now) {
+    pub(super) fn record_connect_failure(&mut self, leader: ServerId, now: Now) {
         let before = self.unconnected.filter(|(id, _)| *id == leader);
         let had_us = before.map_or(0, |(_, us)| us) + now.mono_us.saturating_sub(self.asked_us);
         self.unconnected = Some((leader, had_us));
     }
 
     /// Time that a leader may keep this server waiting before another one is tried.
-    pub(super) fn patience_us(&self, leader: i64) -> u64 {
+    pub(super) fn patience_us(&self, leader: ServerId) -> u64 {
         let had = self.unconnected.filter(|(id, _)| *id == leader);
         let left_us = self
             .whole_patience_us()

@@ -2,6 +2,7 @@
 
 use crate::core::Settings;
 use crate::election;
+use crate::ids::{Epoch, ServerId};
 use crate::quorum::View;
 use crate::tree::Database;
 use crate::zab;
@@ -10,7 +11,7 @@ use crate::zab;
 #[derive(Debug, Clone)]
 pub struct PeerSettings {
     /// `myid`
-    pub id: i64,
+    pub id: ServerId,
     /// of the server that runs while there is a leader; `server_id` is `myid`
     pub server: Settings,
     pub zab: zab::Settings,
@@ -33,9 +34,9 @@ pub struct PeerStart {
     /// snapshot and log, replayed to the end
     pub database: Database,
     /// `currentEpoch`: of the leader whose history this is
-    pub current_epoch: i64,
+    pub current_epoch: Epoch,
     /// `acceptedEpoch`: the newest that this server has promised itself to
-    pub accepted_epoch: i64,
+    pub accepted_epoch: Epoch,
     /// the configuration in use
     pub active: View,
     /// a newer one that was proposed and not activated (`zoo.cfg.dynamic.next`)

@@ -2,7 +2,7 @@
 
 use proto::quorum::PeerState;
 
-use crate::ids::Zxid;
+use crate::ids::{Epoch, ServerId, Zxid};
 use crate::quorum::View;
 
 /// Java's `QuorumPeer.ZabState`.
@@ -17,13 +17,13 @@ pub enum ZabState {
 /// A moment of a peer.
 #[derive(Debug, Clone)]
 pub struct PeerStatus {
-    pub id: i64,
+    pub id: ServerId,
     pub state: PeerState,
     pub zab: ZabState,
     /// the leader, as far as this server knows
-    pub leader: Option<i64>,
-    pub current_epoch: i64,
-    pub accepted_epoch: i64,
+    pub leader: Option<ServerId>,
+    pub current_epoch: Epoch,
+    pub accepted_epoch: Epoch,
     /// the last transaction that was applied
     pub last_processed: Zxid,
     /// the last transaction that was given to the log

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use proto::quorum::ConfigTextError;
 
 use crate::config::{QuorumConfig, QuorumServer, Role, is_wildcard};
+use crate::ids::{ServerId, Zxid};
 use crate::mutants::{self, Mutant};
 
 /// A configuration with its version. Cheap to clone.
@@ -18,7 +19,7 @@ pub struct View(Arc<Inner>);
 struct Inner {
     config: QuorumConfig,
     text: Bytes,
-    voters: BTreeSet<i64>,
+    voters: BTreeSet<ServerId>,
     /// total weight of each group that has any
     groups: BTreeMap<i64, i64>,
 }
@@ -26,12 +27,13 @@ struct Inner {
 impl View {
     pub fn new(config: QuorumConfig) -> Self {
         let voter = |s: &&QuorumServer| s.role == Role::Participant;
-        let voters: BTreeSet<i64> = config.servers.iter().filter(voter).map(|s| s.id).collect();
+        let voters = config.servers.iter().filter(voter);
+        let voters: BTreeSet<_> = voters.map(|s| ServerId(s.id)).collect();
         let mut groups = BTreeMap::new();
         for (id, group) in &config.groups {
             // Java adds the weights of all members of a group. Only a voter's weight may be omitted.
             let given = config.weights.get(id).copied();
-            let weight = given.unwrap_or(i64::from(voters.contains(id)));
+            let weight = given.unwrap_or(i64::from(voters.contains(&ServerId(*id))));
             let total: &mut i64 = groups.entry(*group).or_default();
             *total = total.saturating_add(weight);
         }
@@ -50,9 +52,9 @@ impl View {
     }
 
     /// Returns this view with another version.
-    pub fn with_version(&self, version: i64) -> Self {
+    pub fn with_version(&self, version: Zxid) -> Self {
         Self::new(QuorumConfig {
-            version,
+            version: version.0,
             ..self.0.config.clone()
         })
     }
@@ -65,7 +67,7 @@ impl View {
         let mut is_changed = false;
         for server in &mut config.servers {
             let hosts = known
-                .server(server.id)
+                .server(ServerId(server.id))
                 .map_or(&[][..], |server| &server.addresses);
             let hosts = hosts.iter().map(|(host, ..)| host);
             let hosts = hosts.filter(|host| !is_wildcard(host));
@@ -82,8 +84,8 @@ impl View {
     }
 
     /// zxid of the transaction that made it; 0 for one that was only written in a file
-    pub fn version(&self) -> i64 {
-        self.0.config.version
+    pub fn version(&self) -> Zxid {
+        Zxid(self.0.config.version)
     }
 
     pub fn config(&self) -> &QuorumConfig {
@@ -95,27 +97,27 @@ impl View {
         &self.0.text
     }
 
-    pub fn server(&self, id: i64) -> Option<&QuorumServer> {
-        self.0.config.server(id)
+    pub fn server(&self, id: ServerId) -> Option<&QuorumServer> {
+        self.0.config.server(id.0)
     }
 
-    pub fn is_voter(&self, id: i64) -> bool {
+    pub fn is_voter(&self, id: ServerId) -> bool {
         self.0.voters.contains(&id)
     }
 
-    pub fn is_observer(&self, id: i64) -> bool {
+    pub fn is_observer(&self, id: ServerId) -> bool {
         self.server(id).is_some_and(|s| s.role == Role::Observer)
     }
 
     /// In ascending order.
-    pub fn voters(&self) -> &BTreeSet<i64> {
+    pub fn voters(&self) -> &BTreeSet<ServerId> {
         &self.0.voters
     }
 
     /// A server of weight 0 follows and never leads.
-    pub fn weight(&self, id: i64) -> i64 {
+    pub fn weight(&self, id: ServerId) -> i64 {
         match self.0.config.hierarchical {
-            true => self.0.config.weight(id),
+            true => self.0.config.weight(id.0),
             false => 1,
         }
     }
@@ -123,14 +125,14 @@ impl View {
     /// Whether these servers are a quorum (Java: `QuorumVerifier.containsQuorum`): more than half of
     /// the voters, or more than half the weight in more than half of the groups. Others than voters
     /// don't count. `ids` has each once.
-    pub fn is_quorum<'a>(&self, ids: impl IntoIterator<Item = &'a i64>) -> bool {
+    pub fn is_quorum<'a>(&self, ids: impl IntoIterator<Item = &'a ServerId>) -> bool {
         let votes = ids.into_iter().filter(|&&id| self.is_voter(id));
         if !self.0.config.hierarchical {
             let enough = usize::from(!mutants::is_active(Mutant::HalfIsQuorum));
             return votes.count() >= self.0.voters.len() / 2 + enough;
         }
         let mut weights: BTreeMap<i64, i64> = BTreeMap::new();
-        for id in votes {
+        for ServerId(id) in votes {
             if let Some(group) = self.0.config.groups.get(id) {
                 let total = weights.entry(*group).or_default();
                 *total = total.saturating_add(self.0.config.weight(*id));
@@ -182,8 +184,8 @@ mod tests {
         View::parse("test", text.as_bytes(), false).unwrap()
     }
 
-    fn ids(ids: &[i64]) -> BTreeSet<i64> {
-        ids.iter().copied().collect()
+    fn ids<'a>(ids: impl IntoIterator<Item = &'a i64>) -> BTreeSet<ServerId> {
+        ids.into_iter().copied().map(ServerId).collect()
     }
 
     #[test]
@@ -192,8 +194,12 @@ mod tests {
         assert!(!view.is_quorum(&ids(&[1, 4, 9])));
         assert!(view.is_quorum(&ids(&[1, 3])));
         assert_eq!(view.voters(), &ids(&[1, 2, 3]));
-        assert!(view.is_observer(4) && !view.is_voter(4) && !view.is_observer(9));
-        assert_eq!(view.weight(1), 1);
+        assert!(
+            view.is_observer(ServerId(4))
+                && !view.is_voter(ServerId(4))
+                && !view.is_observer(ServerId(9))
+        );
+        assert_eq!(view.weight(ServerId(1)), 1);
     }
 
     #[test]
@@ -206,7 +212,14 @@ mod tests {
         assert!(!view.is_quorum(&ids(&[1, 2, 3, 7, 8, 9])));
         assert!(!view.is_quorum(&ids(&[2, 3, 4, 5])), "half of the weight");
         assert!(view.is_quorum(&ids(&[1, 2, 4, 5])));
-        assert_eq!((view.weight(1), view.weight(2), view.weight(7)), (2, 1, 0));
+        assert_eq!(
+            (
+                view.weight(ServerId(1)),
+                view.weight(ServerId(2)),
+                view.weight(ServerId(7))
+            ),
+            (2, 1, 0)
+        );
     }
 
     #[test]
@@ -218,7 +231,7 @@ mod tests {
         assert!(one.agrees_with(&turned) && one.has_members_of(&turned) && one != turned);
         assert!(one.agrees_with(&other) && !one.has_members_of(&other));
         assert!(!one.agrees_with(&third));
-        assert_eq!(one.with_version(6), turned);
+        assert_eq!(one.with_version(Zxid(6)), turned);
         let grouped = view("server.1=a:1:2\nserver.2=b:1:2\ngroup.1=1:2\nversion=5");
         assert!(!one.agrees_with(&grouped));
     }
@@ -230,7 +243,7 @@ mod tests {
         let taken = view(sent).with_hosts_of(&known);
         let right = view(&sent.replace("2=0.0.0.0", "2=b"));
         assert_eq!(taken.text(), right.text());
-        assert_eq!(taken.version(), 0x5_0000_0000);
+        assert_eq!(taken.version(), Zxid(0x5_0000_0000));
     }
 
     /// Word for word after Java's `QuorumHierarchical`.
@@ -269,7 +282,7 @@ mod tests {
                 groups.push(members);
             }
             let chosen: BTreeSet<i64> = chosen.into_iter().filter(|&chosen| chosen <= id).collect();
-            prop_assert_eq!(view(&text).is_quorum(&chosen), naive(&groups, &chosen));
+            prop_assert_eq!(view(&text).is_quorum(&ids(&chosen)), naive(&groups, &chosen));
         }
 
         #[test]
@@ -278,7 +291,7 @@ mod tests {
         ) {
             let text: String = (1..=5).map(|id| format!("server.{id}=h:{id}:10\n")).collect();
             let view = view(&text);
-            if view.is_quorum(&a) && view.is_quorum(&b) {
+            if view.is_quorum(&ids(&a)) && view.is_quorum(&ids(&b)) {
                 prop_assert!(a.intersection(&b).next().is_some());
             }
         }

@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 
 use proto_status::history::text::{self, format_duration};
 
+use crate::ids::{ServerId, SessionId};
+
 /// Ephemerals that a sentence names.
 pub const MAX_NAMED_EPHEMERALS: usize = 3;
 
@@ -20,18 +22,18 @@ pub struct LastConnection {
 }
 
 /// Closed connections of sessions that still live: one for each session at most.
-pub type LastConnections = BTreeMap<i64, LastConnection>;
+pub type LastConnections = BTreeMap<SessionId, LastConnection>;
 
 /// An expired session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
-    pub session: i64,
+    pub session: SessionId,
     pub timeout_ms: u64,
     pub at_us: u64,
     /// `None`: the client was not connected to this server last
     pub connection: Option<LastConnection>,
     /// id of this server in its ensemble; `None` if no other server knows the session
-    pub member: Option<i64>,
+    pub member: Option<ServerId>,
     /// the first ones
     pub ephemerals: Vec<String>,
     pub ephemeral_count: usize,
@@ -39,10 +41,10 @@ pub struct Expiry {
 
 impl Expiry {
     /// Id of the server that opened the session, if that is the one to ask. It is the first byte of the session's id.
-    pub fn server_to_ask(&self) -> Option<i64> {
-        let opener = (self.session >> 56) & 0xff;
-        let is_other = self.member.is_some_and(|me| me & 0xff != opener);
-        (self.connection.is_none() && is_other).then_some(opener)
+    pub fn server_to_ask(&self) -> Option<ServerId> {
+        let opener = self.session.server_byte();
+        let is_other = self.member.is_some_and(|me| me.0 as u8 != opener);
+        (self.connection.is_none() && is_other).then_some(ServerId(opener.into()))
     }
 
     fn reason(&self) -> String {

@@ -1,6 +1,7 @@
 //! Session ids and passwords, equal to Java's (`SessionTrackerImpl.initializeNextSessionId`,
 //! `ZooKeeperServer.generatePasswd`): a session moves between our servers and Java's.
 
+use crate::ids::{ServerId, SessionId};
 use crate::tree::ephemeral::CONTAINER_OWNER;
 
 const SUPER_SECRET: i64 = 0xB341_5C00;
@@ -9,9 +10,9 @@ const SUPER_SECRET: i64 = 0xB341_5C00;
 ///
 /// Java takes the time since the machine booted; ours is the time of day, so that no id comes
 /// back after a reboot.
-pub fn first_id(server_id: i64, wall_ms: i64) -> i64 {
-    let id = ((wall_ms << 24) as u64 >> 8) as i64 | server_id << 56;
-    if id == CONTAINER_OWNER { id + 1 } else { id }
+pub fn first_id(server_id: ServerId, wall_ms: i64) -> SessionId {
+    let id = ((wall_ms << 24) as u64 >> 8) as i64 | server_id.0 << 56;
+    SessionId(if id == CONTAINER_OWNER { id + 1 } else { id })
 }
 
 /// The first session id of a server that starts: later than `greatest`, the last of those that are known
@@ -20,14 +21,14 @@ pub fn first_id(server_id: i64, wall_ms: i64) -> i64 {
 /// Those that are known need not be all: a local session that wrote nothing is in no log, and what a
 /// snapshot does not hold is forgotten with the log before it. Two starts may thus know the same one,
 /// so the clock is read here too: where the ids begin goes round once in 2^24 ms (4.7 hours).
-pub fn next_id(first: i64, greatest: Option<i64>) -> i64 {
+pub fn next_id(first: SessionId, greatest: Option<SessionId>) -> SessionId {
     const COUNTER: i64 = (1 << 56) - 1;
     const ROUND: i64 = 1 << 40;
     // Number of sessions that may have begun and ended after the last known one.
     const MARGIN: i64 = 1 << 24;
     match greatest {
-        Some(last) if last >= first && last & COUNTER < COUNTER - MARGIN - ROUND => {
-            last + MARGIN + (first & (ROUND - 1))
+        Some(last) if last >= first && last.0 & COUNTER < COUNTER - MARGIN - ROUND => {
+            SessionId(last.0 + MARGIN + (first.0 & (ROUND - 1)))
         }
         _ => first,
     }
@@ -56,8 +57,8 @@ impl JavaRandom {
 }
 
 /// The password of a session.
-pub fn password(session: i64) -> [u8; 16] {
-    let mut random = JavaRandom::new(session ^ SUPER_SECRET);
+pub fn password(session: SessionId) -> [u8; 16] {
+    let mut random = JavaRandom::new(session.0 ^ SUPER_SECRET);
     let mut password = [0; 16];
     for chunk in password.chunks_exact_mut(4) {
         chunk.copy_from_slice(&random.next_i32().to_le_bytes());
@@ -79,39 +80,47 @@ mod tests {
     #[test]
     fn a_clock_that_is_set_back_brings_no_id_back() {
         let (now, before) = (
-            first_id(1, 1_700_000_000_000),
-            first_id(1, 1_600_000_000_000),
+            first_id(ServerId(1), 1_700_000_000_000),
+            first_id(ServerId(1), 1_600_000_000_000),
         );
-        assert_eq!(next_id(now, Some(before + 5)), now);
-        assert!(next_id(before, Some(now + 5)) > now + (1 << 24));
+        assert_eq!(next_id(now, Some(before.next())), now);
+        assert!(next_id(before, Some(now.next())).0 > now.0 + (1 << 24));
         assert_eq!(next_id(now, None), now);
         // There is nothing behind the last one.
-        let last = first_id(2, 0) - 1;
+        let last = SessionId(first_id(ServerId(2), 0).0 - 1);
         assert_eq!(next_id(now, Some(last)), now);
     }
 
     #[test]
     fn starts_that_know_the_same_session_give_other_ids() {
-        for server in [1, 127, 128, 255] {
+        for server in [1, 127, 128, 255].map(ServerId) {
             let known = first_id(server, 1_700_000_000_000);
-            let mut given: Vec<i64> = (0..1000)
+            let mut given: Vec<SessionId> = (0..1000)
                 .map(|ms| next_id(first_id(server, 1_600_000_000_000 + ms * 7), Some(known)))
                 .collect();
-            assert!(given.iter().all(|id| id >> 56 == known >> 56));
+            assert!(
+                given
+                    .iter()
+                    .all(|id| id.server_byte() == known.server_byte())
+            );
             assert!(given.iter().all(|&id| id > known));
             // Each has room for the sessions of the time until the next one.
             given.sort_unstable();
-            assert!(given.windows(2).all(|pair| pair[1] - pair[0] >= 7 << 16));
+            assert!(
+                given
+                    .windows(2)
+                    .all(|pair| pair[1].0 - pair[0].0 >= 7 << 16)
+            );
         }
     }
 
     #[test]
     fn ids_start_with_the_server() {
-        let id = first_id(1, 1_700_000_000_000);
-        assert_eq!(id >> 56, 1);
-        assert_eq!(id & 0xffff, 0);
-        assert_eq!(first_id(255, 0) as u64, 0xff00_0000_0000_0000);
-        assert_eq!(first_id(128, 0), CONTAINER_OWNER + 1);
-        assert_ne!(password(1), password(2));
+        let id = first_id(ServerId(1), 1_700_000_000_000);
+        assert_eq!(id.server_byte(), 1);
+        assert_eq!(id.0 & 0xffff, 0);
+        assert_eq!(first_id(ServerId(255), 0).0 as u64, 0xff00_0000_0000_0000);
+        assert_eq!(first_id(ServerId(128), 0).0, CONTAINER_OWNER + 1);
+        assert_ne!(password(SessionId(1)), password(SessionId(2)));
     }
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use proto::zk::ErrorCode;
 
-use crate::ids::LinkId;
+use crate::ids::{LinkId, SessionId};
 use crate::mutants::{self, Mutant};
 
 /// Through which server a session's client talks (Java: `SessionImpl.owner`).
@@ -42,10 +42,10 @@ struct TrackedSession {
 
 #[derive(Debug)]
 pub struct SessionTracker {
-    sessions: HashMap<i64, TrackedSession>,
+    sessions: HashMap<SessionId, TrackedSession>,
     /// number of local sessions
     local: usize,
-    buckets: BTreeMap<u64, Vec<i64>>,
+    buckets: BTreeMap<u64, Vec<SessionId>>,
     tick_ms: u64,
     /// the clock of deadlines: milliseconds that this server was awake
     now_ms: u64,
@@ -100,7 +100,7 @@ impl SessionTracker {
     }
 
     /// Starts to track a session, or touches it.
-    pub fn track(&mut self, id: i64, timeout_ms: i32) {
+    pub fn track(&mut self, id: SessionId, timeout_ms: i32) {
         let bucket = self.expiry_bucket(timeout_ms);
         if self.sessions.contains_key(&id) {
             self.touch(id, timeout_ms);
@@ -121,7 +121,7 @@ impl SessionTracker {
     }
 
     /// Renews the deadline of a session. False when it is unknown or about to be closed.
-    pub fn touch(&mut self, id: i64, timeout_ms: i32) -> bool {
+    pub fn touch(&mut self, id: SessionId, timeout_ms: i32) -> bool {
         let bucket = self.expiry_bucket(timeout_ms);
         let Some(session) = self.sessions.get_mut(&id) else {
             return false;
@@ -140,7 +140,7 @@ impl SessionTracker {
     }
 
     /// Starts to track a session that only this server knows.
-    pub fn track_local(&mut self, id: i64, timeout_ms: i32) {
+    pub fn track_local(&mut self, id: SessionId, timeout_ms: i32) {
         self.track(id, timeout_ms);
         if let Some(session) = self.sessions.get_mut(&id) {
             self.local += usize::from(!session.local);
@@ -149,17 +149,17 @@ impl SessionTracker {
     }
 
     /// Timeout of a session that only this server knows.
-    pub fn local_timeout_ms(&self, id: i64) -> Option<i32> {
+    pub fn local_timeout_ms(&self, id: SessionId) -> Option<i32> {
         let session = self.sessions.get(&id).filter(|s| s.local);
         session.map(|s| s.timeout_ms)
     }
 
-    pub fn is_local(&self, id: i64) -> bool {
+    pub fn is_local(&self, id: SessionId) -> bool {
         self.sessions.get(&id).is_some_and(|s| s.local)
     }
 
     /// The session becomes one of the whole ensemble. Its timeout, if it was local.
-    pub fn upgrade(&mut self, id: i64) -> Option<i32> {
+    pub fn upgrade(&mut self, id: SessionId) -> Option<i32> {
         let session = self.sessions.get_mut(&id).filter(|s| s.local)?;
         session.local = false;
         self.local -= 1;
@@ -167,19 +167,19 @@ impl SessionTracker {
     }
 
     /// Tracked, and not local.
-    pub fn is_global(&self, id: i64) -> bool {
+    pub fn is_global(&self, id: SessionId) -> bool {
         self.sessions.get(&id).is_some_and(|s| !s.local)
     }
 
     /// The client talks through this server from here on.
-    pub fn set_owner(&mut self, id: i64, owner: Owner) {
+    pub fn set_owner(&mut self, id: SessionId, owner: Owner) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.owner = Some(owner);
         }
     }
 
     /// Checks whether `owner` may write for this session. The first writer becomes the owner (Java: `checkSession`).
-    pub fn check(&mut self, id: i64, owner: Owner) -> Result<(), ErrorCode> {
+    pub fn check(&mut self, id: SessionId, owner: Owner) -> Result<(), ErrorCode> {
         let Some(session) = self.sessions.get_mut(&id) else {
             return Err(ErrorCode::UnknownSession);
         };
@@ -192,23 +192,23 @@ impl SessionTracker {
         Ok(())
     }
 
-    pub fn is_alive(&self, id: i64) -> bool {
+    pub fn is_alive(&self, id: SessionId) -> bool {
         self.sessions.get(&id).is_some_and(|s| !s.closing)
     }
 
-    pub fn set_closing(&mut self, id: i64) {
+    pub fn set_closing(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.closing = true;
         }
     }
 
-    pub fn remove(&mut self, id: i64) {
+    pub fn remove(&mut self, id: SessionId) {
         let removed = self.sessions.remove(&id);
         self.local -= usize::from(removed.is_some_and(|session| session.local));
     }
 
     /// The sessions that have expired by now; they are closing from here on.
-    pub fn expire(&mut self) -> Vec<i64> {
+    pub fn expire(&mut self) -> Vec<SessionId> {
         let mut expired = Vec::new();
         while let Some(entry) = self.buckets.first_entry() {
             if *entry.key() > self.now_ms {
@@ -258,8 +258,8 @@ impl SessionTracker {
     }
 
     /// Sessions by the time of their expiry, in milliseconds of the caller's monotonic clock.
-    pub fn by_expiry(&self) -> BTreeMap<u64, Vec<i64>> {
-        let mut map: BTreeMap<u64, Vec<i64>> = BTreeMap::new();
+    pub fn by_expiry(&self) -> BTreeMap<u64, Vec<SessionId>> {
+        let mut map: BTreeMap<u64, Vec<SessionId>> = BTreeMap::new();
         for (&id, session) in &self.sessions {
             map.entry(session.deadline + self.stalled_us / 1000)
                 .or_default()
@@ -283,7 +283,7 @@ mod tests {
         let mut expired = Vec::new();
         while let Some(at) = t.next_deadline().filter(|&at| at <= ms * MS) {
             assert_eq!(t.advance_clock(at), None);
-            expired.extend(t.expire().into_iter().map(|id| (at / MS, id)));
+            expired.extend(t.expire().into_iter().map(|id| (at / MS, id.0)));
         }
         t.advance_clock(ms * MS);
         expired
@@ -292,20 +292,23 @@ mod tests {
     #[test]
     fn a_session_expires_in_the_bucket_after_its_timeout() {
         let mut t = SessionTracker::new(2000, 0);
-        t.track(1, 3000);
-        t.track(2, 5000);
+        t.track(SessionId(1), 3000);
+        t.track(SessionId(2), 5000);
         assert_eq!(run_to(&mut t, 3900), []);
-        assert!(t.touch(1, 3000));
+        assert!(t.touch(SessionId(1), 3000));
         assert_eq!(run_to(&mut t, 20_000), [(6000, 2), (8000, 1)]);
-        assert!(!t.is_alive(1) && !t.touch(1, 3000), "it is closing");
-        t.remove(1);
+        assert!(
+            !t.is_alive(SessionId(1)) && !t.touch(SessionId(1), 3000),
+            "it is closing"
+        );
+        t.remove(SessionId(1));
         assert_eq!(t.len(), 1);
     }
 
     #[test]
     fn time_after_the_stop_does_not_count() {
         let mut t = SessionTracker::new(500, 0);
-        t.track(1, 6000);
+        t.track(SessionId(1), 6000);
         t.stop_clock_at(1000 * MS);
         for ms in (0..=20_000).step_by(250) {
             assert_eq!(run_to(&mut t, ms), []);
@@ -317,19 +320,19 @@ mod tests {
     #[test]
     fn a_shorter_timeout_counts_at_once() {
         let mut t = SessionTracker::new(2000, 0);
-        t.track(1, 30_000);
-        assert!(t.touch(1, 3000));
+        t.track(SessionId(1), 30_000);
+        assert!(t.touch(SessionId(1), 3000));
         assert_eq!(run_to(&mut t, 40_000), [(4000, 1)]);
     }
 
     #[test]
     fn no_session_expires_because_the_server_stalled() {
         let mut t = SessionTracker::new(2000, 0);
-        t.track(1, 4000);
+        t.track(SessionId(1), 4000);
         assert_eq!(run_to(&mut t, 1000), []);
         // The server sleeps for a minute.
         assert_eq!(t.advance_clock(61_000 * MS), Some(60_000 * MS));
-        assert_eq!(t.expire(), [0i64; 0]);
+        assert_eq!(t.expire(), []);
         // The client has the rest of its time.
         assert_eq!(run_to(&mut t, 65_999), []);
         assert_eq!(run_to(&mut t, 70_000), [(66_000, 1)]);
@@ -338,8 +341,8 @@ mod tests {
     #[test]
     fn a_late_tick_within_half_a_tick_is_no_stall() {
         let mut t = SessionTracker::new(2000, 0);
-        t.track(1, 1000);
+        t.track(SessionId(1), 1000);
         assert_eq!(t.advance_clock(2900 * MS), None);
-        assert_eq!(t.expire(), [1]);
+        assert_eq!(t.expire(), [SessionId(1)]);
     }
 }

@@ -7,17 +7,18 @@ use std::path::{Path, PathBuf};
 use super::disk::{Disk, read_small};
 use super::error::StoreError;
 use super::names::WRITING;
-use crate::ids::Zxid;
+use crate::ids::{Epoch, Zxid};
 
+/// One of the two files that hold an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Epoch {
+pub enum EpochFile {
     /// of the leader whose history this server has
     Current,
     /// the newest that this server has promised itself to
     Accepted,
 }
 
-impl Epoch {
+impl EpochFile {
     pub fn file_name(self) -> &'static str {
         match self {
             Self::Current => "currentEpoch",
@@ -27,23 +28,23 @@ impl Epoch {
 }
 
 /// The last one that can be led: a zxid has 31 bits for it.
-pub const MAX_EPOCH: i64 = i32::MAX as i64 - 1;
+pub const MAX_EPOCH: Epoch = Epoch(i32::MAX as i64 - 1);
 
 /// There must be a later one: with any other number a server could neither lead nor follow.
-const POSSIBLE: std::ops::Range<i64> = 0..MAX_EPOCH;
+const POSSIBLE: std::ops::Range<Epoch> = Epoch(0)..MAX_EPOCH;
 
 /// `None` when the file is not there.
-pub fn read(disk: &dyn Disk, dir: &Path, epoch: Epoch) -> Result<Option<i64>, StoreError> {
-    read_file(disk, dir.join(epoch.file_name()))
+pub fn read(disk: &dyn Disk, dir: &Path, file: EpochFile) -> Result<Option<Epoch>, StoreError> {
+    read_file(disk, dir.join(file.file_name()))
 }
 
 /// Reads the `currentEpoch.tmp` of a Java server that died during a change of the epoch.
 pub fn read_unfinished(
     disk: &dyn Disk,
     dir: &Path,
-    epoch: Epoch,
-) -> Result<Option<i64>, StoreError> {
-    read_file(disk, dir.join(format!("{}.tmp", epoch.file_name())))
+    file: EpochFile,
+) -> Result<Option<Epoch>, StoreError> {
+    read_file(disk, dir.join(format!("{}.tmp", file.file_name())))
 }
 
 /// Whether ZooKeeper 3.4 died while it changed the epoch (its file `updatingEpoch`).
@@ -53,14 +54,21 @@ pub fn was_updating(disk: &dyn Disk, dir: &Path) -> Result<bool, StoreError> {
         .map_err(StoreError::io("look for", &path))
 }
 
-fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<i64>, StoreError> {
+fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<Epoch>, StoreError> {
     let bytes = match read_small(disk, &path, 4096) {
         Ok(bytes) => bytes,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(StoreError::io("read", &path)(e)),
     };
     let text = String::from_utf8_lossy(&bytes);
-    match text.lines().next().unwrap_or_default().trim().parse() {
+    match text
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .trim()
+        .parse()
+        .map(Epoch)
+    {
         Ok(epoch) if POSSIBLE.contains(&epoch) => Ok(Some(epoch)),
         _ => Err(StoreError::BadEpoch {
             text: text.into_owned(),
@@ -70,13 +78,13 @@ fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<i64>, StoreError> 
 }
 
 /// Replaces the file: afterwards it holds this number, whatever happens; before, the old one.
-pub fn write(disk: &dyn Disk, dir: &Path, epoch: Epoch, value: i64) -> Result<(), StoreError> {
-    write_file(disk, dir, epoch.file_name(), value)
+pub fn write(disk: &dyn Disk, dir: &Path, file: EpochFile, value: Epoch) -> Result<(), StoreError> {
+    write_file(disk, dir, file.file_name(), value)
 }
 
 /// Writes the file by which a start accepts transactions of a later epoch than `currentEpoch`, here
 /// and in Java: `currentEpoch.tmp`. It goes out of use when `currentEpoch` catches up.
-pub fn write_unfinished(disk: &dyn Disk, dir: &Path, value: i64) -> Result<(), StoreError> {
+pub fn write_unfinished(disk: &dyn Disk, dir: &Path, value: Epoch) -> Result<(), StoreError> {
     write_file(disk, dir, UNFINISHED, value)
 }
 
@@ -84,7 +92,7 @@ const UNFINISHED: &str = "currentEpoch.tmp";
 
 /// Until it is written again a start goes by the last transaction's epoch.
 pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
-    let path = dir.join(Epoch::Current.file_name());
+    let path = dir.join(EpochFile::Current.file_name());
     if disk
         .exists(&path)
         .map_err(StoreError::io("look for", &path))?
@@ -96,7 +104,7 @@ pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn write_file(disk: &dyn Disk, dir: &Path, name: &str, value: i64) -> Result<(), StoreError> {
+fn write_file(disk: &dyn Disk, dir: &Path, name: &str, value: Epoch) -> Result<(), StoreError> {
     let path = dir.join(name);
     // Not Java's `.tmp`: that one has a meaning of its own and must stay until this one is in force.
     let tmp = dir.join(format!("{WRITING}{name}"));
@@ -118,8 +126,8 @@ fn write_file(disk: &dyn Disk, dir: &Path, name: &str, value: i64) -> Result<(),
 /// Both epochs of a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Epochs {
-    pub current: i64,
-    pub accepted: i64,
+    pub current: Epoch,
+    pub accepted: Epoch,
     /// Notes for the operator about files that were missing and have been created.
     pub notes: Vec<String>,
 }
@@ -129,25 +137,25 @@ pub struct Epochs {
 pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreError> {
     let mut notes = Vec::new();
     // -1: this server has nothing, and trusts nothing
-    let of_last = last.0.max(0) >> 32;
-    let mut current = match read(disk, dir, Epoch::Current)? {
+    let of_last = last.max(Zxid::ZERO).epoch();
+    let mut current = match read(disk, dir, EpochFile::Current)? {
         Some(current) => current,
         None => {
-            write(disk, dir, Epoch::Current, of_last)?;
+            write(disk, dir, EpochFile::Current, of_last)?;
             let unfinished = dir.join(UNFINISHED);
             if disk
                 .exists(&unfinished)
                 .map_err(StoreError::io("look for", &unfinished))?
             {
                 notes.push(interrupted_sync_message(of_last));
-            } else if last.0 > 0 {
-                notes.push(missing_file_message(Epoch::Current, of_last));
+            } else if last > Zxid::ZERO {
+                notes.push(missing_file_message(EpochFile::Current, of_last));
             }
             of_last
         }
     };
     if of_last > current {
-        let unfinished = read_unfinished(disk, dir, Epoch::Current);
+        let unfinished = read_unfinished(disk, dir, EpochFile::Current);
         let value = match unfinished {
             Ok(Some(epoch)) => epoch.max(of_last),
             // cut off while it was being written
@@ -162,18 +170,18 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             }
             Err(error) => return Err(error),
         };
-        write(disk, dir, Epoch::Current, value)?;
+        write(disk, dir, EpochFile::Current, value)?;
         notes.push(interrupted_sync_message(value));
         current = value;
     }
-    let accepted = match read(disk, dir, Epoch::Accepted)? {
+    let accepted = match read(disk, dir, EpochFile::Accepted)? {
         Some(accepted) => accepted,
         None => {
             let value = of_last.max(current);
-            write(disk, dir, Epoch::Accepted, value)?;
+            write(disk, dir, EpochFile::Accepted, value)?;
             // nothing is missing in a new folder
-            if last.0 > 0 {
-                notes.push(missing_file_message(Epoch::Accepted, value));
+            if last > Zxid::ZERO {
+                notes.push(missing_file_message(EpochFile::Accepted, value));
             }
             value
         }
@@ -186,9 +194,9 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
         });
     }
     // A Java server that could not rename its file has gone on with the new epoch in memory.
-    match read_unfinished(disk, dir, Epoch::Accepted) {
+    match read_unfinished(disk, dir, EpochFile::Accepted) {
         Ok(Some(accepted)) if accepted >= current => {
-            write(disk, dir, Epoch::Accepted, accepted)?;
+            write(disk, dir, EpochFile::Accepted, accepted)?;
             notes.push(format!(
                 "Took the accepted epoch {accepted} from acceptedEpoch.tmp"
             ));
@@ -206,18 +214,18 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
     }
 }
 
-fn interrupted_sync_message(value: i64) -> String {
+fn interrupted_sync_message(value: Epoch) -> String {
     format!(
         "The server ended while it got transactions of a new epoch, before it had noted the epoch. Setting \
          current epoch to {value}."
     )
 }
 
-fn missing_file_message(epoch: Epoch, value: i64) -> String {
+fn missing_file_message(file: EpochFile, value: Epoch) -> String {
     format!(
         "{} not found! Creating with a reasonable default of {value}. This should only happen when you \
          are upgrading your installation",
-        epoch.file_name()
+        file.file_name()
     )
 }
 
@@ -229,15 +237,15 @@ mod tests {
     #[test]
     fn an_epoch_is_replaced_whole() {
         let dir = tempfile::tempdir().unwrap();
-        let get = || read(&RealDisk, dir.path(), Epoch::Current);
+        let get = || read(&RealDisk, dir.path(), EpochFile::Current);
         assert_eq!(get().unwrap(), None);
-        for value in [0, 7, MAX_EPOCH - 1] {
-            write(&RealDisk, dir.path(), Epoch::Current, value).unwrap();
+        for value in [Epoch(0), Epoch(7), MAX_EPOCH.offset(-1)] {
+            write(&RealDisk, dir.path(), EpochFile::Current, value).unwrap();
             assert_eq!(get().unwrap(), Some(value));
         }
         // Java's println and printf forms
         std::fs::write(dir.path().join("currentEpoch"), "12\n").unwrap();
-        assert_eq!(get().unwrap(), Some(12));
+        assert_eq!(get().unwrap(), Some(Epoch(12)));
         // No leader takes a server that has accepted 2147483646: there is no epoch after it.
         for text in ["", "twelve", "-5", "2147483646", "99999999999999999999"] {
             std::fs::write(dir.path().join("currentEpoch"), text).unwrap();
@@ -246,7 +254,7 @@ mod tests {
     }
 
     fn found(dir: &Path, last: i64) -> Result<(i64, i64), StoreError> {
-        load(&RealDisk, dir, Zxid(last)).map(|e| (e.current, e.accepted))
+        load(&RealDisk, dir, Zxid(last)).map(|e| (e.current.0, e.accepted.0))
     }
 
     #[test]
@@ -257,8 +265,8 @@ mod tests {
         assert_eq!(fresh, Epochs::default(), "nothing to report");
         assert_eq!(found(dir.path(), 0x3_0000_0007).unwrap(), (3, 3));
         assert_eq!(
-            read(&RealDisk, dir.path(), Epoch::Accepted).unwrap(),
-            Some(3)
+            read(&RealDisk, dir.path(), EpochFile::Accepted).unwrap(),
+            Some(Epoch(3))
         );
         std::fs::remove_file(dir.path().join("acceptedEpoch")).unwrap();
         std::fs::write(dir.path().join("currentEpoch"), "5").unwrap();
@@ -276,7 +284,7 @@ mod tests {
             found(dir.path(), last),
             Err(StoreError::OldEpoch { .. })
         ));
-        write_unfinished(&RealDisk, dir.path(), 2).unwrap();
+        write_unfinished(&RealDisk, dir.path(), Epoch(2)).unwrap();
         assert_eq!(found(dir.path(), last).unwrap(), (2, 4));
         put("currentEpoch", "1");
         put("currentEpoch.tmp", "");

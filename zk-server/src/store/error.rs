@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use proto::escape::shell_word;
 
-use crate::ids::Zxid;
+use crate::ids::{Epoch, Zxid};
 
 /// The way of a member that others can replace. Followed by a server alone, it loses nothing: the folder is kept.
 pub(super) const REFILL: &str = "where the other members of its ensemble serve without this server, move this folder away: \
@@ -103,11 +103,11 @@ pub enum StoreError {
         "The current epoch, {current:x}, is older than the last zxid, 0x{:x}, in {dir}: files of \
          different servers or times were put together. Restore them from one copy, or, {REFILL}. If the \
          transactions are known to be right, write {} into the file currentEpoch",
-        last.0, last.0 >> 32
+        last.0, last.epoch()
     )]
     OldEpoch {
         dir: PathBuf,
-        current: i64,
+        current: Epoch,
         last: Zxid,
     },
 
@@ -117,8 +117,8 @@ pub enum StoreError {
     )]
     OldAcceptedEpoch {
         dir: PathBuf,
-        current: i64,
-        accepted: i64,
+        current: Epoch,
+        accepted: Epoch,
     },
 
     #[error(

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use bytes::Bytes;
 
 use super::disk::Disk;
-use super::epochs::{self, Epoch, Epochs};
+use super::epochs::{self, EpochFile, Epochs};
 use super::error::StoreError;
 use super::facade::Store;
 use super::names::Named;
@@ -23,7 +23,7 @@ use super::scan;
 use super::snapshot::{Snapshots, Written};
 use super::snapshot_upload::SnapshotUpload;
 use super::txnlog::{MAX_BATCH_RECORDS, Synced};
-use crate::ids::{LinkId, Zxid};
+use crate::ids::{Epoch, LinkId, Zxid};
 use crate::image::Image;
 use crate::mutants::{self, Mutant};
 use crate::tree::Database;
@@ -43,7 +43,7 @@ pub enum DiskOrder {
     /// Sync what was appended; answered by `Flushed`, also when there was nothing.
     Flush,
     /// After everything ordered before it is durable; answered by `EpochWritten`.
-    WriteEpoch { which: Epoch, value: i64 },
+    WriteEpoch { which: EpochFile, value: Epoch },
     /// Take everything after `zxid` out of log and snapshots, then read what is left; answered by
     /// `Reloaded`. What is left ends before `zxid` when this server never had that transaction.
     Truncate { zxid: Zxid },
@@ -73,8 +73,8 @@ pub enum DiskDone {
     },
     Flushed,
     EpochWritten {
-        which: Epoch,
-        value: i64,
+        which: EpochFile,
+        value: Epoch,
     },
     Reloaded {
         database: Box<Database>,
@@ -240,7 +240,7 @@ pub struct Worker {
     store: Store,
     settings: DatabaseSettings,
     /// the epoch that the files claim for sure; transactions of a later one need a note first
-    claimed: i64,
+    claimed: Epoch,
     /// appended and not synced: the last, and how many
     pending: Option<(Zxid, u64)>,
     synced: SyncedLog,
@@ -289,13 +289,13 @@ impl Worker {
         settings: DatabaseSettings,
         loaded: Loaded,
     ) -> Result<(Self, Loaded), StoreError> {
-        let claimed = epochs::read(&**store.disk(), store.snap_dir(), Epoch::Current)?;
+        let claimed = epochs::read(&**store.disk(), store.snap_dir(), EpochFile::Current)?;
         let worker = Self {
             synced: SyncedLog::new(&store),
             store,
             settings,
             // a server that is alone has no epochs, and all its transactions are of epoch 0
-            claimed: claimed.unwrap_or(loaded.found.zxid.0 >> 32),
+            claimed: claimed.unwrap_or(loaded.found.zxid.epoch()),
             pending: None,
         };
         Ok((worker, loaded))
@@ -350,7 +350,7 @@ impl Worker {
         match order {
             DiskOrder::Append { zxid, record } => {
                 let is_batch_full = self.pending.is_some_and(|(_, n)| n >= MAX_BATCH_RECORDS);
-                if zxid.0 >> 32 > self.claimed || is_batch_full {
+                if zxid.epoch() > self.claimed || is_batch_full {
                     self.sync(beside, done)?;
                 }
                 retry_while_disk_full(beside, || self.claim_epoch(zxid))?;
@@ -384,7 +384,7 @@ impl Worker {
                 retry_while_disk_full(beside, || {
                     self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))
                 })?;
-                if which == Epoch::Current {
+                if which == EpochFile::Current {
                     self.claimed = value;
                 }
                 done.push(DiskDone::EpochWritten { which, value });
@@ -422,7 +422,7 @@ impl Worker {
     /// there is no `currentEpoch` both take the last transaction's, which is right before and after this one.
     /// All before it is synced.
     fn claim_epoch(&mut self, zxid: Zxid) -> Result<(), StoreError> {
-        let epoch = zxid.0 >> 32;
+        let epoch = zxid.epoch();
         if epoch <= self.claimed {
             return Ok(());
         }
@@ -430,7 +430,7 @@ impl Worker {
         let (disk, dir) = (&**self.store.disk(), self.store.snap_dir());
         let last = self.store.last_zxid().unwrap_or_default();
         // Of an epoch without transactions only the file knows.
-        if last.0 >> 32 == self.claimed {
+        if last.epoch() == self.claimed {
             epochs::remove_current(disk, dir)?;
         }
         self.claimed = epoch;

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use super::cut;
 use super::disk::Disk;
-use super::epochs::{self, Epoch, Epochs};
+use super::epochs::{self, EpochFile, Epochs};
 use super::error::StoreError;
 use super::names::{self, LOG, REFILLING, SNAPSHOT};
 
@@ -37,13 +37,13 @@ pub(super) fn can_mend(
     snap_dir: &Path,
     error: &StoreError,
 ) -> Result<bool, StoreError> {
-    Ok(error.is_damage() && epochs::read(disk, snap_dir, Epoch::Accepted)?.is_some())
+    Ok(error.is_damage() && epochs::read(disk, snap_dir, EpochFile::Accepted)?.is_some())
 }
 
 /// The epochs of a server whose transactions can't show any.
 pub(super) fn read_epochs(disk: &dyn Disk, snap_dir: &Path) -> Result<Epochs, StoreError> {
-    let accepted = epochs::read(disk, snap_dir, Epoch::Accepted)?.unwrap_or_default();
-    let current = epochs::read(disk, snap_dir, Epoch::Current)?;
+    let accepted = epochs::read(disk, snap_dir, EpochFile::Accepted)?.unwrap_or_default();
+    let current = epochs::read(disk, snap_dir, EpochFile::Current)?;
     Ok(Epochs {
         current: current.unwrap_or(accepted),
         accepted,

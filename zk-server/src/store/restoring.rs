@@ -82,7 +82,9 @@ impl Replay for Restoring {
         applied.map_err(|error| error.to_string())?;
         if self.settings.commit_log > 0 {
             let record = Bytes::copy_from_slice(record);
-            self.database.committed_mut().push(header.zxid, record);
+            self.database
+                .committed_mut()
+                .push(Zxid(header.zxid), record);
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ use crate::core::io::{Input, Output, Ticket};
 use crate::core::server::Server;
 use crate::core::stats::Stats;
 use crate::core::{Event, Settings};
-use crate::ids::{ConnId, LinkId, Now, Zxid};
+use crate::ids::{ConnId, LinkId, Now};
 use crate::net::outbox::{Backlog, Conn};
 use crate::net::quorum::Link;
 use crate::peer::{Peer, PeerEvent, PeerInput, PeerOutput, PeerStatus};
@@ -301,7 +301,7 @@ impl Core {
             self.apply_output(state, output, after);
         }
         if database.last_zxid() <= last {
-            database.continue_at(Zxid(last.0 + 1));
+            database.continue_at(last.next());
         }
         self.log
             .push_disk_order(DiskOrder::SaveSnapshot(database.image()));

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::config_diff;
 use crate::config::ClientPort;
 use crate::core::stats::Sums;
-use crate::ids::Now;
+use crate::ids::{Now, ServerId, Zxid};
 use crate::net::election::ElectionNet;
 use crate::net::pending_handshakes::HostWarnings;
 use crate::net::quorum::QuorumNet;
@@ -38,7 +38,7 @@ pub struct ElectionMetrics {
     pub observer_sync_ms: Summary,
     /// what it took to end connections between leader and learners
     pub closing_ms: Summary,
-    syncing: BTreeMap<i64, Sync>,
+    syncing: BTreeMap<ServerId, Sync>,
     receiving_since_us: Option<u64>,
     observes: bool,
     /// since when this server has no leader, on the monotonic clock
@@ -150,19 +150,24 @@ pub struct Ensemble {
     pub quorum: Arc<QuorumNet>,
     pub election: Arc<ElectionNet>,
     view: Mutex<View>,
-    me: i64,
+    me: ServerId,
     /// where this server's clients connect, when a reconfiguration has changed it
     client: watch::Sender<Option<ClientPort>>,
     figures: Mutex<ElectionMetrics>,
     /// how the configurations of others differ, as it was logged last
-    differences: Mutex<BTreeMap<i64, String>>,
+    differences: Mutex<BTreeMap<ServerId, String>>,
     /// warnings about hosts that connected to the quorum port and are not servers
     pub(super) host_warnings: HostWarnings,
     pub(super) leader_report: Mutex<super::leader_report::LeaderReport>,
 }
 
 impl Ensemble {
-    pub fn new(me: i64, quorum: Arc<QuorumNet>, election: Arc<ElectionNet>, view: View) -> Self {
+    pub fn new(
+        me: ServerId,
+        quorum: Arc<QuorumNet>,
+        election: Arc<ElectionNet>,
+        view: View,
+    ) -> Self {
         Self {
             me,
             client: watch::Sender::new(None),
@@ -212,7 +217,7 @@ impl Ensemble {
             port,
             backlog: None,
             place: server.place.clone(),
-            server: Some(self.me),
+            server: Some(self.me.0),
         }));
     }
 
@@ -231,12 +236,12 @@ impl Ensemble {
 
     /// Compares the configuration that another server goes by with this server's, and logs once in what it
     /// differs.
-    pub(super) fn warn_of_config_mismatch(&self, from: i64, config: &[u8]) {
+    pub(super) fn warn_of_config_mismatch(&self, from: ServerId, config: &[u8]) {
         let Ok(theirs) = QuorumConfig::from_text("a notification", config, true) else {
             return;
         };
         let ours = self.view();
-        if theirs.servers.is_empty() || theirs.version != ours.version() {
+        if theirs.servers.is_empty() || Zxid(theirs.version) != ours.version() {
             return;
         }
         let mut logged = self
@@ -262,7 +267,11 @@ impl Ensemble {
     /// The ids of the servers that vote.
     pub(super) fn format_voters(&self) -> String {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
-        let servers = view.config().servers.iter().map(|server| server.id);
+        let servers = view
+            .config()
+            .servers
+            .iter()
+            .map(|server| ServerId(server.id));
         let voters: Vec<String> = servers
             .filter(|id| view.is_voter(*id))
             .map(|id| id.to_string())
@@ -270,7 +279,7 @@ impl Ensemble {
         voters.join(", ")
     }
 
-    pub(super) fn me(&self) -> i64 {
+    pub(super) fn me(&self) -> ServerId {
         self.me
     }
 
@@ -281,13 +290,13 @@ impl Ensemble {
     }
 
     /// Whether the configuration lists this server.
-    pub(super) fn is_member(&self, id: i64) -> bool {
+    pub(super) fn is_member(&self, id: ServerId) -> bool {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         view.server(id).is_some()
     }
 
     /// Name of a server in log lines.
-    pub fn describe_server(&self, id: i64) -> String {
+    pub fn describe_server(&self, id: ServerId) -> String {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         match view.server(id).and_then(|server| server.addresses.first()) {
             Some((host, port, _)) => format!("server {id} ({host}:{port})"),

@@ -8,7 +8,7 @@ use proto_status::history::{self, Kind, text};
 use super::ensemble::Ensemble;
 use crate::config::Role;
 use crate::core::Event;
-use crate::ids::Now;
+use crate::ids::{Now, ServerId, Zxid};
 use crate::loggers::AUDIT;
 use crate::peer::PeerEvent;
 use crate::peer::events::Replaced;
@@ -89,7 +89,7 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
     true
 }
 
-fn name(ensemble: Option<&Ensemble>, id: i64) -> String {
+fn name(ensemble: Option<&Ensemble>, id: ServerId) -> String {
     match ensemble {
         Some(ensemble) => ensemble.describe_server(id),
         None => format!("server {id}"),
@@ -98,7 +98,7 @@ fn name(ensemble: Option<&Ensemble>, id: i64) -> String {
 
 fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
     let ms = |us: &u64| us / 1000;
-    let name = |id: i64| name(ensemble, id);
+    let name = |id: ServerId| name(ensemble, id);
     match event {
         PeerEvent::Server(event) => report_server(event),
         PeerEvent::Zab(event) => report_zab(event, ensemble),
@@ -188,7 +188,7 @@ fn describe_dropped_history(replaced: Replaced) -> String {
 }
 
 fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
-    let name = |id: i64| name(ensemble, id);
+    let name = |id: ServerId| name(ensemble, id);
     match event {
         zab::Event::LearnerConnected { server, peer, role } => {
             let what = match role {
@@ -221,7 +221,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
             tracing::warn!("******* GOODBYE {who} ********: {reason}");
         }
         zab::Event::QuorumEstablished { servers, zxid } => {
-            let servers: Vec<String> = servers.iter().map(i64::to_string).collect();
+            let servers: Vec<String> = servers.iter().map(ServerId::to_string).collect();
             tracing::info!(
                 "Have quorum of supporters, sids: [{}]; starting up and setting last processed zxid: \
                  0x{zxid:x}",
@@ -248,8 +248,8 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
             leader,
             config_version,
         } => {
-            let later = match config_version {
-                0 => String::new(),
+            let later = match *config_version {
+                Zxid::ZERO => String::new(),
                 version => format!(
                     ", or is of a later version, {version:x}, than the leader's, whose data was restored"
                 ),
@@ -287,7 +287,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
 }
 
 /// A server orders writes from now on. Test suites wait for this line of Java's.
-pub(super) fn report_writes_begin(server: i64) {
+pub(super) fn report_writes_begin(server: ServerId) {
     tracing::info!("PrepRequestProcessor (sid:{server}) started");
 }
 
@@ -306,7 +306,7 @@ fn report_server(event: &Event) {
         }
         Event::Expiry(expiry) => {
             let event = history::Event::new(Kind::Session, &expiry.to_string());
-            let event = event.with_session(expiry.session);
+            let event = event.with_session(expiry.session.0);
             history::record(match expiry.server_to_ask() {
                 Some(id) => event.with_server_to_ask(format!("server {id}")),
                 None => event,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use proto_status::history::text::format_duration;
 
+use crate::ids::{Epoch, ServerId};
 use crate::peer::PeerEvent;
 use crate::zab;
 
@@ -11,13 +12,13 @@ use crate::zab;
 #[derive(Debug, Default)]
 pub(super) struct LeaderReport {
     /// result of the last election
-    elected: Option<i64>,
+    elected: Option<ServerId>,
     /// leader and epoch in which this server served last
-    served: Option<(i64, i64)>,
+    served: Option<(ServerId, Epoch)>,
     /// reason and time of the end of that role
     ended: Option<(String, u64)>,
     /// learners that serve under this leader
-    learners: BTreeSet<i64>,
+    learners: BTreeSet<ServerId>,
 }
 
 impl LeaderReport {
@@ -25,8 +26,8 @@ impl LeaderReport {
     pub(super) fn on_event(
         &mut self,
         event: &PeerEvent,
-        (me, now_us): (i64, u64),
-        name: &dyn Fn(i64) -> String,
+        (me, now_us): (ServerId, u64),
+        name: &dyn Fn(ServerId) -> String,
     ) -> Option<String> {
         match event {
             PeerEvent::Leading { .. } => self.elected = Some(me),
@@ -67,9 +68,9 @@ impl LeaderReport {
 
     fn leader_change_line(
         &mut self,
-        epoch: i64,
+        epoch: Epoch,
         now_us: u64,
-        name: &dyn Fn(i64) -> String,
+        name: &dyn Fn(ServerId) -> String,
     ) -> Option<String> {
         let leader = self.elected?;
         let previous = self.served.replace((leader, epoch));

@@ -15,6 +15,7 @@ use super::prepare::{self, StartError, unexpected_error};
 use super::quorum_report;
 use crate::config::{Config, is_wildcard};
 use crate::election;
+use crate::ids::ServerId;
 use crate::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use crate::net::peer_tls::PeerTls;
 use crate::net::quorum::{QuorumNet, QuorumNetSettings};
@@ -32,7 +33,7 @@ pub(super) async fn build_core(
     queue: Arc<LogQueue>,
     descriptors: Arc<Descriptors>,
 ) -> Result<Arc<Core>, StartError> {
-    let Some(me) = config.server_id else {
+    let Some(me) = config.server_id.map(ServerId) else {
         return Err(unexpected_error("myid file is missing.".to_owned()));
     };
     tracing::info!(target: STARTUP, "Starting quorum peer, myid={me}");
@@ -125,7 +126,7 @@ const ELECTION_PORT: u8 = 14;
 
 pub(crate) fn election_net_settings(
     config: &Config,
-    me: i64,
+    me: ServerId,
     tls: Option<Arc<PeerTls>>,
 ) -> ElectionNetSettings {
     let ensemble = &config.ensemble;
@@ -145,13 +146,13 @@ pub(crate) fn election_net_settings(
 
 /// A server whose own line has a wildcard listens on all interfaces, also when a leader has sent it the address that
 /// others have for it: that may be one of a gateway.
-fn listens_on_all(config: &Config, me: i64) -> bool {
-    let own = config.members.quorum.server(me);
+fn listens_on_all(config: &Config, me: ServerId) -> bool {
+    let own = config.members.quorum.server(me.0);
     let mut hosts = own.iter().flat_map(|server| &server.addresses);
     config.ensemble.listen_on_all || hosts.any(|(host, ..)| is_wildcard(host))
 }
 
-fn peer_settings(config: &Config, me: i64) -> PeerSettings {
+fn peer_settings(config: &Config, me: ServerId) -> PeerSettings {
     let ensemble = &config.ensemble;
     PeerSettings {
         id: me,
@@ -194,7 +195,11 @@ fn zab_settings(config: &Config) -> zab::Settings {
     }
 }
 
-fn quorum_net_settings(config: &Config, me: i64, tls: Option<Arc<PeerTls>>) -> QuorumNetSettings {
+fn quorum_net_settings(
+    config: &Config,
+    me: ServerId,
+    tls: Option<Arc<PeerTls>>,
+) -> QuorumNetSettings {
     /// Maximum size of a packet without its record.
     const EXTRA: usize = 1 << 20;
     let ensemble = &config.ensemble;

@@ -15,7 +15,7 @@ use crate::auth::sasl::SaslLogins;
 use crate::config::Config;
 use crate::core::Settings;
 use crate::core::settings::ZXIDS_PER_EPOCH;
-use crate::ids::Zxid;
+use crate::ids::{ServerId, Zxid};
 use crate::net::{Startup, environment};
 use crate::quorum::View;
 use crate::store::{
@@ -95,11 +95,12 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
 fn quorum_without_self(config: &Config) -> Vec<String> {
     let view = View::new(config.members.quorum.clone());
     let others = view.voters().iter().copied();
-    let others: Vec<i64> = others.filter(|&id| Some(id) != config.server_id).collect();
+    let me = config.server_id.map(ServerId);
+    let others: Vec<ServerId> = others.filter(|&id| Some(id) != me).collect();
     if !config.members.distributed || !view.is_quorum(&others) {
         return Vec::new();
     }
-    others.iter().map(i64::to_string).collect()
+    others.iter().map(ServerId::to_string).collect()
 }
 
 /// Of a snapshot: its zxid, and the second in which it was written.
@@ -156,10 +157,10 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
     );
     Settings {
         // A server that is alone numbers its sessions from 1, whatever myid says, in Java too.
-        server_id: match config.members.distributed {
+        server_id: ServerId(match config.members.distributed {
             true => config.server_id.unwrap_or(1),
             false => 1,
-        },
+        }),
         tick_time_ms: u64::try_from(config.tick_time_ms).unwrap_or(1),
         min_session_timeout_ms: config.min_session_timeout_ms,
         max_session_timeout_ms: config.max_session_timeout_ms,

@@ -12,6 +12,7 @@ use proto_status::history::{self, Kind};
 use super::clock::Clock;
 use super::core::Core;
 use crate::election::links::Contact;
+use crate::ids::ServerId;
 use crate::quorum::View;
 
 /// Time that the other servers get to appear before a warning is logged.
@@ -28,7 +29,7 @@ const SILENT_US: u64 = 130_000_000;
 /// Reachability of the other members.
 #[derive(Debug, Clone, Copy)]
 struct Reachability<'a> {
-    me: i64,
+    me: ServerId,
     view: &'a View,
     contacts: &'a [Contact],
     /// since when there is no leader that this server serves under
@@ -91,7 +92,7 @@ impl QuorumReport {
         &mut self,
         reachability: Reachability<'_>,
         now_us: u64,
-        reachable: &BTreeSet<i64>,
+        reachable: &BTreeSet<ServerId>,
     ) -> Option<Line> {
         let (begun, _) = self.lost.take()?;
         Some(Line::Info(format!(
@@ -104,7 +105,7 @@ impl QuorumReport {
 
 impl Reachability<'_> {
     /// Voters that can be reached: this one, and those with a connection that have sent something.
-    fn reachable_voters(&self, since: u64, now_us: u64) -> BTreeSet<i64> {
+    fn reachable_voters(&self, since: u64, now_us: u64) -> BTreeSet<ServerId> {
         let from = since.saturating_sub(BEFORE_US);
         let from = from.max(now_us.saturating_sub(SILENT_US));
         // No server sends notifications while there is a leader, so an old one suffices.
@@ -117,8 +118,8 @@ impl Reachability<'_> {
         all.filter(|id| self.view.is_voter(*id)).collect()
     }
 
-    fn reachable_text(&self, reachable: &BTreeSet<i64>) -> String {
-        let ids: Vec<String> = reachable.iter().map(i64::to_string).collect();
+    fn reachable_text(&self, reachable: &BTreeSet<ServerId>) -> String {
+        let ids: Vec<String> = reachable.iter().map(ServerId::to_string).collect();
         let ids = match ids.is_empty() {
             true => String::new(),
             false => format!(" ({})", ids.join(", ")),
@@ -134,7 +135,7 @@ impl Reachability<'_> {
         )
     }
 
-    fn no_quorum_text(&self, reachable: &BTreeSet<i64>, begun: u64, now_us: u64) -> String {
+    fn no_quorum_text(&self, reachable: &BTreeSet<ServerId>, begun: u64, now_us: u64) -> String {
         let missing: Vec<String> = self
             .view
             .voters()
@@ -150,7 +151,7 @@ impl Reachability<'_> {
         )
     }
 
-    fn describe_missing(&self, id: i64, now_us: u64) -> String {
+    fn describe_missing(&self, id: ServerId, now_us: u64) -> String {
         let Some(contact) = self.contacts.iter().find(|contact| contact.server == id) else {
             return format!("server {id}");
         };
@@ -168,7 +169,7 @@ impl Reachability<'_> {
         }
     }
 
-    fn no_leader_text(&self, reachable: &BTreeSet<i64>, seconds: u64) -> String {
+    fn no_leader_text(&self, reachable: &BTreeSet<ServerId>, seconds: u64) -> String {
         format!(
             "No leader for {seconds} s, clients wait, although {}: see the lines before this one and the \
              logs of those servers; their server lines must name the same servers, and each must reach \
@@ -230,7 +231,7 @@ mod tests {
     fn contact(server: i64, last_message_at: Option<u64>) -> Contact {
         let host = ["", "a", "b", "c", "d"][server as usize].to_owned();
         Contact {
-            server,
+            server: ServerId(server),
             addresses: vec![Address { host, port: 2 }],
             connected: last_message_at.is_some(),
             last_message_at,
@@ -253,7 +254,7 @@ mod tests {
     ) -> Option<Line> {
         let view = view("");
         let reachability = Reachability {
-            me: 1,
+            me: ServerId(1),
             view: &view,
             contacts,
             looking_since: since,
@@ -345,7 +346,7 @@ mod tests {
         let view = view("group.1=1:2:3\nweight.1=0\n");
         let contacts = [contact(2, Some(S)), contact(3, None)];
         let reachability = Reachability {
-            me: 1,
+            me: ServerId(1),
             view: &view,
             contacts: &contacts,
             looking_since: Some(S),

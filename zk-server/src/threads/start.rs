@@ -24,6 +24,7 @@ use crate::admin::{four_letter, http, monitor};
 use crate::config::{Config, DynamicFiles};
 use crate::core::Server;
 use crate::core::io::Input;
+use crate::ids::ServerId;
 use crate::net::admission::Admission;
 use crate::net::secure::{PortProtocols, Secure};
 use crate::net::{ClientPortBound, Net, NetCounters, WrongPort, listener, snapshot_rate_limit};
@@ -198,7 +199,7 @@ async fn run(
         secure.watch_certificates();
     }
     if net.core.ensemble().is_none() {
-        events::report_writes_begin(0);
+        events::report_writes_begin(ServerId(0));
     }
     if let Some(listener) = admin {
         tokio::spawn(http::serve(listener, net.clone()));

@@ -7,6 +7,7 @@ use proto_status::history::text::{self, format_duration};
 use proto_status::history::{self, Answer, Entry, Kind, MAX_ENTRIES, Question};
 
 use crate::config::Config;
+use crate::ids::SessionId;
 use crate::net::Net;
 use crate::store::log_search::{self, Effect, Found, Match, Target};
 use crate::store::{RealDisk, StoreError};
@@ -64,10 +65,10 @@ fn describe_present_state(net: &Net, question: &Question) -> Option<String> {
         Question::Session(id) => net.core.with_server(|server| {
             let here = server
                 .connections()
-                .find(|conn| conn.open && conn.session == *id);
+                .find(|conn| conn.open && conn.session == SessionId(*id));
             match here.map(|conn| conn.peer) {
                 Some(client) => format!("Session 0x{id:x} is open, and connected from {client}."),
-                None if server.database().sessions().contains_key(id) => {
+                None if server.database().sessions().contains_key(&SessionId(*id)) => {
                     format!("Session 0x{id:x} is open, and not connected to this server.")
                 }
                 None => format!("Session 0x{id:x} is not open."),

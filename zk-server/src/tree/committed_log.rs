@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::ids::Zxid;
+
 /// Limit of the bytes kept, which only the last transaction may exceed. Java has no such limit: 500 large writes are 500 MB.
 /// A learner that needs older transactions gets them from the log on disk, or gets a snapshot.
 const MAX_BYTES: usize = 64 << 20;
@@ -14,8 +16,8 @@ const MAX_BYTES: usize = 64 << 20;
 pub struct CommittedLog {
     limit: usize,
     /// the last zxid that the database has had and the log has not
-    after: i64,
-    entries: VecDeque<(i64, Bytes)>,
+    after: Zxid,
+    entries: VecDeque<(Zxid, Bytes)>,
     /// of their records
     bytes: usize,
 }
@@ -34,7 +36,7 @@ impl CommittedLog {
         self.limit
     }
 
-    pub fn push(&mut self, zxid: i64, record: Bytes) {
+    pub fn push(&mut self, zxid: Zxid, record: Bytes) {
         if self.limit == 0 {
             self.after = zxid;
             return;
@@ -56,26 +58,26 @@ impl CommittedLog {
     }
 
     /// A snapshot of this zxid is all that there is.
-    pub(super) fn reset_to(&mut self, zxid: i64) {
+    pub(super) fn reset_to(&mut self, zxid: Zxid) {
         self.after = zxid;
         self.entries.clear();
         self.bytes = 0;
     }
 
     /// The zxid before the first kept transaction. A learner with a lower zxid needs more than this log has.
-    pub fn after(&self) -> i64 {
+    pub fn after(&self) -> Zxid {
         self.after
     }
 
-    pub fn min_zxid(&self) -> Option<i64> {
+    pub fn min_zxid(&self) -> Option<Zxid> {
         self.entries.front().map(|&(zxid, _)| zxid)
     }
 
-    pub fn max_zxid(&self) -> Option<i64> {
+    pub fn max_zxid(&self) -> Option<Zxid> {
         self.entries.back().map(|&(zxid, _)| zxid)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (i64, &Bytes)> {
+    pub fn iter(&self) -> impl Iterator<Item = (Zxid, &Bytes)> {
         self.entries.iter().map(|(zxid, record)| (*zxid, record))
     }
 }
@@ -90,21 +92,21 @@ mod tests {
         log.set_limit(500);
         let large = Bytes::from(vec![0; MAX_BYTES / 10]);
         for zxid in 1..=30 {
-            log.push(zxid, large.clone());
+            log.push(Zxid(zxid), large.clone());
         }
         assert_eq!(
             (log.after(), log.min_zxid(), log.max_zxid()),
-            (20, Some(21), Some(30))
+            (Zxid(20), Some(Zxid(21)), Some(Zxid(30)))
         );
         // The last one is always there.
-        log.push(31, vec![0; MAX_BYTES + 1].into());
+        log.push(Zxid(31), vec![0; MAX_BYTES + 1].into());
         assert_eq!(
             (log.after(), log.min_zxid(), log.max_zxid()),
-            (30, Some(31), Some(31))
+            (Zxid(30), Some(Zxid(31)), Some(Zxid(31)))
         );
         for zxid in 32..=600 {
-            log.push(zxid, Bytes::from_static(b"small"));
+            log.push(Zxid(zxid), Bytes::from_static(b"small"));
         }
-        assert_eq!((log.after(), log.bytes), (100, 500 * 5));
+        assert_eq!((log.after(), log.bytes), (Zxid(100), 500 * 5));
     }
 }

@@ -18,6 +18,7 @@ use super::ephemeral::{CONTAINER_OWNER, EphemeralType, EphemeralTypes, ttl_owner
 use super::nodes::{Arena, Node, NodeId, NodeMut, Nodes, ROOT};
 use super::quota::{self, QuotaPrefixes, StatsTrack};
 use super::txn::{Create, Kind};
+use crate::ids::SessionId;
 
 /// A node's bytes in a snapshot in addition to its path and data: lengths, ACL and stat.
 const SNAPSHOT_BYTES_OF_NODE: u64 = 76;
@@ -25,7 +26,7 @@ const SNAPSHOT_BYTES_OF_NODE: u64 = 76;
 /// When and by whom a change was made.
 #[derive(Debug, Clone, Copy)]
 pub struct TxnStamp {
-    pub session: i64,
+    pub session: SessionId,
     pub zxid: i64,
     pub time: i64,
 }
@@ -37,7 +38,7 @@ pub struct DataTree {
     digest: u64,
     digest_enabled: bool,
     pub(super) types: EphemeralTypes,
-    ephemerals: HashMap<i64, BTreeSet<NodeId>>,
+    ephemerals: HashMap<SessionId, BTreeSet<NodeId>>,
     containers: BTreeSet<NodeId>,
     ttls: BTreeSet<NodeId>,
     pub(super) quotas: QuotaPrefixes,
@@ -105,7 +106,12 @@ impl DataTree {
         match self.types.classify(owner) {
             EphemeralType::Container => drop(self.containers.insert(id)),
             EphemeralType::Ttl => drop(self.ttls.insert(id)),
-            EphemeralType::Normal => drop(self.ephemerals.entry(owner).or_default().insert(id)),
+            EphemeralType::Normal => {
+                self.ephemerals
+                    .entry(SessionId(owner))
+                    .or_default()
+                    .insert(id);
+            }
             EphemeralType::Void => {}
         }
         id
@@ -298,10 +304,10 @@ impl DataTree {
             EphemeralType::Container => drop(self.containers.remove(&id)),
             EphemeralType::Ttl => drop(self.ttls.remove(&id)),
             EphemeralType::Normal => {
-                if let Some(paths) = self.ephemerals.get_mut(&owner) {
+                if let Some(paths) = self.ephemerals.get_mut(&SessionId(owner)) {
                     paths.remove(&id);
                     if paths.is_empty() {
-                        self.ephemerals.remove(&owner);
+                        self.ephemerals.remove(&SessionId(owner));
                     }
                 }
             }
@@ -395,7 +401,7 @@ impl DataTree {
     /// Deletes what a closed session owned. The paths that the transaction names go first.
     pub(super) fn kill_session(
         &mut self,
-        session: i64,
+        session: SessionId,
         zxid: i64,
         named: &[&str],
         observer: &mut impl Observer,
@@ -511,18 +517,18 @@ impl DataTree {
         self.nodes.arena().subtree(id).count() as i32 - 1
     }
 
-    pub fn ephemeral_ids(&self, session: i64) -> impl Iterator<Item = NodeId> + '_ {
+    pub fn ephemeral_ids(&self, session: SessionId) -> impl Iterator<Item = NodeId> + '_ {
         self.ephemerals.get(&session).into_iter().flatten().copied()
     }
 
-    pub fn ephemerals_of(&self, session: i64) -> Vec<String> {
+    pub fn ephemerals_of(&self, session: SessionId) -> Vec<String> {
         self.ephemeral_ids(session)
             .map(|id| self.arena().path_of(id))
             .collect()
     }
 
     /// Sessions that own ephemerals, in no order.
-    pub fn ephemeral_owners(&self) -> impl Iterator<Item = i64> + '_ {
+    pub fn ephemeral_owners(&self) -> impl Iterator<Item = SessionId> + '_ {
         self.ephemerals.keys().copied()
     }
 
@@ -540,10 +546,10 @@ impl DataTree {
 }
 
 /// The owner that a new node gets.
-pub fn owner_of(kind: Kind, session: i64) -> i64 {
+pub fn owner_of(kind: Kind, session: SessionId) -> i64 {
     match kind {
         Kind::Plain => 0,
-        Kind::Ephemeral => session,
+        Kind::Ephemeral => session.0,
         Kind::Container => CONTAINER_OWNER,
         // Java's server dies of a TTL out of range; no server can have logged one.
         Kind::Ttl(ttl) => ttl_owner(ttl).unwrap_or(0),

@@ -10,7 +10,7 @@ use proto::zk::acl::Acl;
 use proto::zk::path;
 use proto::zk::txn::TxnHeader;
 
-use crate::ids::Zxid;
+use crate::ids::{SessionId, Zxid};
 use crate::image::{Image, ImageNode, ImageSink, ZxidDigest};
 use crate::mutants::{self, Mutant};
 
@@ -28,9 +28,9 @@ use super::txn::{Body, Record, TxnError};
 pub struct Database {
     tree: DataTree,
     /// id to timeout in milliseconds; shared with images until one side changes it
-    sessions: Arc<BTreeMap<i64, i32>>,
+    sessions: Arc<BTreeMap<SessionId, i32>>,
     /// by the server that gave it: the greatest id of a session that was ever seen, over or not
-    greatest: BTreeMap<u8, i64>,
+    greatest: BTreeMap<u8, SessionId>,
     last_zxid: i64,
     /// the digest that a loaded snapshot must have at a zxid that replay has not reached
     expected: Option<ZxidDigest>,
@@ -95,7 +95,7 @@ impl Database {
         self.begin_load();
         self.loading = false;
         self.last_zxid = zxid.0;
-        self.committed.reset_to(zxid.0);
+        self.committed.reset_to(zxid);
         self.tree.acls.purge_unused();
         // A snapshot of 3.4 has no config node (Java: `createConfigNode`).
         self.add_config_node();
@@ -126,10 +126,10 @@ impl Database {
 
     /// Sets the text of the configuration in force in `/zookeeper/config` (Java:
     /// `initConfigInZKDatabase`), where no transaction of this server's log did.
-    pub fn set_config(&mut self, text: &[u8], version: i64, wall_ms: i64) {
+    pub fn set_config(&mut self, text: &[u8], version: Zxid, wall_ms: i64) {
         let at = TxnStamp {
-            session: 0,
-            zxid: version,
+            session: SessionId::NONE,
+            zxid: version.0,
             time: wall_ms,
         };
         self.add_config_node();
@@ -179,18 +179,19 @@ impl Database {
             digest,
         } = Record::read(record)?;
         // Local sessions have no CreateSession, but their writes are here.
-        self.note_session(header.client_id);
+        let session = SessionId(header.client_id);
+        self.note_session(session);
         match body {
             Body::CreateSession { timeout } => {
-                Arc::make_mut(&mut self.sessions).insert(header.client_id, timeout);
+                Arc::make_mut(&mut self.sessions).insert(session, timeout);
             }
             Body::CloseSession(_) => {
-                Arc::make_mut(&mut self.sessions).remove(&header.client_id);
+                Arc::make_mut(&mut self.sessions).remove(&session);
             }
             _ => {}
         }
         let at = TxnStamp {
-            session: header.client_id,
+            session,
             zxid: header.zxid,
             time: header.time,
         };
@@ -247,7 +248,7 @@ impl Database {
     /// before that zxid does not lead to it.
     pub fn continue_at(&mut self, zxid: Zxid) {
         self.last_zxid = zxid.0;
-        self.committed.reset_to(zxid.0);
+        self.committed.reset_to(zxid);
         self.expected = None;
     }
 
@@ -278,9 +279,9 @@ impl Database {
     }
 
     /// Owners of ephemerals that are not among the sessions.
-    pub fn orphaned_sessions(&self) -> Vec<i64> {
-        let known = |id: &i64| self.sessions.contains_key(id);
-        let mut orphans: Vec<i64> = self
+    pub fn orphaned_sessions(&self) -> Vec<SessionId> {
+        let known = |id: &SessionId| self.sessions.contains_key(id);
+        let mut orphans: Vec<SessionId> = self
             .tree
             .ephemeral_owners()
             .filter(|id| !known(id))
@@ -300,18 +301,18 @@ impl Database {
     }
 
     /// id and timeout in milliseconds of every committed session
-    pub fn sessions(&self) -> &BTreeMap<i64, i32> {
+    pub fn sessions(&self) -> &BTreeMap<SessionId, i32> {
         &self.sessions
     }
 
-    fn note_session(&mut self, id: i64) {
-        let greatest = self.greatest.entry(server_byte(id)).or_insert(id);
+    fn note_session(&mut self, id: SessionId) {
+        let greatest = self.greatest.entry(id.server_byte()).or_insert(id);
         *greatest = id.max(*greatest);
     }
 
     /// The greatest id among all sessions that this database has seen of the server that gave `like`.
-    pub fn greatest_session(&self, like: i64) -> Option<i64> {
-        self.greatest.get(&server_byte(like)).copied()
+    pub fn greatest_session(&self, like: SessionId) -> Option<SessionId> {
+        self.greatest.get(&like.server_byte()).copied()
     }
 
     pub fn last_zxid(&self) -> Zxid {
@@ -355,13 +356,9 @@ impl Database {
     }
 }
 
-/// The first byte of a session's id.
-fn server_byte(session: i64) -> u8 {
-    session.to_be_bytes()[0]
-}
-
 impl ImageSink for Database {
     fn session(&mut self, id: i64, timeout_ms: i32) {
+        let id = SessionId(id);
         self.begin_load();
         self.note_session(id);
         Arc::make_mut(&mut self.sessions).insert(id, timeout_ms);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use proto::zk::acl::Acl;
 use proto::zk::path::last_slash;
 
-use crate::ids::Zxid;
+use crate::ids::{SessionId, Zxid};
 use crate::image::{ImageNode, ImageSource, ZxidDigest};
 
 use super::acls::AclList;
@@ -18,7 +18,7 @@ use super::nodes::{Arena, NodeId, ROOT};
 pub(super) struct Frozen {
     pub(super) zxid: i64,
     pub(super) digest: Option<i64>,
-    pub(super) sessions: Arc<BTreeMap<i64, i32>>,
+    pub(super) sessions: Arc<BTreeMap<SessionId, i32>>,
     pub(super) acls: Arc<BTreeMap<i32, Arc<AclList>>>,
     pub(super) arena: Arena,
     pub(super) nodes: usize,
@@ -52,7 +52,7 @@ impl ImageSource for Frozen {
     }
 
     fn sessions(&self, each: &mut dyn FnMut(i64, i32)) {
-        for (&id, &timeout) in self.sessions.iter() {
+        for (&SessionId(id), &timeout) in self.sessions.iter() {
             each(id, timeout);
         }
     }

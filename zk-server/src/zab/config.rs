@@ -3,6 +3,7 @@
 
 use proto::zk::OpCode;
 
+use crate::ids::Zxid;
 use crate::quorum::View;
 use crate::tree::txn::{Body, Record};
 
@@ -13,11 +14,11 @@ pub(super) enum Transaction {
 }
 
 /// Reads a transaction that a leader proposes: what can't be read back is never logged.
-pub(super) fn parse_transaction(zxid: i64, record: &[u8]) -> Result<Transaction, String> {
+pub(super) fn parse_transaction(zxid: Zxid, record: &[u8]) -> Result<Transaction, String> {
     let unreadable =
         |error| format!("the transaction of proposal 0x{zxid:x} can't be read: {error}");
     let header = Record::check(record).map_err(unreadable)?;
-    if header.zxid != zxid {
+    if Zxid(header.zxid) != zxid {
         let inner = header.zxid;
         return Err(format!(
             "the proposal 0x{zxid:x} holds the transaction 0x{inner:x}"

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::config::Role;
+use crate::ids::{ServerId, Zxid};
 
 /// Method that brings a learner up to date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,13 +16,13 @@ pub enum Sync {
 /// Server that a learner is connected to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    Leader(i64),
+    Leader(ServerId),
     /// a follower that serves observers
-    ObserverMaster(i64),
+    ObserverMaster(ServerId),
 }
 
 impl Source {
-    pub fn id(self) -> i64 {
+    pub fn id(self) -> ServerId {
         match self {
             Self::Leader(id) | Self::ObserverMaster(id) => id,
         }
@@ -39,36 +40,36 @@ impl Source {
 pub enum Event {
     /// Leader: a learner has identified itself (Java: "Follower sid: {} : info : {}").
     LearnerConnected {
-        server: i64,
+        server: ServerId,
         peer: SocketAddr,
         role: Role,
     },
     /// Leader: a learner is sent what it is missing (Java: "Synchronizing with Learner sid: {}").
     Synchronizing {
-        server: i64,
+        server: ServerId,
         sync: Sync,
         /// the end of its history
-        learner_zxid: i64,
+        learner_zxid: Zxid,
         /// the end of the leader's
-        leader_zxid: i64,
-        min_committed: i64,
-        max_committed: i64,
+        leader_zxid: Zxid,
+        min_committed: Zxid,
+        max_committed: Zxid,
     },
     /// Leader: a learner may serve.
-    LearnerSynced { server: i64 },
+    LearnerSynced { server: ServerId },
     /// Leader: a learner's connection is closed (Java: "******* GOODBYE").
     LearnerClosed {
         /// `None`: it has not identified itself
-        server: Option<i64>,
+        server: Option<ServerId>,
         peer: SocketAddr,
         reason: String,
     },
     /// Leader: a quorum follows (Java: "Have quorum of supporters, sids: [{}]; starting up and
     /// setting last processed zxid: 0x{}").
-    QuorumEstablished { servers: Vec<i64>, zxid: i64 },
+    QuorumEstablished { servers: Vec<ServerId>, zxid: Zxid },
     /// Leader: before it has a quorum, a voter looks for a leader again (Java: "Quit leading due to voter
     /// changed mind.").
-    DisloyalVoter { server: i64 },
+    DisloyalVoter { server: ServerId },
     /// Learner: an observer lets others come first (Java: "Waiting for {} ms before reconnecting with the
     /// leader").
     Waiting { ms: u64 },
@@ -79,13 +80,16 @@ pub enum Event {
         reason: String,
     },
     /// Learner: the leader has closed the connection without a packet. `config_version`: this server's.
-    TurnedAway { leader: Source, config_version: i64 },
+    TurnedAway {
+        leader: Source,
+        config_version: Zxid,
+    },
     /// Learner: the leader has begun to send what is missing here (Java: "Getting a diff from the
     /// leader 0x{}"). `ours`: the end of this server's history.
     Receiving {
         leader: Source,
         sync: Sync,
-        zxid: i64,
-        ours: i64,
+        zxid: Zxid,
+        ours: Zxid,
     },
 }

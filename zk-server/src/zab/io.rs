@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proto::quorum::QuorumPacket;
 
 use crate::core::io::RemoteRequest;
-use crate::ids::LinkId;
+use crate::ids::{Epoch, LinkId, ServerId, SessionId, Zxid};
 use crate::quorum::View;
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
@@ -26,13 +26,13 @@ pub enum Effect {
     /// Learner: connect to that port of that server; answered by `connected` or `gone`.
     Dial {
         link: LinkId,
-        server: i64,
+        server: ServerId,
         port: Port,
     },
     /// Nothing has come from that server for longer than it should. The answer is `set_unreachable` if its machine does not
     /// acknowledge what is sent to its election port.
     Probe {
-        server: i64,
+        server: ServerId,
     },
     /// Packets of one link arrive in the order of their effects.
     Send {
@@ -49,7 +49,7 @@ pub enum Effect {
     /// how far the stream is.
     ReceiveSnapshot {
         link: LinkId,
-        zxid: i64,
+        zxid: Zxid,
     },
     Close {
         link: LinkId,
@@ -59,7 +59,7 @@ pub enum Effect {
     // -- the database while no server runs on it (a learner in synchronisation)
     /// A committed transaction: log it and apply it.
     Apply {
-        zxid: i64,
+        zxid: Zxid,
         record: Bytes,
     },
     /// Replaces the database (SNAP, TRUNC).
@@ -67,32 +67,32 @@ pub enum Effect {
     /// Leader: the snapshot that it is to bring takes the place of the database, as of `zxid`; answered by
     /// `offered`. No file knows of it yet.
     InstallRestored {
-        zxid: i64,
+        zxid: Zxid,
     },
     /// Leader: enough others have the restored snapshot to form a quorum with this server. Write it to the files, then the
     /// epoch; answered by `EpochWritten`.
     PersistRestored {
-        epoch: i64,
+        epoch: Epoch,
     },
     // -- the server
     /// Clients may be served from here on. A leader's first zxid is the one after `epoch << 32`.
     Serve {
-        epoch: i64,
+        epoch: Epoch,
     },
     /// Learner: a transaction to log; the answer is `logged`.
     Propose {
-        zxid: i64,
+        zxid: Zxid,
         record: Bytes,
     },
     /// A quorum has logged everything up to here: apply it.
     Commit {
-        zxid: i64,
+        zxid: Zxid,
     },
     /// Leader: a learner's client wants this.
     Request(RemoteRequest),
     /// Leader, observer master: a learner has got something from the client of this session.
     Touch {
-        session: i64,
+        session: SessionId,
         timeout_ms: i32,
     },
     /// Leader: a voter's disk has become nearly full, or has room again.
@@ -100,16 +100,16 @@ pub enum Effect {
     /// Leader: a learner asks whether this session lives; the answer goes back by `on_revalidated`.
     Revalidate {
         link: LinkId,
-        session: i64,
+        session: SessionId,
         timeout_ms: i32,
     },
     /// Learner: the leader asks which sessions are alive; `Learner::answer_ping` sends the answer.
     Pinged {
-        zxid: i64,
+        zxid: Zxid,
     },
     /// Learner: the leader's answer.
     Revalidated {
-        session: i64,
+        session: SessionId,
         valid: bool,
     },
     /// The oldest `sync` of this server's clients is answered.
@@ -134,7 +134,7 @@ pub enum Effect {
     Activate {
         view: View,
         /// the designated leader, if the change names one
-        leader: Option<i64>,
+        leader: Option<ServerId>,
     },
     /// For the log.
     Log(Event),

@@ -19,7 +19,6 @@ mod silence;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod zxid;
 
 pub use event::Event;
 pub(crate) use handler::DISK_FULL_SESSION;

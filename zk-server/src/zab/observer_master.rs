@@ -17,7 +17,7 @@ use proto::quorum::{PacketType, QuorumPacket};
 use proto::zk::OpCode;
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now, Zxid};
+use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::tree::Database;
 
 use super::handler::{self, Begun, Handlers, Stage, send};
@@ -25,12 +25,11 @@ use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::renewal::{self, RENEWAL_SESSION};
 use super::settings::{Settings, Start};
-use super::zxid::{begins_epoch, epoch_of};
 
 /// A question to the leader, whose answer is for that session.
 #[derive(Debug)]
 struct Asked {
-    session: i64,
+    session: SessionId,
     /// an observer and the session's timeout; `None`: this server itself wants to know
     by: Option<(LinkId, i32)>,
 }
@@ -38,12 +37,12 @@ struct Asked {
 #[derive(Debug)]
 pub(super) struct ObserverMaster {
     settings: Settings,
-    me: i64,
-    epoch: i64,
+    me: ServerId,
+    epoch: Epoch,
     /// to the leader
     leader: LinkId,
     observers: Handlers,
-    last_committed: i64,
+    last_committed: Zxid,
     /// the observers that wait for the answer to a `sync`; `None`: this server itself
     syncs: VecDeque<Option<LinkId>>,
     revalidations: VecDeque<Asked>,
@@ -54,10 +53,10 @@ impl ObserverMaster {
     /// For a follower that serves from now on.
     pub(super) fn new(
         settings: Settings,
-        me: i64,
-        epoch: i64,
+        me: ServerId,
+        epoch: Epoch,
         leader: LinkId,
-        last_committed: i64,
+        last_committed: Zxid,
         now: Now,
     ) -> Self {
         Self {
@@ -151,8 +150,9 @@ impl ObserverMaster {
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let ahead =
-            |zxid| epoch_of(zxid) == self.epoch && !begins_epoch(zxid) && zxid > db.last_zxid().0;
+        let ahead = |zxid: Zxid| {
+            zxid.epoch() == self.epoch && !zxid.begins_epoch() && zxid > db.last_zxid()
+        };
         let waiting = self
             .observers
             .iter()
@@ -226,7 +226,7 @@ impl ObserverMaster {
         self.observers.renew_deadline(link, 0, now);
         match packet.kind {
             // the one after UPTODATE
-            PacketType::Ack if begins_epoch(packet.zxid) => {}
+            PacketType::Ack if Zxid(packet.zxid).begins_epoch() => {}
             PacketType::Ack => {
                 let zxid = packet.zxid;
                 return Err(format!("Observers shouldn't send ACKS ack = {zxid:x}"));
@@ -234,7 +234,8 @@ impl ObserverMaster {
             PacketType::Ping => drop(handler::read_ping_reply(packet, out)?),
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
-                if ask.session == RENEWAL_SESSION {
+                let session = SessionId(ask.session);
+                if session == RENEWAL_SESSION {
                     if let Some(observer) = self.observers.get_mut(&link) {
                         observer.keeps_lease = true;
                     }
@@ -245,7 +246,7 @@ impl ObserverMaster {
                     return Ok(());
                 }
                 self.revalidations.push_back(Asked {
-                    session: ask.session,
+                    session,
                     by: Some((link, ask.timeout_ms)),
                 });
                 send(self.leader, packet.clone(), out);
@@ -276,7 +277,7 @@ impl ObserverMaster {
     }
 
     /// Records a session request of this server itself.
-    pub(super) fn record_own_revalidation(&mut self, session: i64) {
+    pub(super) fn record_own_revalidation(&mut self, session: SessionId) {
         self.revalidations.push_back(Asked { session, by: None });
     }
 
@@ -295,7 +296,7 @@ impl ObserverMaster {
         answer: Revalidated,
         out: &mut Vec<Effect>,
     ) {
-        let Revalidated { session, valid } = answer;
+        let (session, valid) = (SessionId(answer.session), answer.valid);
         let mut asked = self.revalidations.iter();
         let at = asked.position(|asked| asked.session == session);
         let by = at.and_then(|at| self.revalidations.remove(at)?.by);
@@ -314,9 +315,9 @@ impl ObserverMaster {
     /// A quorum has logged this. `leader`: the leader of the configuration that it brings.
     pub(super) fn on_committed(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         record: &Bytes,
-        leader: Option<i64>,
+        leader: Option<ServerId>,
         out: &mut Vec<Effect>,
     ) {
         self.last_committed = zxid;
@@ -327,8 +328,8 @@ impl ObserverMaster {
             observer.sent += 1;
             observer.last_zxid = zxid;
             let packet = match leader {
-                None => QuorumPacket::with_data(PacketType::Inform, zxid, record.clone()),
-                Some(leader) => QuorumPacket::inform_and_activate(zxid, leader, record),
+                None => QuorumPacket::with_data(PacketType::Inform, zxid.0, record.clone()),
+                Some(leader) => QuorumPacket::inform_and_activate(zxid.0, leader.0, record),
             };
             send(link, packet, out);
         }

@@ -3,8 +3,10 @@
 use proto::quorum::QuorumPacket;
 use proto::quorum::payload::{Revalidate, Revalidated};
 
+use crate::ids::{SessionId, Zxid};
+
 /// A REVALIDATE of this session is a renewal. No session has this id, so Java's leaders answer that it is not valid.
-pub(super) const RENEWAL_SESSION: i64 = 0;
+pub(super) const RENEWAL_SESSION: SessionId = SessionId::NONE;
 
 /// Bits in the timeout of a renewal.
 const URGENT: i32 = 1;
@@ -17,7 +19,7 @@ const ALWAYS: i32 = 4;
 pub(super) fn request(is_urgent: bool, all_keep_leases: bool) -> QuorumPacket {
     let bit = |is_set, bit| if is_set { bit } else { 0 };
     let ask = Revalidate {
-        session: RENEWAL_SESSION,
+        session: RENEWAL_SESSION.0,
         timeout_ms: ALWAYS | bit(is_urgent, URGENT) | bit(all_keep_leases, ALL_KEEP_LEASES),
     };
     ask.packet()
@@ -35,7 +37,7 @@ pub(super) fn all_keep_leases(ask: Revalidate) -> bool {
 /// leases.
 pub(super) fn answer(age_us: u64, all_keep_leases: bool) -> QuorumPacket {
     let answer = Revalidated {
-        session: RENEWAL_SESSION,
+        session: RENEWAL_SESSION.0,
         valid: all_keep_leases,
     };
     QuorumPacket {
@@ -51,11 +53,11 @@ pub(super) fn age_us(answer: &QuorumPacket) -> Option<u64> {
 
 /// The zxid of a leader's ping that leaves at that time. It is below -1, because learners also report unasked, with a zxid
 /// of their history.
-pub(super) fn ping_zxid(sent_us: u64) -> i64 {
-    (-2i64).saturating_sub_unsigned(sent_us)
+pub(super) fn ping_zxid(sent_us: u64) -> Zxid {
+    Zxid((-2i64).saturating_sub_unsigned(sent_us))
 }
 
 /// The send time of the ping that a report answers, if it answers one.
-pub(super) fn ping_sent_us(zxid: i64) -> Option<u64> {
-    u64::try_from((-2i64).checked_sub(zxid)?).ok()
+pub(super) fn ping_sent_us(zxid: Zxid) -> Option<u64> {
+    u64::try_from((-2i64).checked_sub(zxid.0)?).ok()
 }

@@ -1,6 +1,6 @@
 //! Settings and initial state of leader and learner.
 
-use crate::ids::Now;
+use crate::ids::{Epoch, Now, ServerId, Zxid};
 use crate::quorum::View;
 
 /// Configuration that ZAB reads. Times in milliseconds.
@@ -66,8 +66,8 @@ impl Default for Settings {
 impl Settings {
     /// A part of a longest delay, another one for each server and moment, so that many servers don't
     /// come at once.
-    pub fn jitter_us(longest_ms: u64, me: i64, now: Now) -> u64 {
-        let mut x = now.mono_us ^ (me as u64).rotate_left(32);
+    pub fn jitter_us(longest_ms: u64, me: ServerId, now: Now) -> u64 {
+        let mut x = now.mono_us ^ (me.0 as u64).rotate_left(32);
         x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (x ^ (x >> 31)) % (longest_ms * 1000).max(1)
@@ -81,15 +81,15 @@ impl Settings {
 /// State of a server when an election ends.
 #[derive(Debug, Clone)]
 pub struct Start {
-    pub me: i64,
+    pub me: ServerId,
     /// the configuration that is active
     pub active: View,
     /// the last proposed configuration, or the active one if no later one exists
     pub last_seen: View,
-    pub accepted_epoch: i64,
-    pub current_epoch: i64,
+    pub accepted_epoch: Epoch,
+    pub current_epoch: Epoch,
     /// of the last transaction in log and database, which are the same here
-    pub last_zxid: i64,
+    pub last_zxid: Zxid,
     /// The answer of the oracle of an ensemble of two (`oraclePath`): whether this server may go on without the other one.
     /// `None`: no oracle.
     pub oracle: Option<bool>,

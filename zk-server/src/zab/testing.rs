@@ -5,7 +5,7 @@ use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::txn::TxnHeader;
 
-use crate::ids::Now;
+use crate::ids::{Now, Zxid};
 use crate::quorum::View;
 use crate::tree::{Database, EphemeralTypes};
 
@@ -69,7 +69,7 @@ pub(super) fn replay(history: impl IntoIterator<Item = (i64, Bytes)>, kept: usiz
     db.committed_mut().set_limit(kept);
     for (zxid, record) in history {
         db.apply_logged(&record).unwrap();
-        db.committed_mut().push(zxid, record);
+        db.committed_mut().push(Zxid(zxid), record);
     }
     db
 }

@@ -13,14 +13,14 @@ use harness::zk::{Ensemble, Kind};
 use proto::quorum::PeerState;
 use tokio::runtime::Runtime;
 use zk_server::election::{Basis, Effect, Election, Settings};
-use zk_server::ids::Now;
+use zk_server::ids::{Epoch, Now, ServerId, Zxid};
 use zk_server::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use zk_server::quorum::View;
 use zk_server::threads::clock::Clock;
 
 /// A server that takes part in elections and does nothing else.
 struct Voter {
-    id: i64,
+    id: ServerId,
     clock: Clock,
     net: Arc<ElectionNet>,
     election: Mutex<Election>,
@@ -38,7 +38,7 @@ impl Voter {
         let clock = Clock::start();
         let handle = runtime.handle().clone();
         let net = ElectionNet::new(settings, view, clock, handle, Arc::default());
-        let basis = Basis { zxid, epoch: 0 };
+        let basis = basis(zxid);
         let election = Election::new(id, Settings::default(), view.clone(), basis);
         let voter = Arc::new(Self {
             id,
@@ -61,7 +61,7 @@ impl Voter {
     }
 
     fn look(&self, zxid: i64) {
-        let basis = Basis { zxid, epoch: 0 };
+        let basis = basis(zxid);
         self.with(|election, now, out| election.start_round(basis, now, out));
     }
 
@@ -91,13 +91,20 @@ impl Voter {
     fn decision(&self) -> Option<(PeerState, i64)> {
         let election = self.election.lock().unwrap();
         let state = election.state();
-        (state != PeerState::Looking).then(|| (state, election.vote().leader))
+        (state != PeerState::Looking).then(|| (state, election.vote().leader.0))
     }
 
     fn wait_decision(&self) -> (PeerState, i64) {
         let what = format!("server {} decides", self.id);
         wait_until(&what, || self.decision().is_some());
         self.decision().unwrap()
+    }
+}
+
+fn basis(zxid: i64) -> Basis {
+    Basis {
+        zxid: Zxid(zxid),
+        epoch: Epoch(0),
     }
 }
 
@@ -129,7 +136,7 @@ fn stop(voter: Arc<Voter>) {
 
 fn settings(me: i64) -> ElectionNetSettings {
     ElectionNetSettings {
-        me,
+        me: ServerId(me),
         listen_on_all: false,
         connect_timeout: Duration::from_secs(5),
         hello_timeout: Duration::from_secs(5),

@@ -16,6 +16,7 @@ use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind};
 use proto::quorum::{Notification, PacketType, PeerState, QuorumPacket};
 use tokio::runtime::Runtime;
+use zk_server::ids::ServerId;
 use zk_server::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use zk_server::quorum::View;
 use zk_server::threads::clock::Clock;
@@ -43,7 +44,7 @@ impl FalsePeer {
     ) -> Self {
         let runtime = Runtime::new().unwrap();
         let settings = ElectionNetSettings {
-            me,
+            me: ServerId(me),
             listen_on_all: false,
             connect_timeout: Duration::from_secs(5),
             hello_timeout: Duration::from_secs(5),
@@ -120,7 +121,7 @@ fn votes_that_cannot_be_hold_an_election_up_only_while_they_come() {
             forged.config = vec![b'x'; random.below(400_000)].into();
         }
         for to in [1, 3] {
-            false_two.net.notify(to, &forged);
+            false_two.net.notify(ServerId(to), &forged);
         }
         std::thread::sleep(Duration::from_millis(5));
     }

@@ -11,6 +11,7 @@ use proto::zk::error::ErrorCode;
 use proto::zk::op::xid;
 use proto::zk::request::{ConnectRequest, CreateMode};
 use proto::zk::response::{ConnectResponse, ReplyHeader};
+use zk_server::ids::{Epoch, SessionId};
 
 use super::connections::Conn;
 use super::history::{self, EXPIRY_IS_REAL, History, Pending, SessionView, WatchKind};
@@ -87,12 +88,12 @@ impl Client {
     }
 
     /// 0 when it has none
-    pub fn session(&self) -> i64 {
+    pub fn session(&self) -> SessionId {
         self.view.session
     }
 
     /// Connected, and by this session.
-    pub fn is_connected_as(&self, session: i64) -> bool {
+    pub fn is_connected_as(&self, session: SessionId) -> bool {
         self.phase == Phase::Connected && self.view.session == session
     }
 
@@ -174,7 +175,7 @@ impl World {
         let timeout = (self.timeout_us() / MS) as i32;
         let now = self.now;
         let client = &mut self.clients[index];
-        if client.view.session != 0 && client.server != server {
+        if client.view.session != SessionId::NONE && client.server != server {
             self.coverage.happened("session moved to another server");
         }
         client.phase = Phase::Connecting;
@@ -186,7 +187,7 @@ impl World {
             protocol_version: 0,
             last_zxid_seen: client.view.seen,
             timeout,
-            session_id: client.view.session,
+            session_id: client.view.session.0,
             password: Some(&client.password),
             read_only: self.plan.read_only && index % 2 == 0,
         });
@@ -337,18 +338,19 @@ impl World {
             client.view = SessionView::default();
             client.password = vec![0; 16];
             let conn = self.conns.get(&client.conn);
-            let epoch = conn.map_or(i64::MAX, |conn| conn.epoch);
+            let epoch = conn.map_or(Epoch(i64::MAX), |conn| conn.epoch);
             return self.judge([history::expired(&self.facts, session, epoch)]);
         }
         let timeout = self.timeout_us();
         let client = &mut self.clients[index];
-        let known = client.view.session == response.session_id;
+        let session = SessionId(response.session_id);
+        let known = client.view.session == session;
         client.phase = Phase::Connected;
         client.connected_at = self.now;
         client.password = response.password.unwrap_or_default().to_vec();
         if !known {
             client.view = SessionView {
-                session: response.session_id,
+                session,
                 seen: client.view.seen,
                 cut_off: response.read_only,
                 ..SessionView::default()
@@ -363,7 +365,7 @@ impl World {
             // What it shows may never have been: nothing to compare later states with.
             client.view.watches.clear();
             self.coverage.happened("read-only client served");
-        } else if !known && !self.facts.model.knows_session(response.session_id) {
+        } else if !known && !self.facts.model.knows_session(session) {
             self.coverage.happened("local session made");
         }
         // The id of a new session may be that of an old one, after the clock has jumped.

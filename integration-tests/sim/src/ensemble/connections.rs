@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use bytes::Bytes;
 use zk_server::core::io::Input;
-use zk_server::ids::ConnId;
+use zk_server::ids::{ConnId, Epoch};
 use zk_server::peer::PeerInput;
 
 use super::partitions::{SEGMENT_RTO, SYN_RTO};
@@ -20,7 +20,7 @@ pub(super) struct Conn {
     pub(super) server: usize,
     pub(super) life: u64,
     /// of the server, when it began
-    pub(super) epoch: i64,
+    pub(super) epoch: Epoch,
     up: Lane,
     down: Lane,
     is_paused: bool,

@@ -5,10 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use proto::zk::OpCode;
+use zk_server::ids::{Epoch, ServerId, SessionId};
 use zk_server::quorum::View;
 use zk_server::tree::txn::{Body, Record};
 
 use super::model::Model;
+
+/// Returns the epoch of a zxid. The rules take zxids as the numbers on the wire, and share no arithmetic with the server.
+pub fn epoch_of(zxid: i64) -> Epoch {
+    Epoch(zxid >> 32)
+}
 
 /// A transaction that a leader has broadcast.
 #[derive(Debug, Clone)]
@@ -18,10 +24,10 @@ pub struct Proposal {
     pub record: Bytes,
     /// of the tree after it, as its leader has computed it
     pub digest: Option<i64>,
-    pub session: i64,
+    pub session: SessionId,
     pub cxid: i32,
     pub op: i32,
-    pub leader: i64,
+    pub leader: ServerId,
     /// the last reconfiguration of its history, itself included; 0 for none
     pub config: i64,
 }
@@ -30,53 +36,69 @@ pub struct Proposal {
 #[derive(Debug, Clone, Copy)]
 pub enum Seen {
     /// A leader broadcasts.
-    Broadcast { node: i64, zxid: i64, prev: i64 },
+    Broadcast {
+        node: ServerId,
+        zxid: i64,
+        prev: i64,
+    },
     /// A learner takes a transaction into its log, after this other one.
     Accepted {
-        node: i64,
+        node: ServerId,
         zxid: i64,
         prev: i64,
         same: bool,
     },
     /// A server that serves has applied everything up to `to`.
     Delivered {
-        node: i64,
+        node: ServerId,
         from: i64,
         to: i64,
         digest: Option<i64>,
     },
     /// A leader serves: a quorum has its history, which ends at `zxid`.
-    Established { node: i64, epoch: i64, zxid: i64 },
+    Established {
+        node: ServerId,
+        epoch: Epoch,
+        zxid: i64,
+    },
     /// A learner acknowledges that it has logged this.
-    Acked { node: i64, zxid: i64 },
+    Acked { node: ServerId, zxid: i64 },
     /// A learner's disk has this as its `currentEpoch`; its leader's history ends at `zxid`.
-    EpochWritten { node: i64, epoch: i64, zxid: i64 },
+    EpochWritten {
+        node: ServerId,
+        epoch: Epoch,
+        zxid: i64,
+    },
     /// A learner acknowledges the leader's history, up to `zxid`, and its epoch.
-    AckedLeader { node: i64, epoch: i64, zxid: i64 },
+    AckedLeader {
+        node: ServerId,
+        epoch: Epoch,
+        zxid: i64,
+    },
     /// No role: the database is what the files would give.
     Idle {
-        node: i64,
+        node: ServerId,
         zxid: i64,
         logged: i64,
         digest: Option<i64>,
     },
     /// An ephemeral znode whose session is not in the same database; or none was found.
     Ephemerals {
-        node: i64,
+        node: ServerId,
         zxid: i64,
-        orphan: Option<i64>,
+        orphan: Option<SessionId>,
     },
     /// A server's history ended at `from`; what its files hold now ends at `to`. `sync_target`:
     /// the end of the history that its leader began to send it.
     Cut {
-        node: i64,
+        node: ServerId,
         from: i64,
         to: i64,
         sync_target: i64,
     },
     /// All faults are over and everything is quiet: this is the end of a server's history.
     Settled {
-        node: i64,
+        node: ServerId,
         zxid: i64,
         digest: Option<i64>,
     },
@@ -88,32 +110,32 @@ pub struct Facts {
     /// the history that some server has delivered; ascending
     pub committed: Vec<i64>,
     /// the servers that have established themselves in each epoch
-    pub leaders: BTreeMap<i64, BTreeSet<i64>>,
+    pub leaders: BTreeMap<Epoch, BTreeSet<ServerId>>,
     /// end of the history that a leader begins its epoch with
-    pub began: BTreeMap<i64, i64>,
+    pub began: BTreeMap<Epoch, i64>,
     /// sessions that some leader has begun to close
-    pub closing: BTreeSet<i64>,
+    pub closing: BTreeSet<SessionId>,
     /// sessions that have ended for a timeout, and when the first server applied that
-    pub timed_out: BTreeMap<i64, u64>,
+    pub timed_out: BTreeMap<SessionId, u64>,
     /// what is safe on each server's disk
-    pub durable: BTreeMap<i64, i64>,
+    pub durable: BTreeMap<ServerId, i64>,
     /// what servers had there that have lost their files, until they are given a history again
-    pub lost: BTreeMap<i64, i64>,
+    pub lost: BTreeMap<ServerId, i64>,
     /// `currentEpoch` on each server's disk
-    pub epochs: BTreeMap<i64, i64>,
+    pub epochs: BTreeMap<ServerId, Epoch>,
     /// the last write that was acknowledged to a client
     pub acknowledged: i64,
     /// the same by epoch
-    pub acknowledged_in: BTreeMap<i64, i64>,
+    pub acknowledged_in: BTreeMap<Epoch, i64>,
     pub model: Model,
     /// requests that are committed: session and number
-    pub requests: BTreeSet<(i64, i32)>,
+    pub requests: BTreeSet<(SessionId, i32)>,
     /// one that was committed a second time
     pub repeated: Option<String>,
     /// by the transaction that proposed them; the first one by 0
     pub configs: BTreeMap<i64, View>,
     /// by epoch: the one that it began with, where only files knew it and its transaction is lost
-    pub began_with: BTreeMap<i64, i64>,
+    pub began_with: BTreeMap<Epoch, i64>,
     /// restores, and when the snapshot of each was taken
     pub restores: BTreeMap<i64, i64>,
     /// the last of them that is committed
@@ -124,7 +146,7 @@ impl Facts {
     /// Notes a new proposal; the error says why it can't be one.
     pub fn propose(
         &mut self,
-        leader: i64,
+        leader: ServerId,
         zxid: i64,
         prev: i64,
         record: &Bytes,
@@ -134,8 +156,8 @@ impl Facts {
             return Err(format!("0x{zxid:x} calls itself 0x{:x}", read.header.zxid));
         }
         let mut config = self.config_of(prev);
-        if prev >> 32 < zxid >> 32 {
-            let began_with = self.began_with.get(&(zxid >> 32));
+        if epoch_of(prev) < epoch_of(zxid) {
+            let began_with = self.began_with.get(&epoch_of(zxid));
             config = began_with.map_or(config, |&known| known.max(config));
         }
         if let Body::SetData { data, .. } = &read.body {
@@ -150,7 +172,7 @@ impl Facts {
             config,
             prev,
             digest: read.digest.map(|digest| digest.tree_digest),
-            session: read.header.client_id,
+            session: SessionId(read.header.client_id),
             cxid: read.header.cxid,
             op: read.header.op,
             leader,
@@ -168,7 +190,7 @@ impl Facts {
     /// Notes that a leader brings a snapshot that was taken at `taken`.
     pub fn restore(
         &mut self,
-        leader: i64,
+        leader: ServerId,
         zxid: i64,
         prev: i64,
         taken: i64,
@@ -178,7 +200,7 @@ impl Facts {
             prev,
             record: Bytes::new(),
             digest,
-            session: 0,
+            session: SessionId::NONE,
             cxid: 0,
             op: 0,
             leader,
@@ -195,7 +217,7 @@ impl Facts {
     pub fn real(&self, zxid: i64) -> i64 {
         let mut zxid = zxid;
         while zxid & 0xffff_ffff == 0 && zxid > 0 {
-            match self.began.get(&(zxid >> 32)) {
+            match self.began.get(&epoch_of(zxid)) {
                 Some(&end) if end < zxid => zxid = end,
                 _ => return zxid,
             }
@@ -231,8 +253,10 @@ impl Facts {
     }
 
     /// Of the epochs before this one.
-    pub fn last_committed_before(&self, epoch: i64) -> i64 {
-        let n = self.committed.partition_point(|&zxid| zxid >> 32 < epoch);
+    pub fn last_committed_before(&self, epoch: Epoch) -> i64 {
+        let n = self
+            .committed
+            .partition_point(|&zxid| epoch_of(zxid) < epoch);
         n.checked_sub(1).map_or(0, |last| self.committed[last])
     }
 
@@ -310,14 +334,14 @@ impl Facts {
     }
 
     /// Servers whose disks have this epoch or a later one.
-    pub fn in_epoch(&self, epoch: i64) -> BTreeSet<i64> {
+    pub fn in_epoch(&self, epoch: Epoch) -> BTreeSet<ServerId> {
         let there = self.epochs.iter().filter(|&(_, &theirs)| theirs >= epoch);
         there.map(|(&node, _)| node).collect()
     }
 
     /// Servers whose disks hold the history that ends at `zxid`. A server that has lost its files counts with what it had:
     /// its earlier acknowledgements were true, and it has no vote until it is refilled.
-    pub fn holders(&self, zxid: i64) -> BTreeSet<i64> {
+    pub fn holders(&self, zxid: i64) -> BTreeSet<ServerId> {
         let ends = self.durable.iter().chain(&self.lost);
         let held = ends.filter(|&(_, &end)| self.holds(end, zxid));
         held.map(|(&node, _)| node).collect()

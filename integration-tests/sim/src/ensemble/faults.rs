@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use harness::rng::Rng;
+use zk_server::ids::ServerId;
 
 use super::plan::{MS, SECOND};
 use super::ports::Stranger;
+use super::server::id_of;
 use super::world::{Event, World};
 
 macro_rules! kinds {
@@ -223,9 +225,9 @@ impl World {
     /// More damaged servers than one are more than an ensemble of three survives.
     fn may_be_damaged(&self, index: usize) -> bool {
         let view = self.facts.active();
-        let id = index as i64 + 1;
+        let id = id_of(index);
         let others = view.voters().iter().copied().filter(|&other| other != id);
-        let others: Vec<i64> = others.collect();
+        let others: Vec<ServerId> = others.collect();
         !self.servers.iter().any(|server| server.damaged)
             && !self.members_may_change()
             && view.server(id).is_some()

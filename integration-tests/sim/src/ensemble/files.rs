@@ -1,9 +1,10 @@
 //! The files of one server: orders come to its worker in their order, take their time, and fail as the
 //! disk does; configurations have files of their own. What is done is looked at.
 
+use zk_server::ids::Zxid;
 use zk_server::peer::PeerInput;
 use zk_server::quorum::View;
-use zk_server::store::epochs::Epoch;
+use zk_server::store::epochs::EpochFile;
 use zk_server::store::orders::{DiskDone, DiskOrder};
 use zk_server::store::txnlog::Synced;
 use zk_server::store::{Job, JobRunner, StoreError};
@@ -14,7 +15,7 @@ use super::facts::Seen;
 use super::faults::Kind;
 use super::history;
 use super::plan::{MS, SECOND};
-use super::server::Server;
+use super::server::{Server, id_of};
 use super::world::{Event, World};
 
 /// Order to the thread that owns the files.
@@ -284,16 +285,16 @@ impl World {
                 continue;
             }
             let server = &self.servers[index];
-            let seen = server.seen.as_ref().map_or(0, View::version);
+            let seen = server.seen.as_ref().map_or(Zxid::ZERO, View::version);
             let known = server.view.version().max(seen);
-            let judged = history::config_logged(server.id(), zxid, known);
+            let judged = history::config_logged(server.id(), zxid, known.0);
             self.judge([judged]);
         }
     }
 
     /// Checks that reported data is durable.
     fn look_at_done(&mut self, index: usize, done: &DiskDone) {
-        let id = index as i64 + 1;
+        let id = id_of(index);
         match done {
             DiskDone::SnapshotSaved { zxid } if self.servers[index].refills => {
                 self.coverage.happened("damaged server refilled");
@@ -308,7 +309,7 @@ impl World {
                 self.facts.durable.insert(id, zxid);
             }
             DiskDone::EpochWritten {
-                which: Epoch::Current,
+                which: EpochFile::Current,
                 value,
             } => {
                 let (epoch, zxid) = (*value, self.servers[index].sync_target);

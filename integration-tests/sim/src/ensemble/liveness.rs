@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use harness::rng::Rng;
+use zk_server::ids::ServerId;
 use zk_server::peer::PeerInput;
 use zk_server::peer::io::PROBE_TIMEOUT_MS;
 
@@ -11,6 +12,7 @@ use super::faults::{Fault, Kind, Planned};
 use super::net::Message;
 use super::partitions::SEGMENT_RTO;
 use super::plan::{MS, Plan, SECOND};
+use super::server::{id_of, index_of};
 use super::world::{Event, World};
 
 /// A quorum that can talk serves within this time.
@@ -165,13 +167,11 @@ impl World {
     }
 
     /// A server asks whether the machine of another one is there.
-    pub(super) fn probe(&mut self, from: usize, to: i64) {
-        let Some(to) = usize::try_from(to - 1)
-            .ok()
-            .filter(|&to| to < self.servers.len())
-        else {
+    pub(super) fn probe(&mut self, from: usize, to: ServerId) {
+        let to = index_of(to);
+        if to >= self.servers.len() {
             return;
-        };
+        }
         let (server, life) = (from, self.servers[from].life);
         let at = self.now + PROBE_TIMEOUT_MS * MS;
         if !self.answers(from, to) {
@@ -181,7 +181,7 @@ impl World {
         if acknowledged_at > at {
             for (at, gone) in [(at, true), (acknowledged_at, false)] {
                 let input = PeerInput::OutOfReach {
-                    server: to as i64 + 1,
+                    server: id_of(to),
                     gone,
                 };
                 self.schedule(
@@ -203,7 +203,7 @@ impl World {
     pub(super) fn unanswered(&mut self, from: usize, life: u64, to: usize) {
         if !self.answers(from, to) {
             let input = PeerInput::OutOfReach {
-                server: to as i64 + 1,
+                server: id_of(to),
                 gone: true,
             };
             self.input(from, life, input);
@@ -273,7 +273,7 @@ impl World {
     }
 
     pub(super) fn is_quorum(&self, servers: impl Iterator<Item = usize>) -> bool {
-        let ids: BTreeSet<i64> = servers.map(|index| index as i64 + 1).collect();
+        let ids: BTreeSet<ServerId> = servers.map(id_of).collect();
         self.facts.active().is_quorum(&ids)
     }
 

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use harness::rng::Rng;
 use proto::quorum::{QuorumConfig, QuorumServer, Role};
+use zk_server::ids::ServerId;
 use zk_server::quorum::View;
 
 use super::operation::Operation;
 use super::plan::{MS, SECOND};
+use super::server::{id_of, index_of};
 use super::world::{Event, World};
 
 /// Number of attempts to find a connected client for a request.
@@ -18,7 +20,7 @@ const TRIES: u32 = 20;
 const ANSWERED_WITHIN: u64 = 3 * SECOND;
 
 /// One server's line of the configuration.
-pub fn line(id: i64, port: u16, role: &str) -> String {
+pub fn line(id: ServerId, port: u16, role: &str) -> String {
     let election = port + 1000;
     format!("server.{id}=server{id}:{port}:{election}:{role};0.0.0.0:2181")
 }
@@ -43,13 +45,13 @@ fn lines(config: &QuorumConfig) -> String {
 
 /// Requested change of the members, with the servers that must run for it.
 struct Change {
-    joining: Vec<(i64, String)>,
-    leaving: Option<i64>,
+    joining: Vec<(ServerId, String)>,
+    leaving: Option<ServerId>,
     members: Option<String>,
 }
 
 impl Change {
-    fn of(joining: Vec<(i64, String)>, leaving: Option<i64>) -> Option<Self> {
+    fn of(joining: Vec<(ServerId, String)>, leaving: Option<ServerId>) -> Option<Self> {
         Some(Self {
             joining,
             leaving,
@@ -103,15 +105,16 @@ impl World {
         if config.hierarchical {
             return self.weigh(config, rng);
         }
-        let leader = self.leader().map(|index| index as i64 + 1);
-        let leader = leader.and_then(|id| config.server(id));
+        let leader = self.leader().map(id_of);
+        let leader = leader.and_then(|id| config.server(id.0));
         let member = match leader {
             Some(leader) if rng.chance(40) => leader,
             _ => rng.pick(&config.servers),
         };
-        let machines = self.servers.len() as i64;
-        let outside: Vec<i64> = (1..=machines)
-            .filter(|&id| config.server(id).is_none())
+        let member_id = ServerId(member.id);
+        let machines = (0..self.servers.len()).map(id_of);
+        let outside: Vec<ServerId> = machines
+            .filter(|&id| config.server(id.0).is_none())
             .collect();
         let newcomer = (!outside.is_empty()).then(|| *rng.pick(&outside));
         let votes = member.role == Role::Participant;
@@ -123,11 +126,11 @@ impl World {
                 let role = *rng.pick(&["participant", "participant", "observer"]);
                 Change::of(vec![(id, line(id, 2888, role))], None)
             }
-            (1, _) if spare || !votes => Change::of(Vec::new(), Some(member.id)),
-            (2, Some(id)) if votes => Change::of(vec![participant(id)], Some(member.id)),
+            (1, _) if spare || !votes => Change::of(Vec::new(), Some(member_id)),
+            (2, Some(id)) if votes => Change::of(vec![participant(id)], Some(member_id)),
             (3, _) if spare || !votes => {
                 let role = if votes { "observer" } else { "participant" };
-                Change::of(vec![(member.id, line(member.id, port(member), role))], None)
+                Change::of(vec![(member_id, line(member_id, port(member), role))], None)
             }
             (4, newcomer) => {
                 let mut next = config.clone();
@@ -147,8 +150,8 @@ impl World {
                 })
             }
             _ => {
-                let moved = line(member.id, port(member) + 1, role_name(member.role));
-                Change::of(vec![(member.id, moved)], None)
+                let moved = line(member_id, port(member) + 1, role_name(member.role));
+                Change::of(vec![(member_id, moved)], None)
             }
         }
     }
@@ -170,21 +173,21 @@ impl World {
 
     /// One damaged server must not be too much for these members.
     fn has_whole_quorum(&self, config: QuorumConfig) -> bool {
-        let voters = config.servers.iter().map(|server| server.id);
-        let whole = |id: &i64| !self.servers[*id as usize - 1].damaged;
-        let whole: Vec<i64> = voters.filter(whole).collect();
+        let voters = config.servers.iter().map(|server| ServerId(server.id));
+        let whole = |id: &ServerId| !self.servers[index_of(*id)].damaged;
+        let whole: Vec<ServerId> = voters.filter(whole).collect();
         View::new(config).is_quorum(&whole)
     }
 
     /// A machine that is no member is started with the members as they are and itself.
-    fn enlist(&mut self, id: i64, line: &str) {
+    fn enlist(&mut self, id: ServerId, line: &str) {
         let view = self.facts.active();
         if view.server(id).is_some() {
             return;
         }
         let text = format!("{}\n{line}\n", lines(view.config()));
         let now = self.now;
-        let Some(server) = self.servers.get_mut(id as usize - 1) else {
+        let Some(server) = self.servers.get_mut(index_of(id)) else {
             return;
         };
         server.enlisted = true;
@@ -246,7 +249,7 @@ impl World {
     }
 
     /// Handles the servers that a committed reconfiguration has added or removed.
-    pub(super) fn members_changed(&mut self, before: &View, leader: i64) {
+    pub(super) fn members_changed(&mut self, before: &View, leader: ServerId) {
         let now = self.facts.active().clone();
         self.log(|| format!("members: {}", String::from_utf8_lossy(now.text())));
         let (old, new) = (by_id(before), by_id(&now));
@@ -258,7 +261,7 @@ impl World {
                 Some(_) => continue,
             };
             self.coverage.happened(what);
-            let server = *id as usize - 1;
+            let server = index_of(*id);
             self.servers[server].enlisted = true;
             // a change that was decided while the others healed
             if self.healing {
@@ -276,7 +279,7 @@ impl World {
             self.coverage.happened("member left");
             if self.rng.chance(60) {
                 let at = self.now + self.rng.next_u64() % (3 * SECOND);
-                let server = *id as usize - 1;
+                let server = index_of(*id);
                 self.schedule(at, Event::Discharge { server });
             }
         }
@@ -294,7 +297,9 @@ impl World {
     }
 }
 
-fn by_id(view: &View) -> BTreeMap<i64, QuorumServer> {
+fn by_id(view: &View) -> BTreeMap<ServerId, QuorumServer> {
     let servers = view.config().servers.iter();
-    servers.map(|server| (server.id, server.clone())).collect()
+    servers
+        .map(|server| (ServerId(server.id), server.clone()))
+        .collect()
 }

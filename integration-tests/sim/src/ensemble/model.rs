@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::zk::OpCode;
+use zk_server::ids::SessionId;
 use zk_server::tree::ephemeral::CONTAINER_OWNER;
 use zk_server::tree::txn::{Body, Kind, Record};
 
@@ -39,8 +40,8 @@ pub struct Model {
     nodes: BTreeMap<String, BTreeMap<String, States>>,
     changes: BTreeMap<String, Vec<(i64, Change)>>,
     /// from this zxid on the session is there, or is not
-    sessions: BTreeMap<i64, Vec<(i64, bool)>>,
-    ephemerals: BTreeMap<i64, BTreeSet<String>>,
+    sessions: BTreeMap<SessionId, Vec<(i64, bool)>>,
+    ephemerals: BTreeMap<SessionId, BTreeSet<String>>,
     /// the last restore
     restored: i64,
 }
@@ -53,14 +54,14 @@ impl Model {
     /// Transactions come in the order of the ensemble's history.
     pub fn apply(&mut self, record: &[u8]) -> Result<(), String> {
         let record = Record::read(record).map_err(|e| e.to_string())?;
-        let (zxid, session) = (record.header.zxid, record.header.client_id);
+        let (zxid, session) = (record.header.zxid, SessionId(record.header.client_id));
         if record.header.op == OpCode::DeleteContainer.code() {
             self.may_go(zxid, &record.body)?;
         }
         self.body(zxid, session, &record.body)
     }
 
-    fn body(&mut self, zxid: i64, session: i64, body: &Body<'_>) -> Result<(), String> {
+    fn body(&mut self, zxid: i64, session: SessionId, body: &Body<'_>) -> Result<(), String> {
         match body {
             Body::Create(create) => {
                 let owner = owner(create.kind, session);
@@ -153,7 +154,7 @@ impl Model {
             for (name, states) in children {
                 let owner = latest(states, zxid).map_or(0, |znode| znode.owner);
                 if owner > 0 {
-                    let paths = self.ephemerals.entry(owner).or_default();
+                    let paths = self.ephemerals.entry(SessionId(owner)).or_default();
                     paths.insert(format!("{parent}/{name}"));
                 }
             }
@@ -181,7 +182,7 @@ impl Model {
             return Err(format!("0x{zxid:x} deletes {path}, which is not there"));
         };
         let owner = old.owner;
-        if let Some(paths) = self.ephemerals.get_mut(&owner) {
+        if let Some(paths) = self.ephemerals.get_mut(&SessionId(owner)) {
             paths.remove(path);
         }
         self.put(path, zxid, None, Change::Deleted);
@@ -237,18 +238,18 @@ impl Model {
     }
 
     /// Whether the session was there after `zxid`.
-    pub fn session_lives(&self, session: i64, zxid: i64) -> bool {
+    pub fn session_lives(&self, session: SessionId, zxid: i64) -> bool {
         let lives = self.sessions.get(&session);
         lives.is_some_and(|lives| lives_at(lives, zxid))
     }
 
-    pub fn knows_session(&self, session: i64) -> bool {
+    pub fn knows_session(&self, session: SessionId) -> bool {
         self.sessions.contains_key(&session)
     }
 
     /// Sessions that nothing has closed.
-    pub fn open_sessions(&self) -> BTreeSet<i64> {
-        let open = |(_, lives): &(&i64, &Vec<(i64, bool)>)| lives_at(lives, i64::MAX);
+    pub fn open_sessions(&self) -> BTreeSet<SessionId> {
+        let open = |(_, lives): &(&SessionId, &Vec<(i64, bool)>)| lives_at(lives, i64::MAX);
         let open = self.sessions.iter().filter(open);
         open.map(|(&session, _)| session).collect()
     }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use harness::rng::Rng;
 use proto::quorum::{Notification, PacketType, QuorumPacket};
-use zk_server::ids::LinkId;
+use zk_server::ids::{LinkId, ServerId};
 use zk_server::peer::PeerInput;
 use zk_server::peer::io::Port;
 
@@ -12,6 +12,7 @@ use super::liveness::Dial;
 use super::partitions::{SEGMENT_RTO, SYN_RTO};
 use super::plan::MS;
 use super::ports::Stranger;
+use super::server::{id_of, index_of};
 use super::triggers::Point;
 use super::world::{Event, World};
 use crate::network::Lane;
@@ -83,7 +84,7 @@ impl World {
         for from in 0..self.servers.len() {
             for to in 0..self.servers.len() {
                 if from != to && cut(from, to) {
-                    if Some(from) == leader && learns(to as i64 + 1) {
+                    if Some(from) == leader && learns(id_of(to)) {
                         self.coverage.happened("observer cut off");
                     }
                     self.cuts.cut(from, to, until);
@@ -109,9 +110,9 @@ impl World {
         }
     }
 
-    pub(super) fn dial(&mut self, server: usize, link: LinkId, target: i64, port: Port) {
+    pub(super) fn dial(&mut self, server: usize, link: LinkId, target: ServerId, port: Port) {
         let life = self.servers[server].life;
-        let target = usize::try_from(target - 1).unwrap_or(usize::MAX);
+        let target = index_of(target);
         if target >= self.servers.len() || target == server {
             let reason = "no such server".to_owned();
             let input = PeerInput::Gone { link, reason };
@@ -348,10 +349,8 @@ impl World {
     }
 
     /// A server sends another one its vote.
-    pub(super) fn notify(&mut self, from: usize, to: i64, notification: Notification) {
-        let Ok(to) = usize::try_from(to - 1) else {
-            return;
-        };
+    pub(super) fn notify(&mut self, from: usize, to: ServerId, notification: Notification) {
+        let to = index_of(to);
         if to >= self.servers.len() {
             return;
         }
@@ -388,7 +387,7 @@ impl World {
         self.fingerprint.number(notification.round as u64);
         let life = self.servers[to].life;
         let input = PeerInput::Notification {
-            from: from as i64 + 1,
+            from: id_of(from),
             notification,
         };
         self.input(to, life, input);

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use proto::zk::OpCode;
 use proto::zk::stat::StatPersisted;
 use zk_server::core::settings::ZXIDS_PER_EPOCH;
-use zk_server::ids::Zxid;
+use zk_server::ids::{Epoch, ServerId, SessionId, Zxid};
 use zk_server::peer::{PeerEvent, ZabState};
 use zk_server::store::orders::DiskOrder;
 use zk_server::tree::Database;
@@ -14,9 +14,10 @@ use zk_server::tree::ephemeral::CONTAINER_OWNER;
 use zk_server::tree::txn::{Body, Record};
 use zk_server::zab;
 
-use super::facts::Seen;
+use super::facts::{Seen, epoch_of};
 use super::history::{self, COMMITTED_ONCE, CONTAINERS_GO, EXPIRY_IS_REAL, SESSIONS_END};
 use super::plan::{MS, SECOND};
+use super::server::{id_of, index_of};
 use super::settings::Limit;
 use super::triggers::Point;
 use super::world::{Event, World};
@@ -41,7 +42,7 @@ impl World {
             self.log(|| format!("server {}: {event:?}", index + 1));
             match event {
                 PeerEvent::Serving { epoch } if leads => self.established(index, epoch, tail),
-                PeerEvent::Serving { .. } if self.facts.active().is_observer(index as i64 + 1) => {
+                PeerEvent::Serving { .. } if self.facts.active().is_observer(id_of(index)) => {
                     self.coverage.happened("observer served");
                 }
                 PeerEvent::Zab(zab::Event::Synchronizing {
@@ -49,8 +50,8 @@ impl World {
                     leader_zxid,
                     ..
                 }) => {
-                    let sync_target = self.facts.real(leader_zxid);
-                    if let Some(server) = self.servers.get_mut(server as usize - 1) {
+                    let sync_target = self.facts.real(leader_zxid.0);
+                    if let Some(server) = self.servers.get_mut(index_of(server)) {
                         server.sync_target = sync_target;
                     }
                 }
@@ -88,7 +89,7 @@ impl World {
     }
 
     /// Checks that no connected client's session expires long after the last fault.
-    fn look_at_expiry(&mut self, session: i64) {
+    fn look_at_expiry(&mut self, session: SessionId) {
         if self.now > self.plan.heal_at + HEALS_WITHIN {
             let connected = self
                 .clients
@@ -105,8 +106,8 @@ impl World {
         }
     }
 
-    fn established(&mut self, index: usize, epoch: i64, zxid: i64) {
-        let node = index as i64 + 1;
+    fn established(&mut self, index: usize, epoch: Epoch, zxid: i64) {
+        let node = id_of(index);
         self.coverage.happened("leader elected");
         if !self.plan.groups.is_empty() {
             self.coverage.happened("leader of groups elected");
@@ -120,7 +121,7 @@ impl World {
         self.facts.began.entry(epoch).or_insert(zxid);
         // As in Java, a server may have written a configuration to its file and lost the transaction in a power cut. It
         // needs a quorum of both configurations to lead, and NEWLEADER puts the new one in force.
-        let active = self.servers[index].status().map(|s| s.active.version());
+        let active = self.servers[index].status().map(|s| s.active.version().0);
         let ends_with = self.facts.config_of(zxid);
         let known =
             |version: &i64| *version > ends_with && self.facts.configs.contains_key(version);
@@ -133,7 +134,7 @@ impl World {
 
     /// An order on its way to the files.
     pub(super) fn look_at_order(&mut self, index: usize, order: &DiskOrder) {
-        let node = index as i64 + 1;
+        let node = id_of(index);
         if let Some(point) = Point::of(order) {
             self.reached(point, index);
         }
@@ -180,11 +181,11 @@ impl World {
 
     /// A learner acknowledges something.
     pub(super) fn look_at_ack(&mut self, index: usize, zxid: i64) {
-        let node = index as i64 + 1;
+        let node = id_of(index);
         let sync_target = self.servers[index].sync_target;
         let seen = if zxid & 0xffff_ffff == 0 {
             self.reached(Point::AckedLeader, index);
-            let epoch = zxid >> 32;
+            let epoch = epoch_of(zxid);
             Seen::AckedLeader {
                 node,
                 epoch,
@@ -198,7 +199,7 @@ impl World {
 
     /// Records a peer's deliveries after an input.
     pub(super) fn observe(&mut self, index: usize) {
-        let node = index as i64 + 1;
+        let node = id_of(index);
         let Some(live) = &mut self.servers[index].live else {
             return;
         };
@@ -254,7 +255,11 @@ impl World {
         let next = self.facts.config_of(self.facts.last_committed());
         if next != config {
             let before = self.facts.configs[&config].clone();
-            let leader = self.facts.proposals.get(&next).map_or(0, |p| p.leader);
+            let leader = self
+                .facts
+                .proposals
+                .get(&next)
+                .map_or(ServerId(0), |p| p.leader);
             self.members_changed(&before, leader);
         }
     }
@@ -303,7 +308,7 @@ impl World {
         let Some(db) = server.live.as_ref().and_then(|live| live.peer.database()) else {
             return;
         };
-        let zxids = db.committed().iter().map(|(zxid, _)| zxid);
+        let zxids = db.committed().iter().map(|(zxid, _)| zxid.0);
         let judged = history::committed_log(&self.facts, server.id(), zxids);
         self.judge([judged]);
     }
@@ -353,7 +358,7 @@ impl World {
 
     pub(super) fn healed(&mut self) {
         let members = self.facts.active();
-        let idle: Vec<i64> = self
+        let idle: Vec<ServerId> = self
             .servers
             .iter()
             .filter(|s| !s.serves() && members.server(s.id()).is_some())
@@ -381,7 +386,7 @@ impl World {
         self.left_containers = self.facts.model.left_containers();
     }
 
-    fn sessions_of_nobody(&self) -> BTreeSet<i64> {
+    fn sessions_of_nobody(&self) -> BTreeSet<SessionId> {
         let mut open = self.facts.model.open_sessions();
         for client in &self.clients {
             open.remove(&client.session());
@@ -453,7 +458,7 @@ impl World {
 impl World {
     /// Digests leave the access control lists out; and the trees are few.
     fn compare_trees(&mut self) {
-        let mut first: Option<(i64, Vec<Entry>)> = None;
+        let mut first: Option<(ServerId, Vec<Entry>)> = None;
         for index in 0..self.servers.len() {
             let server = &self.servers[index];
             let Some(db) = server.live.as_ref().and_then(|live| live.peer.database()) else {
@@ -513,9 +518,9 @@ fn describe(db: &Database) -> Vec<Entry> {
 }
 
 fn same_trees<T: PartialEq + Debug>(
-    a: i64,
+    a: ServerId,
     ours: &[T],
-    b: i64,
+    b: ServerId,
     theirs: &[T],
 ) -> Result<(), String> {
     let differing = ours.iter().zip(theirs).find(|(x, y)| x != y);
@@ -538,9 +543,9 @@ mod tests {
     fn trees_that_differ_are_seen() {
         let lines = |lines: &[&str]| lines.iter().map(|&l| l.to_owned()).collect::<Vec<_>>();
         let ours = lines(&["/a", "/b"]);
-        assert_eq!(same_trees(1, &ours, 2, &ours), Ok(()));
+        assert_eq!(same_trees(ServerId(1), &ours, ServerId(2), &ours), Ok(()));
         for theirs in [&["/a"][..], &["/a", "/c"], &["/a", "/b", "/c"]] {
-            assert!(same_trees(1, &ours, 2, &lines(theirs)).is_err());
+            assert!(same_trees(ServerId(1), &ours, ServerId(2), &lines(theirs)).is_err());
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use harness::rng::Rng;
 use zk_server::core::settings::ZXIDS_PER_EPOCH;
+use zk_server::ids::ServerId;
 use zk_server::quorum::View;
 
 use super::faults::{Fault, Kind, Planned};
@@ -251,7 +252,7 @@ impl Plan {
             } else {
                 "observer"
             };
-            text += &super::members::line(id as i64, 2888, role);
+            text += &super::members::line(ServerId(id as i64), 2888, role);
             text.push('\n');
         }
         text += self.groups;

@@ -10,7 +10,8 @@ use zk_server::peer::PeerInput;
 use zk_server::store::snapshot::wire;
 use zk_server::tree::Database;
 
-use super::facts::Facts;
+use super::facts::{Facts, epoch_of};
+use super::server::id_of;
 use super::triggers::Point;
 use super::world::World;
 
@@ -64,7 +65,7 @@ impl World {
             return;
         };
         let digest = live.peer.database().and_then(|db| db.tree().digest());
-        let (node, prev) = (index as i64 + 1, live.tail);
+        let (node, prev) = (id_of(index), live.tail);
         let noted = self.facts.restore(node, at.0, prev, taken.0, digest);
         if let Err(why) = noted {
             self.fail("Integrity", why);
@@ -83,7 +84,7 @@ impl Facts {
     /// Records that a write, or a restore, was acknowledged to a client.
     pub fn acknowledge(&mut self, zxid: i64) {
         self.acknowledged = self.acknowledged.max(zxid);
-        let last = self.acknowledged_in.entry(zxid >> 32).or_default();
+        let last = self.acknowledged_in.entry(epoch_of(zxid)).or_default();
         *last = zxid.max(*last);
     }
 }

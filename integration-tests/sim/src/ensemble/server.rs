@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use zk_server::core::io::{Input, Output};
-use zk_server::ids::{ConnId, LinkId, Now, Zxid};
+use zk_server::ids::{ConnId, Epoch, LinkId, Now, ServerId, Zxid};
 use zk_server::mutants::{self, Mutant};
 use zk_server::peer::io::Port;
 use zk_server::peer::{Peer, PeerInput, PeerOutput, PeerStart, PeerStatus, ZabState};
@@ -86,7 +86,7 @@ pub struct Live {
     pub listens: Option<Port>,
     pub links: BTreeMap<LinkId, (u64, usize)>,
     /// snapshots that are waited for
-    pub receiving: BTreeMap<LinkId, i64>,
+    pub receiving: BTreeMap<LinkId, Zxid>,
     pub conns: BTreeMap<ConnId, u64>,
     /// as of the last look
     pub status: Option<PeerStatus>,
@@ -103,6 +103,16 @@ pub struct Live {
     /// answers of the disk
     pub answers: Lane,
     pub outputs: Vec<PeerOutput>,
+}
+
+/// Returns the id of the server with that index.
+pub fn id_of(index: usize) -> ServerId {
+    ServerId(index as i64 + 1)
+}
+
+/// Returns the index of a server. The index of an id that no server has is out of range.
+pub fn index_of(id: ServerId) -> usize {
+    usize::try_from(id.0 - 1).unwrap_or(usize::MAX)
 }
 
 pub fn address(server: usize) -> SocketAddr {
@@ -152,8 +162,8 @@ impl Server {
         })
     }
 
-    pub fn id(&self) -> i64 {
-        self.index as i64 + 1
+    pub fn id(&self) -> ServerId {
+        id_of(self.index)
     }
 
     pub fn status(&self) -> Option<&PeerStatus> {
@@ -178,8 +188,8 @@ impl Server {
             .is_some_and(|l| l.peer.learner().is_some())
     }
 
-    pub fn epoch(&self) -> i64 {
-        self.status().map_or(0, |s| s.current_epoch)
+    pub fn epoch(&self) -> Epoch {
+        self.status().map_or(Epoch(0), |s| s.current_epoch)
     }
 
     pub fn link(&self, id: LinkId) -> Option<(u64, usize)> {
@@ -221,7 +231,7 @@ impl Server {
         let mut receiver = wire::Receiver::new(&settings, 1 << 20);
         let mut buf = BytesMut::from(bytes);
         match receiver.consume(&mut buf) {
-            Ok(true) => Some(receiver.finish(Zxid(zxid), &settings)),
+            Ok(true) => Some(receiver.finish(zxid, &settings)),
             _ => None,
         }
     }
@@ -276,7 +286,7 @@ impl World {
             Store::open(Arc::new(server.disk.clone()), self.plan.store_config()).map_err(text)?;
         let id = server.id();
         let others = server.view.voters().iter().copied();
-        let others: Vec<i64> = others.filter(|&other| other != id).collect();
+        let others: Vec<ServerId> = others.filter(|&other| other != id).collect();
         let open = match server.view.is_quorum(&others) {
             true => Worker::open_member,
             false => Worker::open,
@@ -349,7 +359,7 @@ impl World {
 
     /// Reports that a server which looks for a leader has reached a lost one again.
     fn dialled_again(&mut self, index: usize) {
-        let back = index as i64 + 1;
+        let back = id_of(index);
         for server in (0..self.servers.len()).filter(|&other| other != index) {
             let at = self.now + self.rng.next_u64() % LONGEST_PAUSE_US;
             let life = self.servers[server].life;

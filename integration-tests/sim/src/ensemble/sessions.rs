@@ -2,6 +2,7 @@
 
 use proto::quorum::payload::Touch;
 use proto::quorum::{PacketType, QuorumPacket};
+use zk_server::ids::SessionId;
 
 use super::connections::Conn;
 use super::history::{self, LIVE_SESSION_STAYS};
@@ -47,7 +48,9 @@ impl World {
         let timeout = self.timeout_us();
         for touch in Touch::read(packet).flatten() {
             let mut clients = self.clients.iter_mut();
-            if let Some(client) = clients.find(|client| client.session() == touch.session) {
+            if let Some(client) =
+                clients.find(|client| client.session() == SessionId(touch.session))
+            {
                 client.view.deadline.touch(self.now, timeout);
             }
         }
@@ -62,7 +65,7 @@ impl World {
     }
 
     /// The first server has applied the end of a session that no client has closed.
-    pub(super) fn look_at_timeout(&mut self, session: i64) {
+    pub(super) fn look_at_timeout(&mut self, session: SessionId) {
         self.facts.timed_out.entry(session).or_insert(self.now);
         let mut clients = self.clients.iter();
         let Some(client) = clients.find(|c| c.session() == session && !c.view.cut_off) else {

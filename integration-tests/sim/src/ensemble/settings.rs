@@ -126,7 +126,7 @@ impl Server {
                 container_check_interval_ms: 700,
                 zxids_per_epoch: plan.zxids_per_epoch,
                 local_sessions_upgrading: plan.local_sessions,
-                seed: (plan.seed as i64) ^ self.id(),
+                seed: (plan.seed as i64) ^ self.id().0,
                 ..CoreSettings::default()
             },
             zab: zab::Settings {

@@ -3,7 +3,7 @@
 
 use harness::rng::Rng;
 use proto::quorum::PacketType;
-use zk_server::store::epochs::Epoch;
+use zk_server::store::epochs::EpochFile;
 use zk_server::store::orders::DiskOrder;
 
 use super::net::Message;
@@ -90,8 +90,8 @@ impl Point {
     pub fn of(order: &DiskOrder) -> Option<Self> {
         Some(match order {
             DiskOrder::WriteEpoch { which, .. } => match which {
-                Epoch::Accepted => Self::AcceptedEpoch,
-                Epoch::Current => Self::CurrentEpoch,
+                EpochFile::Accepted => Self::AcceptedEpoch,
+                EpochFile::Current => Self::CurrentEpoch,
             },
             DiskOrder::Truncate { .. } => Self::Truncate,
             DiskOrder::SaveSnapshot(_) => Self::SaveSnapshot,

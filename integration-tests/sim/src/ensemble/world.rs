@@ -7,7 +7,7 @@ use std::iter::repeat_n;
 use bytes::Bytes;
 use harness::rng::Rng;
 use proto::quorum::Notification;
-use zk_server::ids::{ConnId, LinkId};
+use zk_server::ids::{ConnId, LinkId, SessionId};
 use zk_server::peer::PeerInput;
 use zk_server::peer::io::Port;
 use zk_server::store::Job;
@@ -193,7 +193,7 @@ pub struct World {
     /// when a quorum that could talk had a leader last, or there was none
     pub(super) served_at: u64,
     /// sessions without a client, and containers that have lost their children, when all was well again
-    pub(super) left_sessions: BTreeSet<i64>,
+    pub(super) left_sessions: BTreeSet<SessionId>,
     pub(super) left_containers: BTreeSet<String>,
     /// how often each trigger's point was reached
     pub(super) reached: Vec<u32>,

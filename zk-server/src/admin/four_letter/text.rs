@@ -11,6 +11,7 @@ use crate::config::{QuorumConfig, Role};
 use crate::core::Server;
 use crate::core::inspect::ConnInfo;
 use crate::core::io::Mode;
+use crate::ids::{ServerId, SessionId};
 use crate::net::{Net, environment};
 
 /// Writing into a String cannot fail.
@@ -56,8 +57,8 @@ pub(super) fn conf(net: &Net) -> String {
 }
 
 /// Adds a member's own lines to the answer to `conf`.
-fn write_membership(quorum: &QuorumConfig, id: i64, net: &Net, out: &mut String) {
-    let own = quorum.server(id);
+fn write_membership(quorum: &QuorumConfig, id: ServerId, net: &Net, out: &mut String) {
+    let own = quorum.server(id.0);
     let ports = |port: fn(&(String, u16, u16)) -> u16| {
         let all = own.map_or(&[][..], |server| &server.addresses);
         let ports: Vec<String> = all.iter().map(|a| port(a).to_string()).collect();
@@ -98,7 +99,7 @@ fn write_connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &m
         conn.outstanding,
         conn.stats.sent
     );
-    if !brief && conn.session != 0 {
+    if !brief && conn.session != SessionId::NONE {
         let stats = conn.stats;
         put!(
             out,
@@ -184,7 +185,7 @@ fn write_sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
 }
 
 fn write_session_sets(
-    sets: std::collections::BTreeMap<u64, Vec<i64>>,
+    sets: std::collections::BTreeMap<u64, Vec<SessionId>>,
     now: crate::ids::Now,
     out: &mut String,
 ) {
@@ -211,7 +212,7 @@ fn write_connection_expiry(server: &Server, now: crate::ids::Now, net: &Net, out
     let interval = 10_000;
     for conn in server.connections() {
         let timeout = match conn.session {
-            0 => net.limits.sessionless_timeout_ms,
+            SessionId::NONE => net.limits.sessionless_timeout_ms,
             _ => u64::try_from(conn.timeout_ms).unwrap_or(0),
         };
         let active_ms = conn.stats.last_response_us.max(server.started_us()) / 1000;

@@ -11,6 +11,7 @@ use crate::config::shown;
 use crate::core::Server;
 use crate::core::inspect::ConnInfo;
 use crate::core::io::Mode;
+use crate::ids::SessionId;
 use crate::net::{Net, environment};
 use crate::peer::Peer;
 
@@ -130,7 +131,11 @@ fn single_field_body(key: &str, value: Value) -> Body {
     body
 }
 
-/// A JSON object literal as the body it stands for.
+fn session_ids(sessions: impl IntoIterator<Item = SessionId>) -> Value {
+    sessions.into_iter().map(|session| session.0).collect()
+}
+
+/// Converts a JSON object literal to a body.
 pub(super) fn to_body(value: Value) -> Body {
     match value {
         Value::Object(body) => body,
@@ -148,7 +153,7 @@ fn configuration(_: &Request, net: &Net) -> Body {
         "max_client_cnxns": conf.max_client_cnxns,
         "min_session_timeout": conf.min_session_timeout,
         "max_session_timeout": conf.max_session_timeout,
-        "server_id": conf.server_id,
+        "server_id": conf.server_id.0,
         "client_port_listen_backlog": conf.backlog,
     }))
 }
@@ -178,7 +183,7 @@ fn connection_json(conn: &ConnInfo<'_>, brief: bool) -> Value {
     if !brief {
         let latency = monitor::ConnLatency::from_stats(stats);
         info.extend(to_body(json!({
-            "session_id": conn.session,
+            "session_id": conn.session.0,
             "last_operation": stats.last_op,
             "established": stats.established_ms,
             "session_timeout": conn.timeout_ms,
@@ -213,11 +218,11 @@ fn dump(_: &Request, net: &Net) -> Body {
         .unwrap_or_default();
     let expiry: Body = expiry
         .into_iter()
-        .map(|(at, sessions)| (at.to_string(), json!(sessions)))
+        .map(|(at, sessions)| (at.to_string(), session_ids(sessions)))
         .collect();
     let ephemerals: Body = ephemerals
         .into_iter()
-        .map(|(session, paths)| (session.to_string(), json!(paths)))
+        .map(|(session, paths)| (session.0.to_string(), json!(paths)))
         .collect();
     to_body(json!({
         "expiry_time_to_session_ids": expiry,
@@ -354,7 +359,7 @@ fn watches(_: &Request, net: &Net) -> Body {
     let map: Body = by_session
         .unwrap_or_default()
         .into_iter()
-        .map(|(session, paths)| (session.to_string(), json!(paths)))
+        .map(|(session, paths)| (session.0.to_string(), json!(paths)))
         .collect();
     single_field_body("session_id_to_watched_paths", Value::Object(map))
 }
@@ -364,7 +369,7 @@ fn watches_by_path(_: &Request, net: &Net) -> Body {
     let map: Body = by_path
         .unwrap_or_default()
         .into_iter()
-        .map(|(path, sessions)| (path, json!(sessions)))
+        .map(|(path, sessions)| (path, session_ids(sessions)))
         .collect();
     single_field_body("path_to_session_ids", Value::Object(map))
 }

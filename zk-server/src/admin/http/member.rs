@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::commands::{Body, to_body};
 use crate::admin::monitor::{Member, zab_name};
 use crate::config::{QuorumServer, Role};
+use crate::ids::ServerId;
 use crate::net::Net;
 
 pub(super) fn leader(net: &Net) -> Body {
@@ -22,7 +23,7 @@ pub(super) fn leader(net: &Net) -> Body {
     let host = server.and_then(|server| server.addresses.first());
     to_body(json!({
         "is_leader": member.leading.is_some(),
-        "leader_id": leader.unwrap_or(-1),
+        "leader_id": leader.map_or(-1, |id| id.0),
         "leader_ip": host.map_or("", |(host, ..)| host.as_str()),
     }))
 }
@@ -45,14 +46,14 @@ pub(super) fn observers(net: &Net) -> Body {
             let bytes = waiting(learner.link);
             json!({
                 "remote_socket_address": format!("/{}", learner.peer),
-                "sid": learner.server.unwrap_or(-1),
+                "sid": learner.server.map_or(-1, |id| id.0),
                 "established": learner.since_ms,
                 "queued_packets": usize::from(bytes > 0),
                 "queued_packets_size": bytes,
                 "packets_received": learner.received,
                 "packets_sent": learner.sent,
                 "requests": learner.requests,
-                "last_zxid": learner.last_zxid,
+                "last_zxid": learner.last_zxid.0,
             })
         })
         .collect();
@@ -90,21 +91,21 @@ pub(super) fn zab_state(net: &Net) -> Body {
         return to_body(json!({ "voting": false, "zabstate": "" }));
     };
     let status = &member.status;
-    let zxid = status.last_processed.0;
+    let zxid = status.last_processed;
     let own = status.active.server(status.id);
     let address = |port: fn(&(String, u16, u16)) -> u16| {
         own.map_or(Value::Null, |server| addresses_json(server, port))
     };
     to_body(json!({
-        "myid": status.id,
+        "myid": status.id.0,
         "is_leader": member.leading.is_some(),
         "quorum_address": address(|a| a.1),
         "election_address": address(|a| a.2),
         "client_address": own.map_or(String::new(), |server| client_address(net, server, status.id)),
         "voting": status.active.is_voter(status.id),
         "last_zxid": format!("0x{zxid:x}"),
-        "zab_epoch": zxid >> 32,
-        "zab_counter": zxid & 0xffff_ffff,
+        "zab_epoch": zxid.epoch().0,
+        "zab_counter": zxid.counter(),
         "zabstate": zab_name(status.zab),
     }))
 }
@@ -135,11 +136,15 @@ fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -
 }
 
 /// Where clients reach a server, as far as this one knows.
-fn client_address(net: &Net, server: &QuorumServer, me: i64) -> String {
+fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
     if let Some((host, port)) = &server.client {
         return format_host_port(host, *port);
     }
-    let own = net.config.client.as_ref().filter(|_| server.id == me);
+    let own = net
+        .config
+        .client
+        .as_ref()
+        .filter(|_| ServerId(server.id) == me);
     own.map_or(String::new(), |client| {
         let host = client.host.as_deref().unwrap_or("0.0.0.0");
         format_host_port(host, net.bound.get().unwrap_or(client.port))

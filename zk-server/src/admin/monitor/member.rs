@@ -5,8 +5,9 @@
 use proto::quorum::PeerState;
 
 use super::Value;
-use super::figures::int;
+use super::metrics::int;
 use crate::core::io::Mode;
+use crate::ids::ServerId;
 use crate::net::Net;
 use crate::peer::{PeerStatus, ZabState};
 use crate::zab::Learner;
@@ -20,7 +21,7 @@ pub struct Member {
     /// observers that it serves as a follower
     pub observers: Vec<LearnerStatus>,
     /// the server that it is a learner of: the leader, or an observer's master
-    pub master: Option<i64>,
+    pub master: Option<ServerId>,
 }
 
 impl Member {

@@ -2,8 +2,8 @@
 //! Prometheus (Java: `ServerMetrics`, `ServerStats`, the metrics providers). All three read the same
 //! [`Figures`].
 
-mod figures;
 mod member;
+mod metrics;
 mod names;
 mod namespaces;
 mod serve;
@@ -17,11 +17,12 @@ use proto_runtime::metrics::telemetry::{MetricFamily, MetricType};
 use crate::core::Server;
 use crate::core::conn::ConnStats;
 use crate::core::io::Mode;
+use crate::ids::ServerId;
 use crate::net::Net;
 use crate::threads::deferred_flush;
 use crate::zab::leader::ProposalSizes;
-pub use figures::Figures;
 pub use member::{Member, zab_name};
+pub use metrics::Figures;
 pub use serve::serve;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -47,7 +48,7 @@ pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
         let state = Value::Text(member.state());
         values.push(("peer_state".to_owned(), state));
         if member.status.state == PeerState::Observing {
-            let master = member.master.unwrap_or(-1);
+            let master = member.master.map_or(-1, |id| id.0);
             values.push(("observer_master_id".to_owned(), Value::Int(master)));
         }
     }
@@ -252,7 +253,7 @@ pub struct Conf {
     pub max_client_cnxns: u32,
     pub min_session_timeout: i32,
     pub max_session_timeout: i32,
-    pub server_id: i64,
+    pub server_id: ServerId,
     pub backlog: i64,
 }
 
@@ -270,7 +271,7 @@ impl Conf {
             min_session_timeout: config.min_session_timeout_ms,
             max_session_timeout: config.max_session_timeout_ms,
             // A standalone server does not take it from myid, in Java too.
-            server_id: net.core.peer_status().map_or(0, |peer| peer.id),
+            server_id: net.core.peer_status().map_or(ServerId(0), |peer| peer.id),
             backlog: client.and_then(|c| c.backlog).map_or(-1, i64::from),
         }
     }

@@ -7,7 +7,7 @@ use proto_runtime::metrics::Summary;
 use proto_runtime::metrics::telemetry::{Metric, MetricFamily, MetricType};
 
 use super::Value;
-use super::figures::{Sum, int};
+use super::metrics::{Sum, int};
 use crate::core::Server;
 use crate::core::namespaces::first_segment;
 

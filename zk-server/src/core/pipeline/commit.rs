@@ -10,7 +10,7 @@ use crate::core::io::{Mode, Output};
 use crate::core::proposals::{Proposal, Requester};
 use crate::core::queue::Waiting;
 use crate::core::{Event, Server};
-use crate::ids::Zxid;
+use crate::ids::{SessionId, Zxid};
 use crate::tree::Applied;
 
 use super::reply;
@@ -21,7 +21,7 @@ const CREATE_SESSION: i32 = OpCode::CreateSession as i32;
 
 impl Server {
     /// Everything up to `zxid` is durable.
-    pub(crate) fn commit_to(&mut self, zxid: i64, out: &mut Vec<Output>) {
+    pub(crate) fn commit_to(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
         while let Some(proposal) = self.proposals.pop_to(zxid) {
             self.commit(proposal, out);
         }
@@ -49,7 +49,7 @@ impl Server {
             .db
             .apply(&record, &mut delivery)
             .expect("a record that prep has made or a learner has checked can be applied");
-        self.overlay.on_applied(zxid);
+        self.overlay.on_applied(zxid.0);
         let began = self.begin_turn();
         let ms = self.now.wall_ms.saturating_sub(header.time);
         self.stats.applied_ms.record(u64::try_from(ms).unwrap_or(0));
@@ -105,22 +105,22 @@ impl Server {
     /// A member of an ensemble: its own log has everything up to `zxid`.
     pub fn on_logged(&mut self, zxid: Zxid) {
         let (after, now) = (self.last_logged, self.now.wall_ms);
-        for proposal in self.proposals.between(after, zxid.0) {
+        for proposal in self.proposals.between(after, zxid) {
             if let Some(ms) = txn_age_ms(&proposal.record, now) {
                 self.stats.logged_ms.record(ms);
             }
         }
-        self.last_logged = zxid.0;
+        self.last_logged = zxid;
     }
 
-    fn on_session_closed(&mut self, session: i64) {
+    fn on_session_closed(&mut self, session: SessionId) {
         self.tracker.remove(session);
         self.touched.remove(&session);
         self.upgrading.remove(&session);
     }
 
     /// Marks a session as the ensemble's; a local one is upgraded.
-    fn on_session_created(&mut self, session: i64) {
+    fn on_session_created(&mut self, session: SessionId) {
         self.upgrading.remove(&session);
         if self.is_learner() {
             self.tracker.remove(session);
@@ -130,14 +130,14 @@ impl Server {
     }
 
     /// Reports the first time that the tree's digest is not the one in the transaction.
-    fn report_mismatch(&mut self, zxid: i64) {
+    fn report_mismatch(&mut self, zxid: Zxid) {
         if self.db.digest_mismatches() > 0 && !self.mismatch_reported {
             self.mismatch_reported = true;
             self.push_event(Event::DigestMismatch { zxid });
         }
     }
 
-    pub(crate) fn close_connection_of(&mut self, session: i64, out: &mut Vec<Output>) {
+    pub(crate) fn close_connection_of(&mut self, session: SessionId, out: &mut Vec<Output>) {
         if let Some(&slot) = self.by_session.get(&session) {
             self.close(slot, out);
         }
@@ -159,7 +159,10 @@ impl Server {
         let failed = txn_op == OpCode::Error.code();
         if applied.err == ErrorCode::SessionMoved.code() {
             // As Java: no reply, or client and leader would disagree on where the session is.
-            let session = self.conns.get(slot).map_or(0, |conn| conn.session);
+            let session = self
+                .conns
+                .get(slot)
+                .map_or(SessionId::NONE, |conn| conn.session);
             self.push_event(Event::SessionMoved { session });
             return self.close(slot, out);
         }

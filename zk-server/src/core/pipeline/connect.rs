@@ -14,7 +14,7 @@ use crate::core::io::{Mode, Output};
 use crate::core::lease::ConnLease;
 use crate::core::proposals::Requester;
 use crate::core::{Event, Server};
-use crate::ids::ConnId;
+use crate::ids::{ConnId, SessionId, Zxid};
 
 use super::request::Write;
 
@@ -46,9 +46,9 @@ impl Server {
             self.push_event(Event::ReadWriteClient { client });
             return self.close(slot, out);
         }
-        let ours = self.db.last_zxid().0;
-        if request.last_zxid_seen > ours {
-            let seen = request.last_zxid_seen;
+        let ours = self.db.last_zxid();
+        let seen = Zxid(request.last_zxid_seen);
+        if seen > ours {
             self.push_event(Event::ClientAhead { client, seen, ours });
             return self.close(slot, out);
         }
@@ -61,7 +61,7 @@ impl Server {
         conn.lease = ConnLease::requested_at(self.now.mono_us);
         if request.session_id == 0 {
             let session = self.next_session;
-            self.next_session += 1;
+            self.next_session = session.next();
             conn.session = session;
             conn.phase = Phase::Connecting;
             self.by_session.insert(session, slot);
@@ -71,7 +71,13 @@ impl Server {
         }
     }
 
-    fn create_session(&mut self, slot: u32, session: i64, timeout: i32, out: &mut Vec<Output>) {
+    fn create_session(
+        &mut self,
+        slot: u32,
+        session: SessionId,
+        timeout: i32,
+        out: &mut Vec<Output>,
+    ) {
         let local = self.settings.local_sessions && self.mode != Mode::Standalone;
         if local || self.mode == Mode::ReadOnly {
             self.tracker.track_local(session, timeout);
@@ -107,7 +113,7 @@ impl Server {
         timeout: i32,
         out: &mut Vec<Output>,
     ) {
-        let session = request.session_id;
+        let session = SessionId(request.session_id);
         self.stats.connection_revalidations += 1;
         let knows = request.password == Some(&password(session)[..]);
         let local = self.tracker.is_local(session);
@@ -137,7 +143,7 @@ impl Server {
     }
 
     /// Attaches the session to this connection. Unlike in Java, the client must know the password.
-    pub(crate) fn attach_session(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
+    pub(crate) fn attach_session(&mut self, slot: u32, session: SessionId, out: &mut Vec<Output>) {
         self.last_connections.remove(&session);
         if let Some(old) = self.by_session.insert(session, slot) {
             self.close(old, out);
@@ -163,7 +169,7 @@ impl Server {
         ConnectResponse {
             protocol_version: 0,
             timeout: if valid { conn.timeout_ms } else { 0 },
-            session_id: if valid { conn.session } else { 0 },
+            session_id: if valid { conn.session.0 } else { 0 },
             password: Some(&password),
             read_only: self.mode == Mode::ReadOnly,
         }

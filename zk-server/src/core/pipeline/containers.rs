@@ -7,6 +7,7 @@ use proto::zk::stat::StatPersisted;
 
 use crate::core::io::{Mode, Output};
 use crate::core::server::Server;
+use crate::ids::SessionId;
 use crate::tree::ephemeral::{EphemeralType, ttl_of};
 use crate::tree::nodes::NodeId;
 
@@ -44,7 +45,7 @@ impl Server {
             }
             self.containers.next_delete_us += self.containers.pace_us;
             let path = proto::zk::request::PathRequest { path: &path };
-            self.propose_internal(0, &Write::DeleteContainer(path), out);
+            self.propose_internal(SessionId::NONE, &Write::DeleteContainer(path), out);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::core::io::{Mode, Output};
 use crate::core::proposals::Requester;
 use crate::core::queue::Waiting;
 use crate::core::{Event, Server};
-use crate::ids::ConnId;
+use crate::ids::{ConnId, SessionId};
 
 use super::reply;
 use super::request::{Write, is_write};
@@ -175,7 +175,7 @@ impl Server {
 
     /// Has this request a place in the order of all writes? Everything else is answered from the
     /// tree.
-    fn is_ordered(&self, op: OpCode, session: i64) -> bool {
+    fn is_ordered(&self, op: OpCode, session: SessionId) -> bool {
         let ordered = match self.mode {
             Mode::Standalone => return is_write(op),
             Mode::Leading | Mode::Following | Mode::Observing => is_write(op) || op == OpCode::Sync,
@@ -435,7 +435,7 @@ impl Server {
 
     /// The end of this session has its place in the log: an ephemeral that comes behind it would stay for
     /// ever. For a learner's clients the leader checks that.
-    fn is_session_closing(&self, session: i64) -> bool {
+    fn is_session_closing(&self, session: SessionId) -> bool {
         !self.is_learner() && !self.tracker.is_alive(session)
     }
 
@@ -467,7 +467,10 @@ impl Server {
         if !self.is_authenticated(slot) {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
-        let session = self.conns.get(slot).map_or(0, |conn| conn.session);
+        let session = self
+            .conns
+            .get(slot)
+            .map_or(SessionId::NONE, |conn| conn.session);
         if self.waited_too_long(slot, header.op, at_us) {
             self.stats.throttled_ops += 1;
             return self.reply_error(slot, header.xid, ErrorCode::ThrottledOp);
@@ -517,11 +520,12 @@ impl Server {
             && op != OpCode::CloseSession.code()
             && self.conns.get(slot).is_some_and(|conn| {
                 let waited_ms = self.now.mono_us.saturating_sub(at_us) / 1000;
-                conn.session != 0 && waited_ms > u64::try_from(conn.timeout_ms).unwrap_or(0)
+                conn.session != SessionId::NONE
+                    && waited_ms > u64::try_from(conn.timeout_ms).unwrap_or(0)
             })
     }
 
-    fn is_ordered_frame(&self, frame: &[u8], session: i64) -> bool {
+    fn is_ordered_frame(&self, frame: &[u8], session: SessionId) -> bool {
         RequestHeader::read(&mut Reader::new(frame))
             .is_ok_and(|header| client_op(header.op).is_some_and(|op| self.is_ordered(op, session)))
     }

@@ -15,7 +15,7 @@ use crate::core::forwards::Sync;
 use crate::core::io::{FromQuorum, Mode, Output, RemoteRequest, ToQuorum};
 use crate::core::server::Server;
 use crate::core::views::Views;
-use crate::ids::{ConnId, LinkId};
+use crate::ids::{ConnId, LinkId, SessionId};
 
 use super::prep::Allowed;
 use super::request::Write;
@@ -31,7 +31,7 @@ impl Server {
 
     fn handle_as_leader(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
         match message {
-            FromQuorum::Commit { zxid } => self.commit_to(zxid.0, out),
+            FromQuorum::Commit { zxid } => self.commit_to(zxid, out),
             FromQuorum::Remote(request) => self.handle_forwarded(&request, out),
             FromQuorum::Synced => self.on_sync_reply(out),
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
@@ -70,7 +70,7 @@ impl Server {
 
     fn handle_as_learner(&mut self, message: FromQuorum, out: &mut Vec<Output>) {
         match message {
-            FromQuorum::Commit { zxid } => self.commit_to(zxid.0, out),
+            FromQuorum::Commit { zxid } => self.commit_to(zxid, out),
             FromQuorum::Proposal { zxid, record } => self.on_proposal(zxid, record, false, out),
             FromQuorum::Pending { zxid, record } => self.on_proposal(zxid, record, true, out),
             FromQuorum::Revalidated { session, valid } => self.on_revalidated(session, valid, out),
@@ -124,7 +124,7 @@ impl Server {
 
     fn prepare_remote_session(
         &mut self,
-        session: i64,
+        session: SessionId,
         owner: Owner,
         body: &Bytes,
     ) -> Write<'static> {
@@ -145,7 +145,13 @@ impl Server {
 
     /// A learner's client has come back with this session: it belongs to that learner from here on
     /// (Java: `Leader.revalidateSession`).
-    fn revalidate(&mut self, link: LinkId, session: i64, timeout_ms: i32, out: &mut Vec<Output>) {
+    fn revalidate(
+        &mut self,
+        link: LinkId,
+        session: SessionId,
+        timeout_ms: i32,
+        out: &mut Vec<Output>,
+    ) {
         self.stats.revalidations += 1;
         let valid = self.tracker.is_global(session)
             && self.tracker.touch(session, timeout_ms)
@@ -165,7 +171,12 @@ impl Server {
     }
 
     /// Asks the leader whether a session lives that a client has come back with.
-    pub(crate) fn request_revalidation(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
+    pub(crate) fn request_revalidation(
+        &mut self,
+        slot: u32,
+        session: SessionId,
+        out: &mut Vec<Output>,
+    ) {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
@@ -180,7 +191,7 @@ impl Server {
         }));
     }
 
-    fn on_revalidated(&mut self, session: i64, valid: bool, out: &mut Vec<Output>) {
+    fn on_revalidated(&mut self, session: SessionId, valid: bool, out: &mut Vec<Output>) {
         let Some(waiting) = self.revalidations.get_mut(&session) else {
             return;
         };
@@ -211,7 +222,7 @@ impl Server {
     /// An observer gets a write when it is committed: one that came through the session's last server may
     /// still be on its way, and be taken for the answer to the client's next one. A `sync` comes back behind
     /// it.
-    fn wait_for_writes_of(&mut self, slot: u32, session: i64, out: &mut Vec<Output>) {
+    fn wait_for_writes_of(&mut self, slot: u32, session: SessionId, out: &mut Vec<Output>) {
         let Some(conn) = self.conns.get(slot) else {
             return;
         };
@@ -238,7 +249,7 @@ impl Server {
 
     /// Resets the timeout of a session whose client has sent something. False when there is no such
     /// session any more.
-    pub(crate) fn touch_session(&mut self, session: i64, timeout_ms: i32) -> bool {
+    pub(crate) fn touch_session(&mut self, session: SessionId, timeout_ms: i32) -> bool {
         if !self.is_learner() {
             return self.tracker.touch(session, timeout_ms);
         }

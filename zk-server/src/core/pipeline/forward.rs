@@ -19,7 +19,7 @@ use crate::core::io::{Mode, Output, ToQuorum};
 use crate::core::proposals::{Proposal, Requester};
 use crate::core::queue::Waiting;
 use crate::core::server::Server;
-use crate::ids::Zxid;
+use crate::ids::{SessionId, Zxid};
 
 impl Server {
     pub(crate) fn is_learner(&self) -> bool {
@@ -36,7 +36,12 @@ impl Server {
     }
 
     /// Asks the leader to make a session of the ensemble of one that it does not know.
-    pub(crate) fn forward_session(&mut self, session: i64, timeout: i32, out: &mut Vec<Output>) {
+    pub(crate) fn forward_session(
+        &mut self,
+        session: SessionId,
+        timeout: i32,
+        out: &mut Vec<Output>,
+    ) {
         let forwarded = Forwarded {
             op: OpCode::CreateSession,
             xid: 0,
@@ -65,7 +70,7 @@ impl Server {
         let token = self.forwards.next_token();
         requester.token = token;
         let conn = self.conns.get(requester.slot);
-        let session = conn.map_or(0, |conn| conn.session);
+        let session = conn.map_or(SessionId::NONE, |conn| conn.session);
         let ids = conn.map(|conn| conn.ids.clone()).unwrap_or_default();
         let xid = requester.xid;
         let forwarded = Forwarded {
@@ -98,7 +103,7 @@ impl Server {
         requester.token = token;
         let conn = self.conns.get(requester.slot);
         out.push(Output::Quorum(ToQuorum::Forward {
-            session: conn.map_or(0, |conn| conn.session),
+            session: conn.map_or(SessionId::NONE, |conn| conn.session),
             xid: requester.xid,
             op: OpCode::Sync.code(),
             body: body.clone(),
@@ -151,24 +156,21 @@ impl Server {
         out: &mut Vec<Output>,
     ) {
         let header = match TxnHeader::read(&mut Reader::new(&record)) {
-            Ok(header) if header.zxid == zxid.0 && zxid.0 > self.last_assigned => header,
+            Ok(header) if Zxid(header.zxid) == zxid && zxid > self.last_assigned => header,
             Ok(header) => {
                 let last = self.last_assigned;
                 let reason = format!(
-                    "the leader proposed 0x{:x} as 0x{:x} after 0x{last:x}",
-                    header.zxid, zxid.0
+                    "the leader proposed 0x{:x} as 0x{zxid:x} after 0x{last:x}",
+                    header.zxid
                 );
                 return self.abandon_role(&reason, out);
             }
             Err(error) => {
-                let reason = format!(
-                    "the leader's proposal 0x{:x} cannot be read: {error}",
-                    zxid.0
-                );
+                let reason = format!("the leader's proposal 0x{zxid:x} cannot be read: {error}");
                 return self.abandon_role(&reason, out);
             }
         };
-        self.last_assigned = zxid.0;
+        self.last_assigned = zxid;
         if self.mode == Mode::Following {
             self.stats.proposals_received += 1;
             if let Ok(ms) = u64::try_from(self.now.wall_ms.saturating_sub(header.time)) {
@@ -181,14 +183,14 @@ impl Server {
                 zxid,
                 record: record.clone(),
             });
-            if self.snapshots.on_appended(zxid.0, len) {
+            if self.snapshots.on_appended(zxid, len) {
                 out.push(Output::RollLog);
             }
         }
         self.proposals.push(Proposal {
-            zxid: zxid.0,
+            zxid,
             op: OpCode::from_code(header.op).unwrap_or(OpCode::Error),
-            session: header.client_id,
+            session: SessionId(header.client_id),
             record,
             requester: None,
         });

@@ -10,6 +10,7 @@ use crate::auth::acl;
 use crate::core::io::Output;
 use crate::core::lease::ConnLease;
 use crate::core::{Event, Server};
+use crate::ids::SessionId;
 
 use super::request::Write;
 
@@ -22,7 +23,10 @@ impl Server {
         write: &Write<'_>,
         out: &mut Vec<Output>,
     ) -> Result<(), ErrorCode> {
-        let session = self.conns.get(slot).map_or(0, |conn| conn.session);
+        let session = self
+            .conns
+            .get(slot)
+            .map_or(SessionId::NONE, |conn| conn.session);
         if !creates_ephemeral(write) || !self.tracker.is_local(session) {
             return Ok(());
         }

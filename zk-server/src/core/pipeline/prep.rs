@@ -84,7 +84,7 @@ impl Prep<'_> {
     /// is empty.
     pub(crate) fn record(&mut self, xid: i32, write: &Write<'_>, out: &mut Vec<u8>) {
         let mut header = TxnHeader {
-            client_id: self.at.session,
+            client_id: self.at.session.0,
             cxid: xid,
             zxid: self.at.zxid,
             time: self.at.time,

@@ -8,7 +8,7 @@ use crate::auth::Identity;
 use crate::core::io::{Mode, Output, ToQuorum};
 use crate::core::proposals::{Proposal, Requester};
 use crate::core::server::Server;
-use crate::ids::Zxid;
+use crate::ids::{SessionId, Zxid};
 use crate::quorum::View;
 use crate::tree::data_tree::TxnStamp;
 
@@ -33,15 +33,19 @@ impl Server {
         requester: Requester,
         out: &mut Vec<Output>,
     ) -> i64 {
-        let session = self.conns.get(requester.slot).map_or(0, |c| c.session);
+        let session = self
+            .conns
+            .get(requester.slot)
+            .map_or(SessionId::NONE, |c| c.session);
         let xid = requester.xid;
         self.prepare_and_log(session, xid, write, Writer::Client(requester), out)
+            .0
     }
 
     /// A write of the server itself: an expired session, a container without children.
     pub(crate) fn propose_internal(
         &mut self,
-        session: i64,
+        session: SessionId,
         write: &Write<'_>,
         out: &mut Vec<Output>,
     ) {
@@ -51,7 +55,7 @@ impl Server {
     /// A write of a learner's client: the answer is its transaction.
     pub(crate) fn propose_remote(
         &mut self,
-        (session, xid): (i64, i32),
+        (session, xid): (SessionId, i32),
         write: &Write<'_>,
         ids: &[Identity],
         allowed: Allowed,
@@ -61,26 +65,26 @@ impl Server {
     }
 
     /// Closes a session without a request of its client.
-    pub(crate) fn close_session_of(&mut self, session: i64, out: &mut Vec<Output>) {
+    pub(crate) fn close_session_of(&mut self, session: SessionId, out: &mut Vec<Output>) {
         self.propose_internal(session, &Write::CloseSession, out);
     }
 
     fn prepare_and_log(
         &mut self,
-        session: i64,
+        session: SessionId,
         xid: i32,
         write: &Write<'_>,
         writer: Writer<'_>,
         out: &mut Vec<Output>,
-    ) -> i64 {
+    ) -> Zxid {
         if self.mode == Mode::Leading && self.zxids_are_used_up(out) {
             return self.last_assigned;
         }
-        self.last_assigned += 1;
+        self.last_assigned = self.last_assigned.next();
         let zxid = self.last_assigned;
         let (ids, allowed, requester) = match writer {
             Writer::Client(mut requester) => {
-                requester.token = zxid;
+                requester.token = zxid.0;
                 let ids = self
                     .conns
                     .get(requester.slot)
@@ -99,7 +103,7 @@ impl Server {
             allowed,
             at: TxnStamp {
                 session,
-                zxid,
+                zxid: zxid.0,
                 time: self.now.wall_ms,
             },
             quota_events: &mut self.quota_events,
@@ -125,7 +129,7 @@ impl Server {
             self.stats.closings += 1;
         }
         out.push(Output::Append {
-            zxid: Zxid(zxid),
+            zxid,
             record: record.clone(),
         });
         if self.snapshots.on_appended(zxid, record.len()) {
@@ -142,18 +146,17 @@ impl Server {
     }
 
     /// Proposes a configuration. No other may be proposed until this one is in force.
-    fn propose_view(&mut self, zxid: i64, view: View, out: &mut Vec<Output>) {
+    fn propose_view(&mut self, zxid: Zxid, view: View, out: &mut Vec<Output>) {
         if let Some(views) = &mut self.views {
             views.seen = view.clone();
         }
-        let zxid = Zxid(zxid);
         out.push(Output::Quorum(ToQuorum::Reconfig { zxid, view }));
     }
 
     /// An epoch has 2^32 - 2 transactions; the next leader begins with a new one (Java:
     /// `XidRolloverException`).
     fn zxids_are_used_up(&mut self, out: &mut Vec<Output>) -> bool {
-        let used_up = self.last_assigned as u32 >= self.settings.zxids_per_epoch;
+        let used_up = self.last_assigned.counter() >= self.settings.zxids_per_epoch;
         if used_up {
             self.abandon_role(
                 "zxid lower 32 bits have rolled over, forcing re-election, and therefore new epoch start",
@@ -176,7 +179,7 @@ impl Server {
     /// `checkGlobalSession`).
     pub(crate) fn session_permissions(
         &mut self,
-        session: i64,
+        session: SessionId,
         owner: crate::session::Owner,
     ) -> Allowed {
         let expired = Err(ErrorCode::SessionExpired);
@@ -184,7 +187,7 @@ impl Server {
         match checked {
             Err(ErrorCode::UnknownSession) => {
                 // It may be a local session of the learner.
-                let mine = session >> 56 == self.settings.server_id;
+                let mine = session.is_opened_by(self.settings.server_id);
                 let any = if self.settings.local_sessions && !mine {
                     Ok(())
                 } else {

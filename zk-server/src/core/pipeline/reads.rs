@@ -21,6 +21,7 @@ use crate::core::io::{self, Output};
 use crate::core::namespaces::Namespaces;
 use crate::core::settings::Settings;
 use crate::core::{Event, Server};
+use crate::ids::SessionId;
 use crate::tree::DataTree;
 use crate::tree::nodes::{Node, NodeId};
 use crate::watch::{Full, Mode, Watches};
@@ -64,7 +65,7 @@ pub(super) struct Read<'a> {
     pub(super) namespaces: &'a mut Namespaces,
     pub(super) settings: &'a Settings,
     pub(super) ids: &'a [Identity],
-    pub(super) session: i64,
+    pub(super) session: SessionId,
     /// the connection, as a watcher
     pub(super) watcher: u32,
     pub(super) header: ReplyHeader,
@@ -188,7 +189,10 @@ impl Server {
 
     /// Closes a local session at once, since no other server knows it.
     fn close_local_session(&mut self, slot: u32, xid: i32, out: &mut Vec<Output>) {
-        let session = self.conns.get(slot).map_or(0, |conn| conn.session);
+        let session = self
+            .conns
+            .get(slot)
+            .map_or(SessionId::NONE, |conn| conn.session);
         self.tracker.remove(session);
         self.stats.ops.add(OpCode::CloseSession);
         self.reply_error(slot, xid, ErrorCode::Ok);

@@ -14,6 +14,7 @@ use super::prep::{Checked, Prep};
 use crate::config::{QuorumConfig, QuorumServer, find_shared_addresses};
 use crate::core::settings::Settings;
 use crate::core::views::Views;
+use crate::ids::Zxid;
 use crate::quorum::View;
 
 const CONFIG: &str = "/zookeeper/config";
@@ -36,7 +37,7 @@ impl Views {
             return Err(ErrorCode::ReconfigInProgress);
         }
         let from = request.cur_config_id;
-        if from != -1 && from != self.seen.version() {
+        if from != -1 && Zxid(from) != self.seen.version() {
             return Err(ErrorCode::BadVersion);
         }
         let lists = [
@@ -226,6 +227,7 @@ impl Prep<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::ServerId;
 
     #[test]
     fn two_servers_get_no_address_in_common() {
@@ -240,7 +242,7 @@ mod tests {
             Views {
                 active: view.clone(),
                 seen: view,
-                synced: (1..=4).collect(),
+                synced: (1..=4).map(ServerId).collect(),
             }
         };
         let settings = Settings::default();

@@ -5,7 +5,7 @@
 use super::*;
 use crate::core::Event;
 use crate::core::io::{FromQuorum, Mode, RemoteRequest, ToQuorum};
-use crate::ids::LinkId;
+use crate::ids::{Epoch, LinkId, ServerId, SessionId, Zxid};
 use crate::quorum::View;
 
 /// Message from the broadcast to a server.
@@ -92,7 +92,7 @@ impl Ensemble {
         };
         let node = |id: usize| {
             let settings = Settings {
-                server_id: id as i64 + 1,
+                server_id: ServerId(id as i64 + 1),
                 ..settings.clone()
             };
             let mode = match id {
@@ -102,7 +102,10 @@ impl Ensemble {
             };
             let mut db = db();
             db.committed_mut().set_limit(500);
-            let mut node = Node::new(Server::serve(settings, mode, db, epoch, now), id < voters);
+            let mut node = Node::new(
+                Server::serve(settings, mode, db, Epoch(epoch), now),
+                id < voters,
+            );
             node.down.push_back(Down::Confirmed(now.mono_us));
             node
         };
@@ -160,7 +163,7 @@ impl Ensemble {
                 session,
                 valid,
             }) => {
-                let answer = Down::Revalidated(session, valid);
+                let answer = Down::Revalidated(session.0, valid);
                 self.nodes[link.0 as usize].down.push_back(answer);
             }
             Output::Quorum(ToQuorum::Renew) => self.confirm_leader(),
@@ -229,7 +232,10 @@ impl Ensemble {
             Down::Synced => FromQuorum::Synced,
             Down::Renewed => FromQuorum::Renewed { age_us: 0 },
             Down::Confirmed(at_us) => FromQuorum::Confirmed { at_us },
-            Down::Revalidated(session, valid) => FromQuorum::Revalidated { session, valid },
+            Down::Revalidated(session, valid) => FromQuorum::Revalidated {
+                session: SessionId(session),
+                valid,
+            },
         };
         self.quiet(node, Input::Quorum(message));
         true

@@ -3,6 +3,7 @@
 use super::ensemble::{Down, Ensemble, Member};
 use super::*;
 use crate::core::io::FromQuorum;
+use crate::ids::{SessionId, Zxid};
 
 fn set_body(path: &str, version: i32) -> Vec<u8> {
     let data = Some(&b"new"[..]);
@@ -202,11 +203,11 @@ fn nonsense_from_the_ensemble_ends_the_role_at_most() {
             FromQuorum::Commit { zxid },
             FromQuorum::Synced,
             FromQuorum::Revalidated {
-                session: 5,
+                session: SessionId(5),
                 valid: true,
             },
             FromQuorum::Touch {
-                session: 5,
+                session: SessionId(5),
                 timeout_ms: 1,
             },
         ] {
@@ -223,7 +224,7 @@ fn nonsense_from_the_ensemble_ends_the_role_at_most() {
 fn an_epoch_runs_out_of_zxids() {
     let mut e = Ensemble::new();
     e.auto = false;
-    e.nodes[0].server.last_assigned = (1 << 32) + 0xffff_fffd;
+    e.nodes[0].server.last_assigned = Zxid((1 << 32) + 0xffff_fffd);
     e.connect(0, 0, &[0; 16], 0);
     assert_eq!(e.nodes[0].log[0].0, Zxid((1 << 32) + 0xffff_fffe));
     assert_eq!(e.nodes[0].abandoned, None);

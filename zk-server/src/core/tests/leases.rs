@@ -3,6 +3,7 @@
 use super::ensemble::{Ensemble, Member};
 use super::*;
 use crate::core::io::FromQuorum;
+use crate::ids::SessionId;
 
 fn is_closed(e: &Ensemble, m: &Member) -> bool {
     e.nodes[m.node].closed.contains(&m.client.conn)
@@ -121,7 +122,12 @@ fn leader_reports_an_unknown_session_only_after_a_confirmation() {
     e.nodes[0].cut = true;
     e.pass(100);
     let session = 0x0200_0000_0000_0007;
-    let conn = e.connect(0, session, &crate::session::id::password(session), 0);
+    let conn = e.connect(
+        0,
+        session,
+        &crate::session::id::password(SessionId(session)),
+        0,
+    );
     assert_eq!(e.take(0, conn).len(), 0);
     e.nodes[0].cut = false;
     e.pass(100);

@@ -5,7 +5,7 @@ use super::ensemble::{Ensemble, Member};
 use super::*;
 use crate::core::Event;
 use crate::core::io::{FromQuorum, RemoteRequest};
-use crate::ids::LinkId;
+use crate::ids::{LinkId, SessionId};
 
 fn ping(e: &mut Ensemble, m: &Member) {
     let ping = frame(-2, OpCode::Ping.code(), &[]);
@@ -38,7 +38,7 @@ fn a_session_on_a_learner_lives_by_its_pings() {
     assert!(e.nodes[2].closed.contains(&silent.client.conn));
     assert!(e.moved(&silent, 1).is_none(), "it has expired");
     assert!(e.nodes[0].events.contains(&Event::SessionExpired {
-        session: silent.client.session
+        session: SessionId(silent.client.session)
     }));
     e.check_equal();
 }
@@ -171,7 +171,7 @@ fn wrong_passwords_and_clients_that_are_ahead_are_refused_by_learners() {
     assert!(e.nodes[2].closed.contains(&conn));
     assert!(!e.nodes[1].closed.contains(&a.client.conn));
     // A session that never existed.
-    let unknown = crate::session::id::password(99);
+    let unknown = crate::session::id::password(SessionId(99));
     let conn = e.connect(2, 99, &unknown, 0);
     assert!(e.connected(2, conn).is_none());
 }
@@ -224,7 +224,7 @@ fn sessions_live_on_under_a_new_leader() {
     };
     let mut e = Ensemble::on(&Settings::default(), 3, db, 2);
     let session = 0x0200_0000_0000_0007;
-    let password = crate::session::id::password(session);
+    let password = crate::session::id::password(SessionId(session));
     let conn = e.connect(2, session, &password, 0);
     assert!(e.connected(2, conn).is_some());
     e.pass(20_000);
@@ -239,7 +239,7 @@ fn unreadable_requests_of_learners_are_answered_by_a_transaction() {
         let before = e.nodes[0].log.len();
         let request = RemoteRequest {
             link: LinkId(1),
-            session: 5,
+            session: SessionId(5),
             xid: 3,
             op: op.code(),
             body: Bytes::from_static(b"x"),
@@ -285,7 +285,7 @@ fn a_local_session_that_creates_an_ephemeral_becomes_the_ensembles() {
                 .server
                 .database()
                 .sessions()
-                .contains_key(&a.client.session)
+                .contains_key(&SessionId(a.client.session))
         );
         let many = multi(&[(OpCode::Create, create_body("/m", 1))]);
         let mut b = e.client(node);
@@ -308,7 +308,7 @@ fn the_id_of_a_local_session_that_wrote_does_not_come_back_with_the_time_of_day(
     let mut a = e.client(1);
     e.create(&mut a, "/a", 0).unwrap();
     let database = e.nodes[1].server.database();
-    let given = a.client.session;
+    let given = SessionId(a.client.session);
     assert!(database.sessions().is_empty());
     assert_eq!(database.greatest_session(given), Some(given));
 }
@@ -327,7 +327,7 @@ fn a_session_that_moves_while_it_becomes_the_ensembles_is_served() {
     while e.step_down(2) {}
     let mut a = e.connected(2, conn).expect("the leader knows it");
     let sessions = e.nodes[2].server.database().sessions();
-    assert!(!sessions.contains_key(&a.client.session));
+    assert!(!sessions.contains_key(&SessionId(a.client.session)));
     assert_eq!(e.exists(&mut a, "/e", false), Err(ErrorCode::NoNode));
     ping(&mut e, &a);
     assert_eq!(e.replies(&a).len(), 1);

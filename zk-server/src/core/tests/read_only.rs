@@ -2,16 +2,17 @@
 
 use super::*;
 use crate::core::io::Mode;
+use crate::ids::{Epoch, SessionId};
 
 fn cut_off(db: Database) -> World {
     let mut w = World::new();
-    w.server = Server::serve(Settings::default(), Mode::ReadOnly, db, 0, w.now);
+    w.server = Server::serve(Settings::default(), Mode::ReadOnly, db, Epoch(0), w.now);
     w
 }
 
 fn connect(w: &mut World, session: i64, read_only: bool) -> (ConnId, Vec<Vec<u8>>) {
     let conn = w.open();
-    let password = crate::session::id::password(session);
+    let password = crate::session::id::password(SessionId(session));
     let frame = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::ensemble::{Ensemble, Member};
 use super::*;
 use crate::core::io::FromQuorum;
+use crate::ids::{ServerId, Zxid};
 use crate::quorum::View;
 
 const CONFIG: &str = "/zookeeper/config";
@@ -29,7 +30,7 @@ fn settings() -> Settings {
 fn ensemble(settings: Settings, synced: &[i64]) -> Ensemble {
     let mut e = Ensemble::with(settings, 3);
     set_views(&mut e, THREE, THREE);
-    let synced: BTreeSet<i64> = synced.iter().copied().collect();
+    let synced: BTreeSet<_> = synced.iter().copied().map(ServerId).collect();
     e.input(0, Input::Quorum(FromQuorum::SyncedLearners(synced)));
     e
 }
@@ -98,7 +99,7 @@ fn servers_join_leave_and_change() {
         );
         assert_eq!(
             (next.version(), next.config().to_string()),
-            (zxid.0, text.clone())
+            (zxid, text.clone())
         );
         assert_eq!(e.replies(&watcher)[0].event(), (3, CONFIG.to_owned()));
         e.check_equal();
@@ -182,7 +183,7 @@ fn the_configuration_of_a_file_is_set_without_a_transaction() {
     let mut db = Database::new(EphemeralTypes::default(), true);
     let digest = db.tree().digest();
     let version = 1 << 32;
-    db.set_config(THREE.as_bytes(), version, 77);
+    db.set_config(THREE.as_bytes(), Zxid(version), 77);
     let node = db.tree().node(db.tree().find(CONFIG).unwrap());
     assert_eq!(node.data(), Some(THREE.as_bytes()));
     let stat = db.tree().stat(node);

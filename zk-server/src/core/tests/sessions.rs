@@ -1,6 +1,7 @@
 //! Sessions: new, resumed, moved, expired, closed, kept over a restart.
 
 use super::*;
+use crate::ids::SessionId;
 
 #[test]
 fn a_session_is_resumed_moved_expired_and_closed() {
@@ -16,7 +17,7 @@ fn a_session_is_resumed_moved_expired_and_closed() {
     // Wrong password, unknown session: refused, and the connection of the owner stays.
     assert!(w.client_with(a.session, &[1; 16]).is_none());
     assert!(
-        w.client_with(42, &crate::session::id::password(42))
+        w.client_with(42, &crate::session::id::password(SessionId(42)))
             .is_none()
     );
     assert_eq!(w.closed.len(), 2);
@@ -134,7 +135,7 @@ fn nothing_is_written_behind_the_end_of_a_session() {
     w.auto_sync = true;
     let mut c = w.client();
     assert_eq!(w.children(&mut c, "/", false).unwrap(), ["a", "zookeeper"]);
-    assert_eq!(w.server.database().orphaned_sessions(), [0i64; 0]);
+    assert_eq!(w.server.database().orphaned_sessions(), []);
     w.check_log();
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::quorum::{Address, InitialMessage};
 
 use super::super::links::{Links, Order, Wire};
-use crate::ids::Now;
+use crate::ids::{Now, ServerId};
 
 fn at(ms: u64) -> Now {
     Now {
@@ -24,8 +24,12 @@ fn address(id: i64) -> Address {
 }
 
 fn links(me: i64) -> Links {
-    let mut links = Links::new(me);
-    links.configure((1..=3).map(|id| (id, vec![address(id)])).collect());
+    let mut links = Links::new(ServerId(me));
+    links.configure(
+        (1..=3)
+            .map(|id| (ServerId(id), vec![address(id)]))
+            .collect(),
+    );
     links
 }
 
@@ -52,16 +56,19 @@ fn orders(f: impl FnOnce(&mut Vec<Order>)) -> Vec<Order> {
 
 fn dial(server: i64) -> Order {
     Order::Dial {
-        server,
+        server: ServerId(server),
         addresses: vec![address(server)],
     }
 }
 
 fn kept(wire: Wire, server: i64) -> [Order; 2] {
     [
-        Order::Keep { wire, server },
+        Order::Keep {
+            wire,
+            server: ServerId(server),
+        },
         Order::Reach {
-            server,
+            server: ServerId(server),
             gone: false,
         },
     ]
@@ -70,13 +77,13 @@ fn kept(wire: Wire, server: i64) -> [Order; 2] {
 #[test]
 fn the_higher_id_dials_and_keeps() {
     let mut two = links(2);
-    let out = orders(|out| two.send(1, message(), true, at(0), out));
+    let out = orders(|out| two.send(ServerId(1), message(), true, at(0), out));
     assert_eq!(out, [dial(1)]);
-    let out = orders(|out| two.send(1, message(), true, at(1), out));
+    let out = orders(|out| two.send(ServerId(1), message(), true, at(1), out));
     assert_eq!(out, [], "one try at a time");
-    let out = orders(|out| two.on_dialled(1, Wire(7), ip(1), at(2), out));
+    let out = orders(|out| two.on_dialled(ServerId(1), Wire(7), ip(1), at(2), out));
     assert_eq!(out, kept(Wire(7), 1));
-    let out = orders(|out| two.send(1, message(), true, at(3), out));
+    let out = orders(|out| two.send(ServerId(1), message(), true, at(3), out));
     let write = Order::Write {
         wire: Wire(7),
         message: message(),
@@ -87,14 +94,14 @@ fn the_higher_id_dials_and_keeps() {
 #[test]
 fn the_lower_id_dials_and_is_dialled_back() {
     let mut one = links(1);
-    let out = orders(|out| one.send(2, message(), true, at(0), out));
+    let out = orders(|out| one.send(ServerId(2), message(), true, at(0), out));
     assert_eq!(out, [dial(2)]);
-    let out = orders(|out| one.on_dialled(2, Wire(1), ip(2), at(1), out));
+    let out = orders(|out| one.on_dialled(ServerId(2), Wire(1), ip(2), at(1), out));
     assert_eq!(out, [held(Wire(1), 2)]);
     let mut two = links(2);
     let out = orders(|out| two.on_accepted(Wire(1), ip(1), from(1), at(1), out));
     assert_eq!(out, [held(Wire(1), 1), dial(1)]);
-    let out = orders(|out| two.on_dialled(1, Wire(2), ip(1), at(2), out));
+    let out = orders(|out| two.on_dialled(ServerId(1), Wire(2), ip(1), at(2), out));
     assert_eq!(out[0], Order::Close { wire: Wire(1) });
     assert_eq!(out[1..], kept(Wire(2), 1));
     let out = orders(|out| one.on_accepted(Wire(2), ip(2), from(2), at(2), out));
@@ -109,20 +116,23 @@ fn the_lower_id_dials_and_is_dialled_back() {
 
 /// A connection that waits for the one that the higher id makes.
 fn held(wire: Wire, server: i64) -> Order {
-    Order::Keep { wire, server }
+    Order::Keep {
+        wire,
+        server: ServerId(server),
+    }
 }
 
 #[test]
 fn a_server_that_does_not_dial_back_is_tried_again() {
     let mut one = links(1);
-    orders(|out| one.send(2, message(), true, at(0), out));
-    orders(|out| one.on_dialled(2, Wire(1), ip(2), at(1), out));
+    orders(|out| one.send(ServerId(2), message(), true, at(0), out));
+    orders(|out| one.on_dialled(ServerId(2), Wire(1), ip(2), at(1), out));
     assert_eq!(one.next_deadline(), Some(10_001_000));
     // as Java's do
     orders(|out| one.on_closed(Wire(1), at(2), out));
     assert_eq!(one.next_deadline(), Some(2_002_000));
     assert_eq!(orders(|out| one.tick(at(2002), out)), [dial(2)]);
-    orders(|out| one.on_dialled(2, Wire(2), ip(2), at(2003), out));
+    orders(|out| one.on_dialled(ServerId(2), Wire(2), ip(2), at(2003), out));
     let (since, why) = one.contacts()[0].failing.clone().unwrap();
     assert_eq!(since, 1000);
     assert!(
@@ -135,27 +145,27 @@ fn a_server_that_does_not_dial_back_is_tried_again() {
 #[test]
 fn connection_of_the_lower_id_is_used_when_dialling_back_fails() {
     let (mut one, mut two) = (links(1), links(2));
-    orders(|out| one.send(2, message(), true, at(0), out));
-    orders(|out| one.on_dialled(2, Wire(1), ip(2), at(1), out));
+    orders(|out| one.send(ServerId(2), message(), true, at(0), out));
+    orders(|out| one.on_dialled(ServerId(2), Wire(1), ip(2), at(1), out));
     orders(|out| two.on_accepted(Wire(1), ip(1), from(1), at(1), out));
     let why = "h1:3888: no answer in 5000 ms";
-    let out = orders(|out| two.on_dial_failed(1, false, why, at(5001), out));
+    let out = orders(|out| two.on_dial_failed(ServerId(1), false, why, at(5001), out));
     assert!(
         matches!(&out[0], Order::Warn(text) if text.contains(why) && text.contains("server 1 has made is used")),
         "{out:?}"
     );
     assert_eq!(out[1..], kept(Wire(1), 1));
-    assert_eq!(two.connected_servers(), [1]);
+    assert_eq!(two.connected_servers(), [ServerId(1)]);
     let write = Order::Write {
         wire: Wire(1),
         message: message(),
     };
-    let out = orders(|out| two.send(1, message(), true, at(5002), out));
+    let out = orders(|out| two.send(ServerId(1), message(), true, at(5002), out));
     assert_eq!(out, std::slice::from_ref(&write));
     assert!(one.connected_servers().is_empty());
-    let out = orders(|out| one.on_received(2, Wire(1), at(5003), out));
+    let out = orders(|out| one.on_received(ServerId(2), Wire(1), at(5003), out));
     assert_eq!(out, kept(Wire(1), 2));
-    let out = orders(|out| one.send(2, message(), true, at(5004), out));
+    let out = orders(|out| one.send(ServerId(2), message(), true, at(5004), out));
     assert_eq!(out, [write]);
     assert_eq!((one.next_deadline(), two.next_deadline()), (None, None));
 }
@@ -166,9 +176,9 @@ fn a_server_that_never_sends_anything_is_not_taken_for_a_twin() {
     let mut links = links(2);
     let mut out = Vec::new();
     for n in 1..=4 {
-        links.on_dialled(1, Wire(n), ip(1), at(n * 100), &mut out);
-        links.send(1, message(), true, at(n * 100), &mut out);
-        links.on_dialled(1, Wire(n), ip(1), at(n * 100), &mut out);
+        links.on_dialled(ServerId(1), Wire(n), ip(1), at(n * 100), &mut out);
+        links.send(ServerId(1), message(), true, at(n * 100), &mut out);
+        links.on_dialled(ServerId(1), Wire(n), ip(1), at(n * 100), &mut out);
         links.on_closed(Wire(n), at(n * 100 + 1), &mut out);
     }
     let warning = |order: &Order| match order {
@@ -183,9 +193,9 @@ fn a_server_that_never_sends_anything_is_not_taken_for_a_twin() {
 #[test]
 fn an_unreachable_server_is_logged_once_a_minute() {
     let mut three = links(3);
-    orders(|out| three.send(1, message(), true, at(0), out));
+    orders(|out| three.send(ServerId(1), message(), true, at(0), out));
     let why = "h1:3888: Connection refused";
-    let out = orders(|out| three.on_dial_failed(1, true, why, at(1), out));
+    let out = orders(|out| three.on_dial_failed(ServerId(1), true, why, at(1), out));
     assert_eq!(
         out,
         [
@@ -193,7 +203,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
                 "Cannot open channel to 1 at election address {why}"
             )),
             Order::Reach {
-                server: 1,
+                server: ServerId(1),
                 gone: true
             },
         ]
@@ -202,7 +212,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     for ms in 2..130_000 {
         if three.next_deadline().is_some_and(|due| due <= ms * 1000) {
             assert_eq!(orders(|out| three.tick(at(ms), out)), [dial(1)]);
-            let out = orders(|out| three.on_dial_failed(1, true, why, at(ms), out));
+            let out = orders(|out| three.on_dial_failed(ServerId(1), true, why, at(ms), out));
             (warnings, tries) = (warnings + out.len(), tries + 1);
         }
     }
@@ -211,14 +221,18 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     // It dials, so it runs; but the address in its message is wrong.
     for second in [130, 132] {
         let out = orders(|out| three.on_accepted(Wire(9), ip(1), from(1), at(second * 1000), out));
-        let reach = |gone| Order::Reach { server: 1, gone };
+        let reach = |gone| Order::Reach {
+            server: ServerId(1),
+            gone,
+        };
         assert_eq!(out[..2], [reach(false), held(Wire(9), 1)]);
         assert_eq!(out.last(), Some(&dial(1)));
         orders(|out| three.on_closed(Wire(9), at(second * 1000), out));
-        let out = orders(|out| three.on_dial_failed(1, true, why, at(second * 1000), out));
+        let out =
+            orders(|out| three.on_dial_failed(ServerId(1), true, why, at(second * 1000), out));
         assert_eq!(out, [reach(true)], "logged already");
     }
-    let out = orders(|out| three.on_dialled(1, Wire(10), ip(1), at(133_000), out));
+    let out = orders(|out| three.on_dialled(ServerId(1), Wire(10), ip(1), at(133_000), out));
     assert!(
         matches!(&out[0], Order::Info(text) if text.contains("reach again")),
         "{out:?}"
@@ -229,12 +243,12 @@ fn an_unreachable_server_is_logged_once_a_minute() {
 fn lost_connection_is_redialled_while_looking() {
     let mut three = links(3);
     for looking in [true, false] {
-        orders(|out| three.send(1, message(), looking, at(0), out));
-        orders(|out| three.on_dialled(1, Wire(1), ip(1), at(0), out));
-        orders(|out| three.send(1, message(), looking, at(1), out));
+        orders(|out| three.send(ServerId(1), message(), looking, at(0), out));
+        orders(|out| three.on_dialled(ServerId(1), Wire(1), ip(1), at(0), out));
+        orders(|out| three.send(ServerId(1), message(), looking, at(1), out));
         let out = orders(|out| three.on_closed(Wire(1), at(2), out));
         assert_eq!(!out.is_empty(), looking);
-        orders(|out| three.on_dialled(1, Wire(2), ip(1), at(0), out));
+        orders(|out| three.on_dialled(ServerId(1), Wire(2), ip(1), at(0), out));
         orders(|out| three.on_closed(Wire(2), at(2), out));
         three = links(3);
     }
@@ -271,8 +285,8 @@ fn an_id_that_is_given_twice_names_both() {
 
 #[test]
 fn servers_of_no_configuration_are_limited() {
-    let mut five = Links::new(500);
-    five.configure(BTreeMap::from([(500, vec![address(500)])]));
+    let mut five = Links::new(ServerId(500));
+    five.configure(BTreeMap::from([(ServerId(500), vec![address(500)])]));
     let out = orders(|out| five.on_accepted(Wire(1), ip(1), from(4), at(0), out));
     assert_eq!(out, [held(Wire(1), 4), dial(4)], "a joiner");
     let observer = InitialMessage {
@@ -296,7 +310,7 @@ fn servers_of_no_configuration_are_limited() {
     assert_eq!(warnings(&out), 1, "once a minute");
     let mut wildcard = from(499);
     wildcard.addresses[0].host = "0.0.0.0".into();
-    let mut alone = Links::new(500);
+    let mut alone = Links::new(ServerId(500));
     let out = orders(|out| alone.on_accepted(Wire(5), ip(1), wildcard, at(0), out));
     assert_eq!(out[0], held(Wire(5), 499));
     assert_eq!(out[1..], kept(Wire(5), 499), "nowhere to dial");
@@ -306,13 +320,13 @@ fn servers_of_no_configuration_are_limited() {
 fn peer_link_report() {
     let mut links = links(2);
     let mut out = Vec::new();
-    links.send(1, message(), true, at(0), &mut out);
-    links.on_dial_failed(1, true, "h1:3888: refused", at(5), &mut out);
+    links.send(ServerId(1), message(), true, at(0), &mut out);
+    links.on_dial_failed(ServerId(1), true, "h1:3888: refused", at(5), &mut out);
     links.on_accepted(Wire(3), ip(3), from(3), at(6), &mut out);
-    links.on_received(3, Wire(3), at(7), &mut out);
+    links.on_received(ServerId(3), Wire(3), at(7), &mut out);
     let contacts = links.contacts();
     assert_eq!(contacts.len(), 2, "of the configuration, without this one");
-    assert_eq!(contacts[0].server, 1);
+    assert_eq!(contacts[0].server, ServerId(1));
     assert_eq!(contacts[0].addresses, [address(1)]);
     assert!(!contacts[0].connected);
     let why = "h1:3888: refused".to_owned();
@@ -364,12 +378,12 @@ fn connections_that_end_over_and_over_are_logged() {
 fn connections_that_end_at_once_are_redialled_with_a_delay() {
     let mut links = links(2);
     let (mut now, mut dialled) = (0, 0);
-    let mut out = orders(|out| links.send(1, message(), true, at(0), out));
+    let mut out = orders(|out| links.send(ServerId(1), message(), true, at(0), out));
     while now < 20_000 {
         now += 1;
         if std::mem::take(&mut out).contains(&dial(1)) {
             dialled += 1;
-            links.on_dialled(1, Wire(now), ip(1), at(now), &mut out);
+            links.on_dialled(ServerId(1), Wire(now), ip(1), at(now), &mut out);
             links.on_closed(Wire(now), at(now), &mut out);
         }
         links.tick(at(now), &mut out);
@@ -397,6 +411,6 @@ fn a_server_that_a_configuration_does_not_name_still_sends_its_addresses() {
     let mut links = links(2);
     let before = links.initial_message().addresses;
     assert!(!before.is_empty());
-    links.configure(BTreeMap::from([(1, vec![address(1)])]));
+    links.configure(BTreeMap::from([(ServerId(1), vec![address(1)])]));
     assert_eq!(links.initial_message().addresses, before);
 }

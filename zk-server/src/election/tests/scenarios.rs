@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use proto::quorum::{Notification, PeerState};
 
-use super::super::testing::{Table, view, voters};
-use super::super::{Basis, Effect, Election, Settings};
-use crate::ids::Now;
+use super::super::testing::{Table, basis, view, voters};
+use super::super::{Effect, Election, Settings};
+use crate::ids::{Epoch, Now, ServerId, Zxid};
 
 #[test]
 fn the_longest_log_leads_then_the_highest_id() {
@@ -50,7 +50,9 @@ fn two_of_three_wait_for_a_third_that_has_sent_nothing() {
     table.start(1, 1, 1);
     table.start(2, 1, 1);
     for id in [1, 2] {
-        table.with(id, |e, now, out| e.set_unreachable(3, true, now, out));
+        table.with(id, |e, now, out| {
+            e.set_unreachable(ServerId(3), true, now, out)
+        });
     }
     assert!(table.decide(1000) >= 200, "it may be starting");
     assert_eq!(table.leader(), 2);
@@ -60,8 +62,12 @@ fn two_of_three_wait_for_a_third_that_has_sent_nothing() {
 fn one_of_three_decides_nothing() {
     let mut table = Table::new(voters(1..=3));
     table.start(3, 1, 1);
-    table.with(3, |e, now, out| e.set_unreachable(1, true, now, out));
-    table.with(3, |e, now, out| e.set_unreachable(2, true, now, out));
+    table.with(3, |e, now, out| {
+        e.set_unreachable(ServerId(1), true, now, out)
+    });
+    table.with(3, |e, now, out| {
+        e.set_unreachable(ServerId(2), true, now, out)
+    });
     table.run_for(600_000);
     assert_eq!(table.states(), [(3, PeerState::Looking, 3)]);
     // to two others, 200, 400 ... 3000 ms apart
@@ -97,13 +103,13 @@ fn a_late_server_joins_the_leader_even_with_a_longer_log() {
     table.decide(1000);
     table.run_for(10);
     for id in [1, 2] {
-        table.with(id, |e, _, _| e.set_epoch(2));
+        table.with(id, |e, _, _| e.set_epoch(Epoch(2)));
     }
     table.start(3, 1, 9);
     let took = table.decide(1000);
     assert!(took < 10, "{took}");
     assert_eq!(table.leader(), 2);
-    assert_eq!(table.servers[&3].vote().peer_epoch, 2);
+    assert_eq!(table.servers[&3].vote().peer_epoch, Epoch(2));
     assert_eq!(table.looks_again, [(1, 3, false), (2, 3, false)]);
 }
 
@@ -113,7 +119,7 @@ fn a_late_server_joins_while_epochs_are_being_written() {
     table.start(1, 1, 1);
     table.start(2, 1, 1);
     table.decide(1000);
-    table.with(2, |e, _, _| e.set_epoch(2));
+    table.with(2, |e, _, _| e.set_epoch(Epoch(2)));
     table.start(3, 1, 1);
     assert!(table.decide(1000) < 10);
     assert_eq!(table.leader(), 2);
@@ -229,20 +235,8 @@ fn the_loss_of_the_leader_starts_a_new_round() {
     table.decide(1000);
     assert_eq!(table.leader(), 3);
     table.stop(3);
-    table.bases.insert(
-        1,
-        Basis {
-            zxid: 0x2_0000_0004,
-            epoch: 2,
-        },
-    );
-    table.bases.insert(
-        2,
-        Basis {
-            zxid: 0x2_0000_0003,
-            epoch: 2,
-        },
-    );
+    table.bases.insert(1, basis(2, 0x2_0000_0004));
+    table.bases.insert(2, basis(2, 0x2_0000_0003));
     table.look(1);
     // The other server has not noticed yet: its vote for the dead leader elects no server.
     table.run_for(150);
@@ -268,7 +262,9 @@ fn late_loss_detection_costs_no_extra_interval() {
     for (id, late) in [(2, 0), (1, 12)] {
         table.run_for(late);
         table.look(id);
-        table.with(id, |e, now, out| e.set_unreachable(3, true, now, out));
+        table.with(id, |e, now, out| {
+            e.set_unreachable(ServerId(3), true, now, out)
+        });
     }
     let took = table.decide(1000);
     assert!(took < 5, "{took}");
@@ -333,7 +329,7 @@ fn observers_find_the_leader_and_never_count() {
 #[test]
 fn the_voters_of_a_proposed_configuration_count() {
     let mut table = Table::new(voters(1..=3));
-    let next = voters([1, 4, 5]).with_version(7);
+    let next = voters([1, 4, 5]).with_version(Zxid(7));
     for id in [1, 2, 3, 4] {
         table.start(id, 1, 1);
         let (active, next) = (table.view.clone(), next.clone());
@@ -356,7 +352,7 @@ fn the_voters_of_a_proposed_configuration_count() {
 #[test]
 fn server_that_logged_its_own_joining_helps_one_that_did_not() {
     let mut table = Table::new(voters([1]));
-    let proposed = voters(1..=2).with_version(0x3_0000_0001);
+    let proposed = voters(1..=2).with_version(Zxid(0x3_0000_0001));
     table.start(2, 3, 0x3_0000_0001);
     table.start(1, 3, 0x2_0000_0004);
     for id in 1..=2 {
@@ -371,15 +367,15 @@ fn server_that_logged_its_own_joining_helps_one_that_did_not() {
 #[test]
 fn a_newer_configuration_in_a_notification_is_reported() {
     let now = Now::default();
-    let basis = Basis { zxid: 1, epoch: 1 };
+    let basis = basis(1, 1);
     let settings = Settings {
         reconfig: true,
         ..Settings::default()
     };
-    let mut election = Election::new(1, settings, voters(1..=3), basis);
+    let mut election = Election::new(ServerId(1), settings, voters(1..=3), basis);
     let mut out = Vec::new();
     election.start_round(basis, now, &mut out);
-    let newer = voters(1..=4).with_version(9);
+    let newer = voters(1..=4).with_version(Zxid(9));
     let mut notification = Notification {
         state: PeerState::Looking,
         leader: 3,
@@ -390,7 +386,7 @@ fn a_newer_configuration_in_a_notification_is_reported() {
         config: newer.text().clone(),
     };
     out.clear();
-    election.on_notification(3, &notification, now, &mut out);
+    election.on_notification(ServerId(3), &notification, now, &mut out);
     assert_eq!(
         out,
         [Effect::NewerView(newer.clone())],
@@ -401,18 +397,18 @@ fn a_newer_configuration_in_a_notification_is_reported() {
     out.clear();
     notification.config = Bytes::from_static(b"nonsense");
     notification.round = 2;
-    election.on_notification(3, &notification, now, &mut out);
+    election.on_notification(ServerId(3), &notification, now, &mut out);
     assert_eq!(
         election.vote().leader,
-        3,
+        ServerId(3),
         "a text that can't be read costs no vote"
     );
     let off = Settings::default();
-    let mut election = Election::new(1, off, voters(1..=3), basis);
+    let mut election = Election::new(ServerId(1), off, voters(1..=3), basis);
     election.start_round(basis, now, &mut out);
     out.clear();
-    notification.config = voters([1]).with_version(9).text().clone();
-    election.on_notification(3, &notification, now, &mut out);
+    notification.config = voters([1]).with_version(Zxid(9)).text().clone();
+    election.on_notification(ServerId(3), &notification, now, &mut out);
     assert!(
         !out.iter()
             .any(|effect| matches!(effect, Effect::NewerView(_)))
@@ -435,14 +431,14 @@ fn non_voters_are_answered_and_not_for_ever() {
         config: Bytes::new(),
     };
     table.with(1, |e, now, out| {
-        e.on_notification(8, &notification, now, out)
+        e.on_notification(ServerId(8), &notification, now, out)
     });
     let before = table.sent;
     table.run_for(1000);
     assert!(table.sent - before < 100, "{}", table.sent - before);
     assert_eq!(
         table.servers[&1].vote().leader,
-        1,
+        ServerId(1),
         "its vote does not count"
     );
 }
@@ -457,7 +453,9 @@ fn a_designated_leader_needs_no_election() {
     table.run_for(10);
     let states = [1, 2, 3].map(|id| {
         let mut state = PeerState::Looking;
-        table.with(id, |e, _, _| state = e.designate_leader(2, 5));
+        table.with(id, |e, _, _| {
+            state = e.designate_leader(ServerId(2), Zxid(5))
+        });
         state
     });
     assert_eq!(
@@ -469,7 +467,7 @@ fn a_designated_leader_needs_no_election() {
         ]
     );
     for id in 1..=3 {
-        table.with(id, |e, _, _| e.set_epoch(2));
+        table.with(id, |e, _, _| e.set_epoch(Epoch(2)));
     }
     table.start(1, 1, 1);
     table.decide(1000);
@@ -495,7 +493,9 @@ fn rounds_wrap_around_after_the_last_number() {
         version: 2,
         config: Bytes::new(),
     };
-    table.with(2, |e, now, out| e.on_notification(1, &last, now, out));
+    table.with(2, |e, now, out| {
+        e.on_notification(ServerId(1), &last, now, out)
+    });
     for _ in 0..3 {
         table.run_for(1000);
         for id in 1..=3 {
@@ -562,14 +562,14 @@ fn an_oracle_decides_between_two() {
 /// Server 1 cannot reach server 3, and Apache's servers always vote for the highest id.
 #[test]
 fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
-    let basis = Basis { zxid: 1, epoch: 1 };
+    let basis = basis(1, 1);
     let mut now = Now {
         mono_us: 1_000_000,
         wall_ms: 0,
     };
-    let mut election = Election::new(1, Settings::default(), voters(1..=4), basis);
+    let mut election = Election::new(ServerId(1), Settings::default(), voters(1..=4), basis);
     let mut out = Vec::new();
-    election.on_leader_unreached(3, now);
+    election.on_leader_unreached(ServerId(3), now);
     election.start_round(basis, now, &mut out);
     let notification = Notification {
         state: PeerState::Looking,
@@ -581,15 +581,15 @@ fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
         config: Bytes::new(),
     };
     for from in [2, 3] {
-        election.on_notification(from, &notification, now, &mut out);
+        election.on_notification(ServerId(from), &notification, now, &mut out);
     }
-    assert_eq!(election.vote().leader, 1);
+    assert_eq!(election.vote().leader, ServerId(1));
     while election.state() == PeerState::Looking {
         now.mono_us = election.next_deadline().unwrap();
         assert!(now.mono_us < 4_000_000, "it never gives in");
         election.tick(now, &mut out);
     }
-    assert_eq!(election.vote().leader, 3);
+    assert_eq!(election.vote().leader, ServerId(3));
 }
 
 /// Server 3 is unreachable, and server 1 knows it: the other two elect a server with the same history.
@@ -601,7 +601,7 @@ fn a_leader_that_could_not_be_reached_gives_way() {
     }
     table.decide(1000);
     assert_eq!(table.leader(), 3);
-    table.with(1, |e, now, _| e.on_leader_unreached(3, now));
+    table.with(1, |e, now, _| e.on_leader_unreached(ServerId(3), now));
     table.look(1);
     table.run_for(5);
     assert!(!table.servers[&3].is_backed());
@@ -610,7 +610,7 @@ fn a_leader_that_could_not_be_reached_gives_way() {
     assert!((400..900).contains(&took), "{took}");
     assert_eq!(table.leader(), 1);
     // Server 3 does not vote for a shorter history than its own, and only these two run: it gets another try.
-    table.bases.insert(3, Basis { zxid: 2, epoch: 1 });
+    table.bases.insert(3, basis(1, 2));
     table.look(1);
     table.look(3);
     table.decide(5000);
@@ -622,8 +622,8 @@ fn leader_that_was_reached_again_is_elected_at_once() {
     let mut table = Table::new(voters(1..=3));
     table.start(1, 1, 1);
     table.start(3, 1, 2);
-    table.with(1, |e, now, _| e.on_leader_unreached(3, now));
-    table.with(1, |e, _, _| e.on_leader_reached(3));
+    table.with(1, |e, now, _| e.on_leader_unreached(ServerId(3), now));
+    table.with(1, |e, _, _| e.on_leader_reached(ServerId(3)));
     table.look(1);
     table.look(3);
     table.decide(300);
@@ -639,9 +639,9 @@ fn an_unreachable_leader_with_a_longer_history_gives_way_to_a_quorum() {
     }
     table.decide(1000);
     assert_eq!(table.leader(), 3);
-    table.bases.insert(3, Basis { zxid: 2, epoch: 1 });
+    table.bases.insert(3, basis(1, 2));
     for id in [1, 2] {
-        table.with(id, |e, now, _| e.on_leader_unreached(3, now));
+        table.with(id, |e, now, _| e.on_leader_unreached(ServerId(3), now));
     }
     for id in 1..=3 {
         table.look(id);

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{ElectionNet, dial};
+use crate::ids::ServerId;
 use crate::net::pending_handshakes::{PendingHandshakes, Place};
 use crate::net::{bind, dial as server, peer_auth, peer_tls};
 
@@ -84,7 +85,7 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
         }
         let mut hello = Vec::new();
         let initial = InitialMessage {
-            server: net.settings.me,
+            server: net.settings.me.0,
             addresses: own.clone(),
         };
         initial.encode(net.settings.multi_address, &mut hello);
@@ -236,7 +237,7 @@ fn is_own_probe(
     // Of this machine it is a dial of a line that names this machine by another number.
     let here = stream.socket().local_addr();
     let here = here.is_ok_and(|at| at.ip().to_canonical() == remote.ip());
-    let own = initial.server == net.settings.me;
+    let own = ServerId(initial.server) == net.settings.me;
     own && !here && net.probing.swap(false, Ordering::AcqRel)
 }
 
@@ -276,7 +277,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
 }
 
 /// A name may stay, and mean something else; a number means the same everywhere.
-fn loopback_advice(host: &str, me: i64) -> String {
+fn loopback_advice(host: &str, me: ServerId) -> String {
     if host.parse::<IpAddr>().is_ok() {
         return format!(
             "Write the address at which the others reach this machine into the line server.{me}, on all servers"
@@ -295,10 +296,9 @@ fn warn_of_loopback(net: &ElectionNet, own: &Address, at: IpAddr) {
             || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     };
     let me = net.settings.me;
-    let others_are_elsewhere =
-        net.lock().active.config().servers.iter().any(|server| {
-            server.id != me && server.addresses.iter().any(|(host, ..)| !local(host))
-        });
+    let others_are_elsewhere = net.lock().active.config().servers.iter().any(|server| {
+        ServerId(server.id) != me && server.addresses.iter().any(|(host, ..)| !local(host))
+    });
     if at.is_loopback() && others_are_elsewhere {
         let advice = loopback_advice(&own.host, me);
         tracing::warn!(

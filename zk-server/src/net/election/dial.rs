@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::{ElectionNet, ElectionNetSettings};
+use crate::ids::ServerId;
 use crate::net::dial::{self, Failed};
 use crate::net::peer_auth;
 use crate::net::peer_tls::PeerTls;
@@ -23,7 +24,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// Dials, sends the initial message, and serves the connection if it is kept.
 pub(super) async fn run(
     net: Arc<ElectionNet>,
-    server: i64,
+    server: ServerId,
     addresses: Vec<Address>,
     initial: InitialMessage,
 ) {

@@ -29,7 +29,7 @@ use tokio::task::AbortHandle;
 
 use crate::config::QuorumAuth;
 use crate::election::links::{Contact, Links, Order, Wire};
-use crate::ids::Now;
+use crate::ids::{Now, ServerId};
 use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::HostWarnings;
 use crate::quorum::View;
@@ -39,7 +39,7 @@ use wire::Slot;
 /// Settings of the election port.
 #[derive(Debug, Clone)]
 pub struct ElectionNetSettings {
-    pub me: i64,
+    pub me: ServerId,
     /// `quorumListenOnAllIPs`
     pub listen_on_all: bool,
     /// `cnxTimeout`
@@ -74,11 +74,11 @@ impl ElectionNetSettings {
 #[derive(Debug)]
 pub enum FromServer {
     Notification {
-        from: i64,
+        from: ServerId,
         notification: Notification,
     },
     /// see `Election::set_unreachable`
-    Reach { server: i64, gone: bool },
+    Reach { server: ServerId, gone: bool },
 }
 
 /// A start waits this long for a port that is tried for ever: clients are answered then.
@@ -173,7 +173,7 @@ impl ElectionNet {
     }
 
     /// Sends a notification; the newest takes the place of an unsent older one. Does not wait.
-    pub fn notify(self: &Arc<Self>, to: i64, notification: &Notification) {
+    pub fn notify(self: &Arc<Self>, to: ServerId, notification: &Notification) {
         let mut message = Vec::with_capacity(64 + notification.config.len());
         message.extend_from_slice(&[0; 4]);
         notification.encode(&mut message);
@@ -184,7 +184,7 @@ impl ElectionNet {
     }
 
     /// Sends a message, and ends the connection if the other machine does not acknowledge it soon.
-    pub fn probe(self: &Arc<Self>, to: i64, notification: &Notification) {
+    pub fn probe(self: &Arc<Self>, to: ServerId, notification: &Notification) {
         let state = self.lock();
         let of_server = state.wires.values().filter(|s| s.server() == Some(to));
         of_server.for_each(|slot| slot.expect_answer());
@@ -391,11 +391,11 @@ async fn run_timer(net: Arc<ElectionNet>) {
 }
 
 /// Where the servers of both configurations listen for elections.
-fn election_addresses(active: &View, proposed: Option<&View>) -> BTreeMap<i64, Vec<Address>> {
-    let mut all: BTreeMap<i64, Vec<Address>> = BTreeMap::new();
+fn election_addresses(active: &View, proposed: Option<&View>) -> BTreeMap<ServerId, Vec<Address>> {
+    let mut all: BTreeMap<ServerId, Vec<Address>> = BTreeMap::new();
     for view in [Some(active), proposed].into_iter().flatten() {
         for server in &view.config().servers {
-            let known = all.entry(server.id).or_default();
+            let known = all.entry(ServerId(server.id)).or_default();
             for (host, _, port) in &server.addresses {
                 let address = Address {
                     host: host.clone(),

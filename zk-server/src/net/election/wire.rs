@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use super::dial::set_user_timeout;
 use super::{ElectionNet, FromServer};
 use crate::election::links::Wire;
+use crate::ids::ServerId;
 use crate::net::pending_handshakes::SASL;
 use crate::peer::io::PROBE_TIMEOUT_MS;
 
@@ -25,7 +26,7 @@ const UNACKNOWLEDGED: Duration = Duration::from_millis(PROBE_TIMEOUT_MS - 400);
 /// Decision on a connection, for its task.
 #[derive(Debug, Default)]
 pub(super) struct Slot {
-    server: OnceLock<i64>,
+    server: OnceLock<ServerId>,
     newest: Mutex<Option<Bytes>>,
     ring: Notify,
     closed: AtomicBool,
@@ -76,12 +77,12 @@ impl Slot {
         self.expects_answer.store(true, Ordering::Release);
     }
 
-    pub(super) fn set_server(&self, server: i64) {
+    pub(super) fn set_server(&self, server: ServerId) {
         let _ = self.server.set(server);
     }
 
     /// Server at the other end; `None` while the connection is not accepted.
-    pub(super) fn server(&self) -> Option<i64> {
+    pub(super) fn server(&self) -> Option<ServerId> {
         self.server.get().copied()
     }
 
@@ -94,7 +95,7 @@ impl Slot {
 /// Returns why it ended.
 pub(super) async fn run(
     net: &Arc<ElectionNet>,
-    (server, wire): (i64, Wire),
+    (server, wire): (ServerId, Wire),
     slot: &Slot,
     stream: Duplex,
     mut read: BytesMut,
@@ -128,7 +129,7 @@ async fn send(slot: &Slot, writer: &tls::Wire) -> io::Result<()> {
 
 async fn receive(
     net: &Arc<ElectionNet>,
-    (server, wire): (i64, Wire),
+    (server, wire): (ServerId, Wire),
     remote: IpAddr,
     (reader, writer): (&mut OwnedReadHalf, &tls::Wire),
     mut read: BytesMut,
@@ -160,7 +161,12 @@ async fn receive(
     }
 }
 
-fn on_message(net: &Arc<ElectionNet>, (from, wire): (i64, Wire), remote: IpAddr, message: &Bytes) {
+fn on_message(
+    net: &Arc<ElectionNet>,
+    (from, wire): (ServerId, Wire),
+    remote: IpAddr,
+    message: &Bytes,
+) {
     match Notification::decode(message) {
         Ok(notification) => {
             net.update_and_forward(|links, now, out| links.on_received(from, wire, now, out));

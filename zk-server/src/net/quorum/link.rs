@@ -13,7 +13,7 @@ use proto_runtime::metrics::Summary;
 use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
-use crate::ids::LinkId;
+use crate::ids::{LinkId, Zxid};
 use crate::image::Image;
 
 /// Bytes waiting at which a server that does not read is given up.
@@ -66,7 +66,7 @@ struct Outbox {
     /// nothing more can be written
     broken: Option<String>,
     /// the zxid of the next snapshot, once it is requested
-    receive: Option<i64>,
+    receive: Option<Zxid>,
 }
 
 /// Next work of the link's task.
@@ -154,12 +154,12 @@ impl Link {
     }
 
     /// A snapshot as of `zxid` comes next on this link.
-    pub fn receive(&self, zxid: i64) {
+    pub fn receive(&self, zxid: Zxid) {
         self.out().receive = Some(zxid);
         self.wake.notify_one();
     }
 
-    pub fn take_snapshot_request(&self) -> Option<i64> {
+    pub fn take_snapshot_request(&self) -> Option<Zxid> {
         self.out().receive.take()
     }
 

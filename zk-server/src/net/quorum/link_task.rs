@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::link::{Link, Todo};
 use super::{QuorumNet, QuorumNetSettings, dial, set_socket_options};
-use crate::ids::Zxid;
+use crate::ids::{ServerId, Zxid};
 use crate::image::Image;
 use crate::net::pending_handshakes::Place;
 use crate::net::pending_handshakes::SASL;
@@ -42,7 +42,12 @@ const PIECES: usize = 4;
 type End = Result<(), String>;
 
 /// A link that this server opens.
-pub(super) async fn run_outgoing(net: Arc<QuorumNet>, link: Arc<Link>, server: i64, port: Port) {
+pub(super) async fn run_outgoing(
+    net: Arc<QuorumNet>,
+    link: Arc<Link>,
+    server: ServerId,
+    port: Port,
+) {
     let Some(core) = net.core() else { return };
     let addresses = net.server(server);
     let addresses = addresses.map_or_else(Vec::new, |server| net.addresses(&server, port));
@@ -239,7 +244,7 @@ impl<'a> LinkTask<'a> {
                 Todo::Wait { write } => write,
             };
             if let Some(zxid) = self.link.take_snapshot_request() {
-                self.receive_snapshot(Zxid(zxid)).await?;
+                self.receive_snapshot(zxid).await?;
                 if self.link.is_ending() {
                     // What comes next may be the rest of the snapshot.
                     continue;

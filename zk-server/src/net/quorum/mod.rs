@@ -27,7 +27,7 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use crate::config::{QuorumAuth, QuorumServer, Role};
-use crate::ids::LinkId;
+use crate::ids::{LinkId, ServerId, Zxid};
 use crate::image::Image;
 use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::PendingHandshakes;
@@ -42,7 +42,7 @@ pub use link::Link;
 /// Settings of the quorum connections.
 #[derive(Debug, Clone)]
 pub struct QuorumNetSettings {
-    pub me: i64,
+    pub me: ServerId,
     /// `quorumListenOnAllIPs`
     pub listen_on_all: bool,
     /// `observerMasterPort`
@@ -151,7 +151,7 @@ impl QuorumNet {
         }
     }
 
-    fn server(&self, id: i64) -> Option<QuorumServer> {
+    fn server(&self, id: ServerId) -> Option<QuorumServer> {
         let views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
         let proposed = views.proposed.as_ref().and_then(|view| view.server(id));
         views.active.server(id).or(proposed).cloned()
@@ -164,7 +164,7 @@ impl QuorumNet {
 
     /// Whether a learner's first packet is one of a server that stands in a configuration.
     fn is_from_member(&self, first: &QuorumPacket) -> bool {
-        let id = LearnerInfo::read(first).server;
+        let id = LearnerInfo::read(first).server.map(ServerId);
         id.is_some_and(|id| self.server(id).is_some())
     }
 
@@ -191,7 +191,7 @@ impl QuorumNet {
         Some(link)
     }
 
-    pub fn receive_snapshot(&self, id: LinkId, zxid: i64) {
+    pub fn receive_snapshot(&self, id: LinkId, zxid: Zxid) {
         if let Some(link) = self.links().get(&id) {
             link.receive(zxid);
         }
@@ -201,7 +201,7 @@ impl QuorumNet {
         self.links().get(&id).cloned()
     }
 
-    pub fn dial(self: &Arc<Self>, id: LinkId, server: i64, port: Port) {
+    pub fn dial(self: &Arc<Self>, id: LinkId, server: ServerId, port: Port) {
         let link = self.add(id);
         self.runtime
             .spawn(link_task::run_outgoing(self.clone(), link, server, port));

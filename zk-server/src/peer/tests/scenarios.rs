@@ -7,7 +7,7 @@ use proto::zk::OpCode;
 use proto::zk::txn::TxnHeader;
 
 use super::super::{Peer, PeerEvent, PeerInput, PeerOutput, PeerSettings, PeerStart};
-use crate::ids::{LinkId, Now, Zxid};
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::peer::io::Port;
 use crate::quorum::View;
 use crate::store::orders::{DiskDone, DiskOrder};
@@ -35,6 +35,7 @@ impl Alone {
     }
 
     fn with(id: i64, lines: &str, change: impl FnOnce(&mut PeerSettings)) -> Self {
+        let id = ServerId(id);
         let mut settings = PeerSettings {
             id,
             server: core::Settings {
@@ -52,8 +53,8 @@ impl Alone {
         change(&mut settings);
         let start = PeerStart {
             database: Database::new(EphemeralTypes::default(), true),
-            current_epoch: 0,
-            accepted_epoch: 0,
+            current_epoch: Epoch(0),
+            accepted_epoch: Epoch(0),
             active: View::parse("test", lines.as_bytes(), false).unwrap(),
             seen: None,
         };
@@ -101,7 +102,13 @@ impl Alone {
                 version: Notification::VERSION,
                 config: Bytes::new(),
             };
-            self.gets(ms, PeerInput::Notification { from, notification });
+            self.gets(
+                ms,
+                PeerInput::Notification {
+                    from: ServerId(from),
+                    notification,
+                },
+            );
         }
         assert_eq!(self.peer.status().state, PeerState::Following);
     }
@@ -169,7 +176,7 @@ fn an_observer_waits_before_it_looks_again() {
         alone.gets(
             5,
             PeerInput::Notification {
-                from,
+                from: ServerId(from),
                 notification: leads,
             },
         );
@@ -234,7 +241,7 @@ fn a_leader_without_its_port_does_nothing_and_gives_up() {
     alone.done(1501);
     alone.done(1501);
     assert!(alone.peer.server().is_some());
-    assert_eq!(alone.peer.status().current_epoch, 1);
+    assert_eq!(alone.peer.status().current_epoch, Epoch(1));
 }
 
 /// The followers continue without the leader's disk. Java's leader would keep in memory what does not get
@@ -311,14 +318,14 @@ fn a_configuration_proposed_before_uptodate_is_in_its_file_when_it_is_logged() {
         |o| matches!(o, PeerOutput::Disk(DiskOrder::Append { zxid, .. }) if *zxid == logged),
     );
     let before = alone.out[..append.unwrap()].iter();
-    let files: Vec<(i64, bool)> = before
+    let files: Vec<(Zxid, bool)> = before
         .filter_map(|o| match o {
             PeerOutput::Configured { view, active } => Some((view.version(), *active)),
             _ => None,
         })
         .collect();
-    let second = (logged.0, false);
-    assert_eq!(files, [second, (4 << 32 | 1, true), second]);
+    let second = (logged, false);
+    assert_eq!(files, [second, (Epoch(4).zxid(1), true), second]);
 }
 
 /// A leader of a later version may know operations that this one does not.

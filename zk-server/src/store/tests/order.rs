@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::epochs::{self, Epoch};
+use super::super::epochs::{self, EpochFile};
 use super::super::testing::record;
 use super::super::txnlog::Synced;
 use super::super::*;
-use crate::ids::{LinkId, Zxid};
+use crate::ids::{Epoch, LinkId, Zxid};
 use crate::image::Image;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
@@ -100,10 +100,10 @@ fn records_are_durable_before_what_is_ordered_after_them() {
     let answers = run(
         &mut worker,
         vec![
-            epoch(Epoch::Accepted, 1),
+            epoch(EpochFile::Accepted, Epoch(1)),
             append(0x1_0000_0001),
             append(0x1_0000_0002),
-            epoch(Epoch::Current, 1),
+            epoch(EpochFile::Current, Epoch(1)),
             DiskOrder::Flush,
             append(0x1_0000_0003),
         ],
@@ -119,8 +119,14 @@ fn records_are_durable_before_what_is_ordered_after_them() {
         ]
     );
     let (mut worker, loaded) = open(dir.path());
-    assert_eq!(loaded.database.committed().max_zxid(), Some(0x1_0000_0003));
-    assert_eq!(worker.load_epochs(loaded.found.zxid).unwrap().current, 1);
+    assert_eq!(
+        loaded.database.committed().max_zxid(),
+        Some(Zxid(0x1_0000_0003))
+    );
+    assert_eq!(
+        worker.load_epochs(loaded.found.zxid).unwrap().current,
+        Epoch(1)
+    );
 }
 
 #[test]
@@ -130,27 +136,30 @@ fn a_death_between_transactions_and_epoch_leaves_a_folder_that_starts() {
     let write = |which, value| DiskOrder::WriteEpoch { which, value };
     run(
         &mut worker,
-        vec![write(Epoch::Accepted, 3), write(Epoch::Current, 1)],
+        vec![
+            write(EpochFile::Accepted, Epoch(3)),
+            write(EpochFile::Current, Epoch(1)),
+        ],
     );
     run(
         &mut worker,
         vec![append(0x1_0000_0001), append(0x2_0000_0001)],
     );
     let snap_dir = dir.path().join("version-2");
-    let tmp = epochs::read_unfinished(&RealDisk, &snap_dir, Epoch::Current);
-    assert_eq!(tmp.unwrap(), Some(2));
+    let tmp = epochs::read_unfinished(&RealDisk, &snap_dir, EpochFile::Current);
+    assert_eq!(tmp.unwrap(), Some(Epoch(2)));
     // Java 3.6 starts without this file, and not when it is behind the last transaction.
-    let current = || epochs::read(&RealDisk, &snap_dir, Epoch::Current).unwrap();
+    let current = || epochs::read(&RealDisk, &snap_dir, EpochFile::Current).unwrap();
     assert_eq!(current(), None);
     let (mut worker, loaded) = open(dir.path());
     let found = worker.load_epochs(loaded.found.zxid).unwrap();
-    assert_eq!((found.current, found.accepted), (2, 3));
+    assert_eq!((found.current, found.accepted), (Epoch(2), Epoch(3)));
     assert!(found.notes[0].contains("before it had noted the epoch"));
-    assert_eq!(current(), Some(2));
+    assert_eq!(current(), Some(Epoch(2)));
     // Of epoch 3 there is no transaction: nothing else knows that this server was in it.
-    run(&mut worker, vec![write(Epoch::Current, 3)]);
+    run(&mut worker, vec![write(EpochFile::Current, Epoch(3))]);
     run(&mut worker, vec![append(0x4_0000_0001)]);
-    assert_eq!(current(), Some(3));
+    assert_eq!(current(), Some(Epoch(3)));
 }
 
 #[test]
@@ -265,7 +274,7 @@ fn a_damaged_member_is_refilled() {
     worker.load_epochs(Zxid(0)).unwrap();
     run(&mut worker, vec![append(1), append(2), append(3)]);
     worker.close().unwrap();
-    epochs::write(&RealDisk, &files, Epoch::Accepted, 7).unwrap();
+    epochs::write(&RealDisk, &files, EpochFile::Accepted, Epoch(7)).unwrap();
     for name in ["log.1", "snapshot.0"] {
         let path = files.join(name);
         let mut bytes = std::fs::read(&path).unwrap();
@@ -284,7 +293,7 @@ fn a_damaged_member_is_refilled() {
         let (mut worker, loaded) = Worker::open_member(store(), settings).unwrap();
         assert!(loaded.damage.is_some());
         assert_eq!(loaded.database.last_zxid(), Zxid(-1));
-        assert_eq!(worker.load_epochs(Zxid(-1)).unwrap().accepted, 7);
+        assert_eq!(worker.load_epochs(Zxid(-1)).unwrap().accepted, Epoch(7));
         assert!(files.join("log.1").exists());
     }
     let (mut worker, _) = Worker::open_member(store(), settings).unwrap();
@@ -297,7 +306,10 @@ fn a_damaged_member_is_refilled() {
     worker.close().unwrap();
     let (mut worker, loaded) = Worker::open(store(), settings).unwrap();
     assert_eq!(loaded.found.zxid, Zxid(zxid + 1));
-    assert_eq!(worker.load_epochs(loaded.found.zxid).unwrap().accepted, 7);
+    assert_eq!(
+        worker.load_epochs(loaded.found.zxid).unwrap().accepted,
+        Epoch(7)
+    );
     for name in ["damaged.log.1", "damaged.snapshot.0"] {
         assert!(files.join(name).exists(), "{name}");
     }

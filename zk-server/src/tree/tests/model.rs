@@ -13,6 +13,7 @@ use proto::zk::stat::StatPersisted;
 use proto::zk::txn::*;
 
 use super::super::{Database, EphemeralTypes};
+use crate::ids::SessionId;
 use crate::image::{ImageNode, ImageSink, ImageSource};
 
 const TYPES: EphemeralTypes = EphemeralTypes {
@@ -282,7 +283,7 @@ proptest! {
         prop_assert_eq!(again.tree().acls().len(), db.tree().acls().len());
         for owner in [7, 8] {
             let sorted = |db: &Database| {
-                let mut paths = db.tree().ephemerals_of(owner);
+                let mut paths = db.tree().ephemerals_of(SessionId(owner));
                 paths.sort();
                 paths
             };

@@ -13,14 +13,13 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION, Touch};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now};
+use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::store::epochs::MAX_EPOCH;
 
 use super::event::Event;
 use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::settings::Settings;
-use super::zxid::epoch_of;
 
 pub(super) use state::{Handler, Stage};
 pub(super) use sync::{Begun, send};
@@ -28,9 +27,9 @@ pub(super) use sync::{Begun, send};
 /// Content of a learner's first packet.
 #[derive(Debug)]
 pub(super) struct LearnerIdentity {
-    pub server: i64,
+    pub server: ServerId,
     pub role: Role,
-    pub accepted_epoch: i64,
+    pub accepted_epoch: Epoch,
 }
 
 #[derive(Debug)]
@@ -92,14 +91,14 @@ impl Handlers {
     }
 
     /// An older connection of that server: one that has not been seen to break.
-    pub(super) fn older_link(&self, server: i64) -> Option<LinkId> {
+    pub(super) fn older_link(&self, server: ServerId) -> Option<LinkId> {
         let mut all = self.all.iter();
         let older = all.find(|(_, learner)| learner.server == Some(server));
         older.map(|(&link, _)| link)
     }
 
     /// Whether that server serves by a connection that has not been seen to break.
-    pub(super) fn is_followed_by(&self, server: i64) -> bool {
+    pub(super) fn is_followed_by(&self, server: ServerId) -> bool {
         let serves = |l: &Handler| l.server == Some(server) && l.stage == Stage::Active;
         self.all.values().any(serves)
     }
@@ -136,7 +135,7 @@ impl Handlers {
     pub(super) fn send_leader_info(
         &mut self,
         link: LinkId,
-        epoch: i64,
+        epoch: Epoch,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -145,7 +144,7 @@ impl Handlers {
             learner.stage = Stage::Informed;
             learner.deadline_us = Some(deadline);
             learner.sent += 1;
-            send(link, QuorumPacket::leader_info(epoch), out);
+            send(link, QuorumPacket::leader_info(epoch.0), out);
         }
     }
 
@@ -156,13 +155,13 @@ impl Handlers {
         link: LinkId,
         packet: &QuorumPacket,
         now: Now,
-    ) -> Result<Option<i64>, String> {
+    ) -> Result<Option<Epoch>, String> {
         if packet.kind != PacketType::AckEpoch {
             return Err(format!("{:?} is not ACKEPOCH", packet.kind));
         }
         let epoch = packet.acked_epoch().map_err(|error| error.to_string())?;
-        let zxid = packet.zxid;
-        if zxid < -1 {
+        let zxid = Zxid(packet.zxid);
+        if zxid < Zxid::NONE {
             return Err(format!("its history ends at 0x{zxid:x}, which can't be"));
         }
         let deadline = self.init_deadline_us(now);
@@ -170,7 +169,7 @@ impl Handlers {
             learner.stage = Stage::Elected { zxid };
             learner.deadline_us = Some(deadline);
         }
-        Ok(epoch)
+        Ok(epoch.map(Epoch))
     }
 
     /// The last byte of a snapshot has been written: from here on the learner is expected to answer
@@ -220,7 +219,7 @@ impl Handlers {
     /// PING to all that are sent commits, or to those of one role. Returns those that have owed an ACK for too long.
     pub(super) fn ping(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         only: Option<Role>,
         now: Now,
         out: &mut Vec<Effect>,
@@ -238,7 +237,7 @@ impl Handlers {
                 late.push(link);
             } else {
                 learner.sent += 1;
-                send(link, QuorumPacket::new(PacketType::Ping, zxid), out);
+                send(link, QuorumPacket::new(PacketType::Ping, zxid.0), out);
             }
         }
         late
@@ -267,7 +266,7 @@ impl Handlers {
         for learner in self.all.values_mut() {
             if learner.role == Role::Observer {
                 (learner.received, learner.sent, learner.requests) = (0, 0, 0);
-                learner.last_zxid = -1;
+                learner.last_zxid = Zxid::NONE;
             }
         }
     }
@@ -297,8 +296,8 @@ impl Handlers {
 /// version.
 pub(super) fn parse_learner_info(
     packet: &QuorumPacket,
-    me: i64,
-    config_version: i64,
+    me: ServerId,
+    config_version: Zxid,
 ) -> Result<LearnerIdentity, String> {
     let role = match packet.kind {
         PacketType::FollowerInfo => Role::Participant,
@@ -311,7 +310,7 @@ pub(super) fn parse_learner_info(
     };
     let info = LearnerInfo::read(packet);
     let server = match info.server {
-        Some(server) if info.protocol >= PROTOCOL_VERSION => server,
+        Some(server) if info.protocol >= PROTOCOL_VERSION => ServerId(server),
         _ => return Err("it is older than 3.4, which is not supported".to_owned()),
     };
     if server == me {
@@ -321,14 +320,14 @@ pub(super) fn parse_learner_info(
     }
     if info
         .config_version
-        .is_some_and(|theirs| theirs > config_version)
+        .is_some_and(|theirs| Zxid(theirs) > config_version)
     {
         return Err(
             "Follower is ahead of the leader (has a later activated configuration)".to_owned(),
         );
     }
-    let accepted_epoch = epoch_of(packet.zxid);
-    if !(-1..MAX_EPOCH).contains(&accepted_epoch) {
+    let accepted_epoch = Zxid(packet.zxid).epoch();
+    if !(Zxid::NONE.epoch()..MAX_EPOCH).contains(&accepted_epoch) {
         return Err(format!(
             "it accepted epoch {accepted_epoch}, which can't be"
         ));
@@ -342,7 +341,7 @@ pub(super) fn parse_learner_info(
 
 /// Stands with the timeout 0 among the sessions of an answer to PING when the disk of a voter is nearly full. No session
 /// has this id, so Java's leaders pass over it.
-pub(crate) const DISK_FULL_SESSION: i64 = 0;
+pub(crate) const DISK_FULL_SESSION: SessionId = SessionId::NONE;
 
 /// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
 pub(super) fn read_ping_reply(
@@ -352,12 +351,13 @@ pub(super) fn read_ping_reply(
     let mut is_disk_full = false;
     for touch in Touch::read(packet) {
         let touch = touch.map_err(|error| error.to_string())?;
-        if touch.session == DISK_FULL_SESSION {
+        let session = SessionId(touch.session);
+        if session == DISK_FULL_SESSION {
             is_disk_full |= touch.timeout_ms == 0;
             continue;
         }
         out.push(Effect::Touch {
-            session: touch.session,
+            session,
             timeout_ms: touch.timeout_ms,
         });
     }

@@ -7,6 +7,7 @@ use proto::quorum::Identities;
 
 use crate::auth::Identity;
 use crate::config::Role;
+use crate::ids::{ServerId, Zxid};
 use crate::zab::event::Sync;
 use crate::zab::silence::Silence;
 
@@ -20,9 +21,9 @@ pub(in crate::zab) enum Stage {
     /// LEADERINFO is sent, ACKEPOCH is next.
     Informed,
     /// Has acknowledged the epoch, others have not yet. `zxid`: the end of its history.
-    Elected { zxid: i64 },
+    Elected { zxid: Zxid },
     /// The missing transactions are being read from the log.
-    ReadingLog { zxid: i64 },
+    ReadingLog { zxid: Zxid },
     /// NEWLEADER is sent, its ACK is next. From here on it gets proposals and commits.
     Syncing,
     /// Has acknowledged NEWLEADER, others have not yet.
@@ -37,7 +38,7 @@ pub(in crate::zab) struct Handler {
     /// when it connected, in milliseconds since 1970
     pub since_ms: i64,
     /// `None` until it has identified itself
-    pub server: Option<i64>,
+    pub server: Option<ServerId>,
     pub role: Role,
     pub stage: Stage,
     /// until when it has to send something; `None` while it waits for others
@@ -60,7 +61,7 @@ pub(in crate::zab) struct Handler {
     pub sent: u64,
     pub requests: u64,
     /// the last zxid that was sent to it
-    pub last_zxid: i64,
+    pub last_zxid: Zxid,
     /// what the last request's client had proved, as it came and as it is used
     proved: (Identities, Arc<[Identity]>),
 }
@@ -90,7 +91,7 @@ impl Handler {
             received: 0,
             sent: 0,
             requests: 0,
-            last_zxid: -1,
+            last_zxid: Zxid::NONE,
             proved: (Identities::default(), Arc::default()),
         }
     }
@@ -121,8 +122,8 @@ impl Handler {
 pub(in crate::zab) struct AckCheck {
     started: bool,
     /// zxid, and when it was sent
-    current: Option<(i64, u64)>,
-    next: Option<(i64, u64)>,
+    current: Option<(Zxid, u64)>,
+    next: Option<(Zxid, u64)>,
 }
 
 impl AckCheck {
@@ -130,7 +131,7 @@ impl AckCheck {
         self.started = true;
     }
 
-    pub(in crate::zab) fn on_proposal(&mut self, zxid: i64, at_us: u64) {
+    pub(in crate::zab) fn on_proposal(&mut self, zxid: Zxid, at_us: u64) {
         if !self.started {
             return;
         }
@@ -141,8 +142,8 @@ impl AckCheck {
         }
     }
 
-    pub(in crate::zab) fn on_ack(&mut self, zxid: i64) {
-        let is = |waiting: Option<(i64, u64)>| waiting.is_some_and(|(other, _)| other == zxid);
+    pub(in crate::zab) fn on_ack(&mut self, zxid: Zxid) {
+        let is = |waiting: Option<(Zxid, u64)>| waiting.is_some_and(|(other, _)| other == zxid);
         if is(self.current) {
             self.current = self.next.take();
         } else if is(self.next) {

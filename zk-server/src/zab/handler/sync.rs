@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now, Zxid};
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
 use crate::zab::event::{Event, Sync};
@@ -23,7 +23,7 @@ pub(in crate::zab) enum Begun {
     /// The missing transactions are being read from the log, or the learner is gone.
     Waits,
     /// All that is committed is sent; `Handlers::send_new_leader` ends it.
-    Sent { server: i64, role: Role },
+    Sent { server: ServerId, role: Role },
 }
 
 impl Handlers {
@@ -31,7 +31,7 @@ impl Handlers {
     pub(in crate::zab) fn begin_sync(
         &mut self,
         link: LinkId,
-        zxid: i64,
+        zxid: Zxid,
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
@@ -43,7 +43,7 @@ impl Handlers {
                 learner.deadline_us = None;
                 out.push(Effect::Disk(DiskOrder::ReadLog {
                     link,
-                    after: Zxid(zxid),
+                    after: zxid,
                     bytes,
                 }));
             }
@@ -73,7 +73,7 @@ impl Handlers {
     fn execute_plan(
         &mut self,
         link: LinkId,
-        zxid: i64,
+        zxid: Zxid,
         plan: Plan,
         db: &Database,
         now: Now,
@@ -93,7 +93,7 @@ impl Handlers {
         learner.sync = Some(sync);
         learner.deadline_us = (sync != Sync::Snap).then_some(deadline);
         let (server, role) = (learner.server.unwrap_or_default(), learner.role);
-        let leader_zxid = db.last_zxid().0;
+        let leader_zxid = db.last_zxid();
         out.push(Effect::Log(Event::Synchronizing {
             server,
             sync,
@@ -105,14 +105,18 @@ impl Handlers {
         let before = out.len();
         match plan {
             Plan::Diff { announce, then } => {
-                send(link, QuorumPacket::new(PacketType::Diff, announce), out);
+                send(link, QuorumPacket::new(PacketType::Diff, announce.0), out);
                 send_committed(link, then, out);
             }
             Plan::Trunc { to } => {
-                send(link, QuorumPacket::new(PacketType::Trunc, to), out);
+                send(link, QuorumPacket::new(PacketType::Trunc, to.0), out);
             }
             Plan::Snap | Plan::ReadLog { .. } => {
-                send(link, QuorumPacket::new(PacketType::Snap, leader_zxid), out);
+                send(
+                    link,
+                    QuorumPacket::new(PacketType::Snap, leader_zxid.0),
+                    out,
+                );
                 out.push(Effect::SendSnapshot { link });
             }
         }
@@ -146,14 +150,15 @@ impl Handlers {
     pub(in crate::zab) fn send_new_leader(
         &mut self,
         link: LinkId,
-        epoch: i64,
+        epoch: Epoch,
         config: Bytes,
         out: &mut Vec<Effect>,
     ) {
-        let new_leader = QuorumPacket::with_data(PacketType::NewLeader, epoch << 32, config);
+        let zxid = epoch.zxid(0);
+        let new_leader = QuorumPacket::with_data(PacketType::NewLeader, zxid.0, config);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.sent += 1;
-            learner.last_zxid = epoch << 32;
+            learner.last_zxid = zxid;
             send(link, new_leader, out);
         }
     }
@@ -162,7 +167,7 @@ impl Handlers {
         &mut self,
         link: LinkId,
         packet: &QuorumPacket,
-        epoch: i64,
+        epoch: Epoch,
         now: Now,
     ) -> Result<(), String> {
         if packet.kind != PacketType::Ack {
@@ -171,7 +176,7 @@ impl Handlers {
                 "Next packet was supposed to be an ACK, but received packet: {kind:?}"
             ));
         }
-        let (zxid, ours) = (packet.zxid, epoch << 32);
+        let (zxid, ours) = (Zxid(packet.zxid), epoch.zxid(0));
         if zxid != ours {
             return Err(format!(
                 "NEWLEADER ACK is from a different epoch - current 0x{ours:x} received 0x{zxid:x}"
@@ -192,10 +197,10 @@ fn send_committed(link: LinkId, history: History, out: &mut Vec<Effect>) {
     for (zxid, record) in history {
         send(
             link,
-            QuorumPacket::with_data(PacketType::Proposal, zxid, record),
+            QuorumPacket::with_data(PacketType::Proposal, zxid.0, record),
             out,
         );
-        send(link, QuorumPacket::new(PacketType::Commit, zxid), out);
+        send(link, QuorumPacket::new(PacketType::Commit, zxid.0), out);
     }
 }
 

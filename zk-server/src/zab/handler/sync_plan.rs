@@ -8,23 +8,22 @@ use bytes::Bytes;
 
 use crate::ids::Zxid;
 use crate::tree::Database;
-use crate::zab::zxid::{begins_epoch, is_successor};
 
 use crate::zab::settings::Settings;
 
 /// Transactions, committed all.
-pub(super) type History = Vec<(i64, Bytes)>;
+pub(super) type History = Vec<(Zxid, Bytes)>;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Plan {
     /// `announce`: the leader's last committed zxid, which the packet names
     Diff {
-        announce: i64,
+        announce: Zxid,
         then: History,
     },
     /// Cut everything after `to`.
     Trunc {
-        to: i64,
+        to: Zxid,
     },
     Snap,
     /// Decide again with what the log has after the learner's last zxid.
@@ -33,12 +32,12 @@ pub(super) enum Plan {
     },
 }
 
-pub(super) fn plan_sync(learner: i64, db: &Database, settings: &Settings) -> Plan {
-    let last = db.last_zxid().0;
+pub(super) fn plan_sync(learner: Zxid, db: &Database, settings: &Settings) -> Plan {
+    let last = db.last_zxid();
     let committed = db.committed();
     let min = committed.min_zxid().unwrap_or(last);
     let max = committed.max_zxid().unwrap_or(last);
-    if settings.force_snap_sync || learner < 0 {
+    if settings.force_snap_sync || learner < Zxid::ZERO {
         Plan::Snap
     } else if last == learner {
         Plan::Diff {
@@ -48,7 +47,7 @@ pub(super) fn plan_sync(learner: i64, db: &Database, settings: &Settings) -> Pla
     } else if max != last {
         // The committed log is not that of this database.
         Plan::Snap
-    } else if learner > max && !begins_epoch(learner) {
+    } else if learner > max && !learner.begins_epoch() {
         // It has what no quorum committed: it may be an old leader.
         Plan::Trunc { to: max }
     } else if (min..=max).contains(&learner) {
@@ -67,16 +66,16 @@ pub(super) fn plan_sync(learner: i64, db: &Database, settings: &Settings) -> Pla
 
 /// `log` begins at or before the learner's last zxid; its end may not be committed.
 pub(super) fn plan_with_log(
-    learner: i64,
+    learner: Zxid,
     db: &Database,
     log: &[(Zxid, Bytes)],
     settings: &Settings,
 ) -> Plan {
-    if log.first().is_none_or(|&(first, _)| first.0 > learner) {
+    if log.first().is_none_or(|&(first, _)| first > learner) {
         return Plan::Snap;
     }
-    let last = db.last_zxid().0;
-    let read = log.iter().map(|(zxid, record)| (zxid.0, record.clone()));
+    let last = db.last_zxid();
+    let read = log.iter().cloned();
     let read: History = read.take_while(|&(zxid, _)| zxid <= last).collect();
     let read_to = read.last().map_or(learner, |&(zxid, _)| zxid);
     // A snapshot was received since, or more has been committed than memory keeps. (That an epoch begins
@@ -99,13 +98,13 @@ pub(super) fn plan_with_log(
 /// One that is too long for any learner (Java writes such, by `auth` entries that stand for long identities) fits into
 /// a snapshot: there each of its parts is read alone.
 fn plan_from_history(
-    learner: i64,
-    announce: i64,
-    history: impl Iterator<Item = (i64, Bytes)>,
+    learner: Zxid,
+    announce: Zxid,
+    history: impl Iterator<Item = (Zxid, Bytes)>,
     settings: &Settings,
 ) -> Plan {
     // That one has all that came before the epoch (Java: `isPeerNewEpochZxid`).
-    let mut found = begins_epoch(learner);
+    let mut found = learner.begins_epoch();
     let mut last = learner;
     let mut then = Vec::new();
     for (zxid, record) in history {
@@ -113,7 +112,7 @@ fn plan_from_history(
         if zxid <= last {
             continue;
         }
-        if !found || !is_successor(last, zxid) || record.len() > settings.longest_record {
+        if !found || !zxid.is_successor_of(last) || record.len() > settings.longest_record {
             return Plan::Snap;
         }
         last = zxid;
@@ -138,19 +137,25 @@ mod tests {
     }
 
     fn then(zxids: &[i64]) -> History {
-        zxids.iter().map(|&zxid| (zxid, record(zxid))).collect()
+        zxids
+            .iter()
+            .map(|&zxid| (Zxid(zxid), record(zxid)))
+            .collect()
     }
 
     fn diff(announce: i64, zxids: &[i64]) -> Plan {
         Plan::Diff {
-            announce,
+            announce: Zxid(announce),
             then: then(zxids),
         }
     }
 
-    fn read_log(zxids: &[i64]) -> Vec<(Zxid, Bytes)> {
-        let read = then(zxids).into_iter();
-        read.map(|(zxid, record)| (Zxid(zxid), record)).collect()
+    fn plan(learner: i64, db: &Database, settings: &Settings) -> Plan {
+        plan_sync(Zxid(learner), db, settings)
+    }
+
+    fn plan_after_reading(learner: i64, db: &Database, log: &[i64]) -> Plan {
+        plan_with_log(Zxid(learner), db, &then(log), &DEFAULT)
     }
 
     const NO_LOG: Settings = Settings {
@@ -163,33 +168,33 @@ mod tests {
     #[test]
     fn without_a_committed_log() {
         let db = leader(&[1], 0);
-        assert_eq!(plan_sync(3, &db, &DEFAULT), Plan::Trunc { to: 1 });
-        assert_eq!(plan_sync(1, &db, &DEFAULT), diff(1, &[]));
-        assert_eq!(plan_sync(0, &db, &NO_LOG), Plan::Snap);
-        assert!(matches!(plan_sync(0, &db, &DEFAULT), Plan::ReadLog { .. }));
+        assert_eq!(plan(3, &db, &DEFAULT), Plan::Trunc { to: Zxid(1) });
+        assert_eq!(plan(1, &db, &DEFAULT), diff(1, &[]));
+        assert_eq!(plan(0, &db, &NO_LOG), Plan::Snap);
+        assert!(matches!(plan(0, &db, &DEFAULT), Plan::ReadLog { .. }));
     }
 
     /// Java: `testCommittedLog`.
     #[test]
     fn within_the_committed_log() {
         let db = leader(&[1, 2, 3, 4, 5], 3);
-        assert_eq!(plan_sync(6, &db, &DEFAULT), Plan::Trunc { to: 5 });
-        assert_eq!(plan_sync(5, &db, &DEFAULT), diff(5, &[]));
-        assert_eq!(plan_sync(4, &db, &DEFAULT), diff(5, &[5]));
-        assert_eq!(plan_sync(3, &db, &DEFAULT), diff(5, &[4, 5]));
-        assert_eq!(plan_sync(2, &db, &NO_LOG), Plan::Snap);
+        assert_eq!(plan(6, &db, &DEFAULT), Plan::Trunc { to: Zxid(5) });
+        assert_eq!(plan(5, &db, &DEFAULT), diff(5, &[]));
+        assert_eq!(plan(4, &db, &DEFAULT), diff(5, &[5]));
+        assert_eq!(plan(3, &db, &DEFAULT), diff(5, &[4, 5]));
+        assert_eq!(plan(2, &db, &NO_LOG), Plan::Snap);
         let forced = Settings {
             force_snap_sync: true,
             ..DEFAULT
         };
-        assert_eq!(plan_sync(5, &db, &forced), Plan::Snap);
-        assert_eq!(plan_sync(-1, &db, &DEFAULT), Plan::Snap, "it has no data");
+        assert_eq!(plan(5, &db, &forced), Plan::Snap);
+        assert_eq!(plan(-1, &db, &DEFAULT), Plan::Snap, "it has no data");
         let short = Settings {
             longest_record: record(4).len() - 1,
             ..DEFAULT
         };
-        assert_eq!(plan_sync(3, &db, &short), Plan::Snap, "no learner reads it");
-        assert_eq!(plan_sync(5, &db, &short), diff(5, &[]));
+        assert_eq!(plan(3, &db, &short), Plan::Snap, "no learner reads it");
+        assert_eq!(plan(5, &db, &short), diff(5, &[]));
     }
 
     /// Java: `testTxnLog`, `testTxnLogOnly`, `testTxnLogGap`. The log ends with what is not
@@ -198,8 +203,8 @@ mod tests {
     fn from_the_log_on_disk() {
         for kept in [0, 1, 3] {
             let db = leader(&[1, 2, 3, 4, 5, 6, 7], kept);
-            let of = |learner, log: &[i64]| plan_with_log(learner, &db, &read_log(log), &DEFAULT);
-            assert!(matches!(plan_sync(3, &db, &DEFAULT), Plan::ReadLog { .. }));
+            let of = |learner, log: &[i64]| plan_after_reading(learner, &db, log);
+            assert!(matches!(plan(3, &db, &DEFAULT), Plan::ReadLog { .. }));
             assert_eq!(of(3, &[3, 4, 5, 6, 7, 8]), diff(7, &[4, 5, 6, 7]));
             assert_eq!(of(3, &[2, 3, 4, 5, 6, 7]), diff(7, &[4, 5, 6, 7]));
             assert_eq!(of(3, &[4, 5, 6, 7]), Plan::Snap, "begins too late");
@@ -207,7 +212,7 @@ mod tests {
             assert_eq!(of(3, &[3, 5, 6, 7]), Plan::Snap, "a hole");
         }
         let db = leader(&[1, 2, 3, 4, 5, 6, 7, 8], 2);
-        let of = |log: &[i64]| plan_with_log(3, &db, &read_log(log), &DEFAULT);
+        let of = |log: &[i64]| plan_after_reading(3, &db, log);
         assert_eq!(of(&[2, 3, 4]), Plan::Snap, "a gap before the committed log");
         assert_eq!(of(&[2, 3, 4, 5, 6]), diff(8, &[4, 5, 6, 7, 8]));
     }
@@ -224,13 +229,10 @@ mod tests {
             for zxid in [z(11, 1), z(11, 2)] {
                 let applied = db.apply_logged(&record(zxid));
                 applied.expect("a record that can be applied");
-                db.committed_mut().push(zxid, record(zxid));
+                db.committed_mut().push(Zxid(zxid), record(zxid));
             }
-            assert!(matches!(
-                plan_sync(z(9, 5), &db, &DEFAULT),
-                Plan::ReadLog { .. }
-            ));
-            let of_log = plan_with_log(z(9, 5), &db, &read_log(&[z(9, 4), z(9, 5)]), &DEFAULT);
+            assert!(matches!(plan(z(9, 5), &db, &DEFAULT), Plan::ReadLog { .. }));
+            let of_log = plan_after_reading(z(9, 5), &db, &[z(9, 4), z(9, 5)]);
             assert_eq!(of_log, Plan::Snap);
         }
     }
@@ -241,26 +243,26 @@ mod tests {
         let history = [z(0, 1), z(1, 1), z(1, 2)];
         let db = leader(&history, 2);
         let end = z(1, 2);
-        assert_eq!(plan_sync(z(1, 1), &db, &DEFAULT), diff(end, &[end]));
-        let of_log = plan_with_log(0, &db, &read_log(&history), &DEFAULT);
+        assert_eq!(plan(z(1, 1), &db, &DEFAULT), diff(end, &[end]));
+        let of_log = plan_after_reading(0, &db, &history);
         assert_eq!(of_log, Plan::Snap, "nothing says that it lacks no more");
         let db = leader(&history, 3);
         let all = diff(z(1, 2), &[z(1, 1), z(1, 2)]);
-        assert_eq!(plan_sync(z(1, 0), &db, &DEFAULT), all);
+        assert_eq!(plan(z(1, 0), &db, &DEFAULT), all);
         assert_eq!(
-            plan_sync(z(2, 0), &db, &DEFAULT),
+            plan(z(2, 0), &db, &DEFAULT),
             Plan::Snap,
             "later than all here"
         );
         // The leader too: it began with a snapshot of that moment.
         let mut db = Database::for_snapshot(EphemeralTypes::default(), true);
         db.finish_load(Zxid(z(2, 0)));
-        assert_eq!(plan_sync(z(2, 0), &db, &DEFAULT), diff(z(2, 0), &[]));
+        assert_eq!(plan(z(2, 0), &db, &DEFAULT), diff(z(2, 0), &[]));
         assert_eq!(
-            plan_sync(z(2, 3), &db, &DEFAULT),
-            Plan::Trunc { to: z(2, 0) }
+            plan(z(2, 3), &db, &DEFAULT),
+            Plan::Trunc { to: Zxid(z(2, 0)) }
         );
-        let of_log = plan_with_log(z(1, 1), &db, &read_log(&history), &DEFAULT);
+        let of_log = plan_after_reading(z(1, 1), &db, &history);
         assert_eq!(
             of_log,
             Plan::Snap,
@@ -275,9 +277,9 @@ mod tests {
         for kept in [0, 4] {
             let db = leader(&history, kept);
             let learner = z(3, 1);
-            let decided = match plan_sync(learner, &db, &DEFAULT) {
-                Plan::ReadLog { .. } => plan_with_log(learner, &db, &read_log(&history), &DEFAULT),
-                plan => plan,
+            let decided = match plan(learner, &db, &DEFAULT) {
+                Plan::ReadLog { .. } => plan_after_reading(learner, &db, &history),
+                other => other,
             };
             assert_eq!(decided, Plan::Snap);
         }
@@ -287,11 +289,11 @@ mod tests {
     #[test]
     fn a_hole_is_never_sent() {
         let db = leader(&[z(1, 1), z(1, 2), z(1, 4), z(2, 1)], 4);
-        assert_eq!(plan_sync(z(1, 2), &db, &DEFAULT), Plan::Snap);
-        assert_eq!(plan_sync(z(1, 4), &db, &DEFAULT), diff(z(2, 1), &[z(2, 1)]));
+        assert_eq!(plan(z(1, 2), &db, &DEFAULT), Plan::Snap);
+        assert_eq!(plan(z(1, 4), &db, &DEFAULT), diff(z(2, 1), &[z(2, 1)]));
         let db = leader(&[z(1, 1), z(2, 2)], 4);
         assert_eq!(
-            plan_sync(z(1, 1), &db, &DEFAULT),
+            plan(z(1, 1), &db, &DEFAULT),
             Plan::Snap,
             "an epoch begins with 1"
         );

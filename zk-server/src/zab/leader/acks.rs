@@ -1,20 +1,22 @@
 //! Servers that have logged a proposal. A leader has one such set for each write, with a few servers in
 //! it: those take no memory of their own.
 
+use crate::ids::ServerId;
+
 /// Servers that are kept without memory of their own.
 const INLINE_SERVERS: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Acks {
-    few: [i64; INLINE_SERVERS],
+    few: [ServerId; INLINE_SERVERS],
     count: usize,
     /// all of them, once they were more than a few
-    many: Vec<i64>,
+    many: Vec<ServerId>,
 }
 
 impl Acks {
     /// In no order, each once.
-    pub(super) fn servers(&self) -> &[i64] {
+    pub(super) fn servers(&self) -> &[ServerId] {
         if self.many.is_empty() {
             &self.few[..self.count]
         } else {
@@ -22,12 +24,12 @@ impl Acks {
         }
     }
 
-    pub(super) fn contains(&self, server: i64) -> bool {
+    pub(super) fn contains(&self, server: ServerId) -> bool {
         self.servers().contains(&server)
     }
 
     /// False when it was there.
-    pub(super) fn insert(&mut self, server: i64) -> bool {
+    pub(super) fn insert(&mut self, server: ServerId) -> bool {
         if self.contains(server) {
             return false;
         }
@@ -44,7 +46,7 @@ impl Acks {
         true
     }
 
-    pub(super) fn remove(&mut self, server: i64) {
+    pub(super) fn remove(&mut self, server: ServerId) {
         self.many.retain(|&other| other != server);
         let few = &mut self.few[..self.count];
         if let Some(at) = few.iter().position(|&other| other == server) {
@@ -67,16 +69,17 @@ mod tests {
         fn a_set_is_a_set(steps in proptest::collection::vec((prop::bool::weighted(0.7), 0..9i64), 0..60)) {
             let (mut acks, mut model) = (Acks::default(), BTreeSet::new());
             for (add, server) in steps {
+                let server = ServerId(server);
                 if add {
                     prop_assert_eq!(acks.insert(server), model.insert(server));
                 } else {
                     acks.remove(server);
                     model.remove(&server);
                 }
-                let servers: BTreeSet<i64> = acks.servers().iter().copied().collect();
+                let servers: BTreeSet<ServerId> = acks.servers().iter().copied().collect();
                 prop_assert_eq!(acks.servers().len(), servers.len());
                 prop_assert_eq!(&servers, &model);
-                prop_assert!((0..9).all(|server| acks.contains(server) == model.contains(&server)));
+                prop_assert!((0..9).map(ServerId).all(|server| acks.contains(server) == model.contains(&server)));
             }
         }
     }

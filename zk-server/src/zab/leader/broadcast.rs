@@ -16,29 +16,28 @@ use super::{Leader, Phase};
 use crate::auth::Identity;
 use crate::config::Role;
 use crate::core::io::RemoteRequest;
-use crate::ids::{LinkId, Now};
+use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::quorum::View;
 use crate::zab::handler::{self, Handler, send};
 use crate::zab::io::Effect;
 use crate::zab::renewal::RENEWAL_SESSION;
 use crate::zab::silence::Due;
-use crate::zab::zxid::{COUNTER, begins_epoch};
 
 impl Leader {
     pub(super) fn propose(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         record: Bytes,
         config: Option<View>,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        if zxid & COUNTER == COUNTER {
+        if zxid.counter() == u32::MAX {
             let reason = "zxid lower 32 bits have rolled over, forcing re-election, and therefore new epoch start";
             return self.abandon(reason.to_owned(), out);
         }
         debug_assert!(zxid > self.last_proposed, "proposals are in order");
-        debug_assert_eq!(zxid >> 32, self.epoch, "a leader proposes in its epoch");
+        debug_assert_eq!(zxid.epoch(), self.epoch, "a leader proposes in its epoch");
         let mut views = self.views.clone();
         if let Some(view) = &config {
             self.views.last_seen = view.clone();
@@ -65,7 +64,7 @@ impl Leader {
     }
 
     /// Reports that this server's log is durable up to `zxid`: its own ACK.
-    pub(super) fn on_logged(&mut self, zxid: i64, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn on_logged(&mut self, zxid: Zxid, now: Now, out: &mut Vec<Effect>) {
         let frequency = self.settings.ack_frequency;
         for (zxid, made_ms) in self.outstanding.unlogged_up_to(zxid) {
             if is_measured(zxid, frequency) {
@@ -90,10 +89,11 @@ impl Leader {
         };
         match packet.kind {
             PacketType::Ack => {
-                learner.acks.on_ack(packet.zxid);
+                let zxid = Zxid(packet.zxid);
+                learner.acks.on_ack(zxid);
                 let server = learner.server.filter(|_| learner.role == Role::Participant);
                 if let Some(server) = server {
-                    self.on_ack(server, packet.zxid, now, out);
+                    self.on_ack(server, zxid, now, out);
                 }
             }
             PacketType::Ping => {
@@ -101,17 +101,18 @@ impl Leader {
                 if std::mem::replace(&mut learner.is_disk_full, is_full) != is_full {
                     out.push(Effect::RoomChanged);
                 }
-                self.on_ping_reply(link, packet.zxid, now, out);
+                self.on_ping_reply(link, Zxid(packet.zxid), now, out);
             }
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
-                if ask.session == RENEWAL_SESSION {
+                let session = SessionId(ask.session);
+                if session == RENEWAL_SESSION {
                     self.on_renewal(link, ask, now, out);
                     return Ok(());
                 }
                 out.push(Effect::Revalidate {
                     link,
-                    session: ask.session,
+                    session,
                     timeout_ms: ask.timeout_ms,
                 });
             }
@@ -140,7 +141,7 @@ impl Leader {
         }
         out.push(Effect::Request(RemoteRequest {
             link,
-            session: request.session,
+            session: SessionId(request.session),
             xid: request.cxid,
             op: request.op,
             body: request.body,
@@ -148,14 +149,14 @@ impl Leader {
         }));
     }
 
-    fn on_ack(&mut self, server: i64, zxid: i64, now: Now, out: &mut Vec<Effect>) {
+    fn on_ack(&mut self, server: ServerId, zxid: Zxid, now: Now, out: &mut Vec<Effect>) {
         if is_measured(zxid, self.settings.ack_frequency) {
             if let Some(made_ms) = self.outstanding.made_ms(zxid) {
                 note_ack(&mut self.ack_ms, server, made_ms, now);
             }
         }
         // The one after UPTODATE, and those of what is committed already, do not count.
-        if !begins_epoch(zxid) && self.outstanding.acknowledge(server, zxid) {
+        if !zxid.begins_epoch() && self.outstanding.acknowledge(server, zxid) {
             self.commit(out);
         }
     }
@@ -194,22 +195,27 @@ impl Leader {
         self.send_answers(out);
     }
 
-    fn send_committed(&mut self, proposal: &Proposal, leader: Option<i64>, out: &mut Vec<Effect>) {
+    fn send_committed(
+        &mut self,
+        proposal: &Proposal,
+        leader: Option<ServerId>,
+        out: &mut Vec<Effect>,
+    ) {
         let zxid = proposal.zxid;
         for (&link, learner) in self.learners.iter_mut() {
             if !learner.is_forwarding() {
                 continue;
             }
             let packet = match (learner.role, leader) {
-                (Role::Participant, None) => QuorumPacket::new(PacketType::Commit, zxid),
+                (Role::Participant, None) => QuorumPacket::new(PacketType::Commit, zxid.0),
                 (Role::Participant, Some(leader)) => {
-                    QuorumPacket::commit_and_activate(zxid, leader)
+                    QuorumPacket::commit_and_activate(zxid.0, leader.0)
                 }
                 (Role::Observer, None) => {
-                    QuorumPacket::with_data(PacketType::Inform, zxid, proposal.record.clone())
+                    QuorumPacket::with_data(PacketType::Inform, zxid.0, proposal.record.clone())
                 }
                 (Role::Observer, Some(leader)) => {
-                    QuorumPacket::inform_and_activate(zxid, leader, &proposal.record)
+                    QuorumPacket::inform_and_activate(zxid.0, leader.0, &proposal.record)
                 }
             };
             learner.sent += 1;
@@ -220,13 +226,17 @@ impl Leader {
 
     /// Designated leader of the new configuration: this server if it votes there at the same
     /// address, else one that has acknowledged the most (Java: `getDesignatedLeader`).
-    pub(super) fn designated_leader(&self, view: &View, acks: impl Iterator<Item = i64>) -> i64 {
+    pub(super) fn designated_leader(
+        &self,
+        view: &View,
+        acks: impl Iterator<Item = ServerId>,
+    ) -> ServerId {
         let me = self.start.me;
         let stays = view.is_voter(me)
             && view.server(me).map(|s| &s.addresses)
                 == self.views.active.server(me).map(|s| &s.addresses);
         let others = acks.filter(|&id| id != me && view.is_voter(id));
-        let mut candidates: BTreeSet<i64> = others.collect();
+        let mut candidates: BTreeSet<ServerId> = others.collect();
         let mut best = match candidates.first() {
             Some(&first) if !stays => first,
             _ => return me,
@@ -252,7 +262,7 @@ impl Leader {
 
     /// Java: `processReconfig`. A leader that is not to lead stays until its followers have left,
     /// but commits nothing any more.
-    fn activate_config(&mut self, view: View, leader: i64, out: &mut Vec<Effect>) {
+    fn activate_config(&mut self, view: View, leader: ServerId, out: &mut Vec<Effect>) {
         self.resigned = leader != self.start.me;
         if view.version() > self.views.active.version() {
             self.views.active = view.clone();
@@ -283,7 +293,7 @@ impl Leader {
     fn check_quorum(&mut self, out: &mut Vec<Effect>) {
         let counts = |ticks| move |l: &&Handler| l.counts_until_tick >= ticks;
         let synced = self.learners.values().filter(counts(self.ticks));
-        let mut ids: BTreeSet<i64> = synced.filter_map(|learner| learner.server).collect();
+        let mut ids: BTreeSet<ServerId> = synced.filter_map(|learner| learner.server).collect();
         ids.insert(self.start.me);
         if self.is_backed_by_oracle() {
             // What the other server would have acknowledged.
@@ -321,11 +331,11 @@ impl Leader {
 }
 
 /// As Java's `leader.ackLoggingFrequency` chooses them.
-fn is_measured(zxid: i64, frequency: i64) -> bool {
-    frequency > 0 && zxid % frequency == 0
+fn is_measured(zxid: Zxid, frequency: i64) -> bool {
+    frequency > 0 && zxid.0 % frequency == 0
 }
 
-fn note_ack(all: &mut BTreeMap<i64, Summary>, server: i64, made_ms: i64, now: Now) {
+fn note_ack(all: &mut BTreeMap<ServerId, Summary>, server: ServerId, made_ms: i64, now: Now) {
     // The clock has gone back meanwhile: the time is not known.
     if let Ok(ms) = u64::try_from(now.wall_ms.saturating_sub(made_ms)) {
         all.entry(server).or_default().record(ms);

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use proto::quorum::QuorumPacket;
 
-use crate::ids::{LinkId, Now};
-use crate::store::epochs::{Epoch, MAX_EPOCH};
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
+use crate::store::epochs::{EpochFile, MAX_EPOCH};
 use crate::tree::Database;
 use crate::zab::event::Event;
 use crate::zab::handler::{self, Stage};
@@ -57,8 +57,8 @@ impl Leader {
     /// ever follow it.
     fn later_epoch(
         &mut self,
-        server: i64,
-        accepted: i64,
+        server: ServerId,
+        accepted: Epoch,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let epoch = self.epoch;
@@ -85,15 +85,15 @@ impl Leader {
     /// configuration lists does not count (in Java it does, and could use up all epochs).
     pub(super) fn record_accepted_epoch(
         &mut self,
-        server: i64,
-        accepted: i64,
+        server: ServerId,
+        accepted: Epoch,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
         if server != self.start.me && !self.views.has_member(server) {
             return;
         }
-        self.epoch = self.epoch.max(accepted + self.epoch_increment());
+        self.epoch = self.epoch.max(accepted.offset(self.epoch_increment()));
         if self.epoch > MAX_EPOCH {
             let reason = format!("there is no epoch after {MAX_EPOCH}");
             return self.abandon(reason, out);
@@ -106,7 +106,7 @@ impl Leader {
         if with_me && enough {
             self.phase = Phase::Accepting;
             self.deadline_us = None;
-            self.write_epoch(Epoch::Accepted, now, out);
+            self.write_epoch(EpochFile::Accepted, now, out);
         }
     }
 
@@ -133,9 +133,10 @@ impl Leader {
     /// once it is established (ZOOKEEPER-1783).
     fn version_initial_config(&mut self, out: &mut Vec<Effect>) {
         let views = &mut self.views;
-        let initial = views.active.version() == 0 && views.last_seen.version() == 0;
+        let initial =
+            views.active.version() == Zxid::ZERO && views.last_seen.version() == Zxid::ZERO;
         if initial && self.settings.reconfig_enabled {
-            views.last_seen = views.active.with_version(self.epoch << 32);
+            views.last_seen = views.active.with_version(self.epoch.zxid(0));
             out.push(Effect::Seen(views.last_seen.clone()));
         }
     }
@@ -149,7 +150,7 @@ impl Leader {
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let epoch = self.learners.on_ack_epoch(link, packet, now)?;
-        let zxid = packet.zxid;
+        let zxid = Zxid(packet.zxid);
         let server = self.learners.get(&link).and_then(|l| l.server);
         let server = server.unwrap_or_default();
         if self.phase != Phase::Electing {
@@ -165,11 +166,12 @@ impl Leader {
                     self.deadline_us = self.deadline_us.map(|at| at.min(soon));
                 }
                 return Err(format!(
-                    "Follower is ahead of the leader, leader summary: {ours} (current epoch), {last} (last zxid)"
+                    "Follower is ahead of the leader, leader summary: {ours} (current epoch), {} (last zxid)",
+                    last.0
                 ));
             }
             // -1: it has no data, and proves nothing about what was committed (as in Java)
-            if zxid != -1 && self.views.active.is_voter(server) {
+            if zxid != Zxid::NONE && self.views.active.is_voter(server) {
                 self.electing.insert(server);
                 self.check_elected(db, now, out);
             }
@@ -190,12 +192,12 @@ impl Leader {
         if self.restore.is_some() {
             return self.request_install(out);
         }
-        self.write_epoch(Epoch::Current, now, out);
+        self.write_epoch(EpochFile::Current, now, out);
         self.synchronize_elected(db, now, out);
     }
 
     pub(super) fn synchronize_elected(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
-        let elected: Vec<(LinkId, i64)> = self
+        let elected: Vec<(LinkId, Zxid)> = self
             .learners
             .iter()
             .filter_map(|(&link, learner)| match learner.stage {
@@ -209,7 +211,7 @@ impl Leader {
     }
 
     /// Reports a notification by which a server is looking for a leader (Java: `reportLookingSid`).
-    pub fn on_server_looking(&mut self, server: i64, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_server_looking(&mut self, server: ServerId, now: Now, out: &mut Vec<Effect>) {
         let limit = self.settings.max_time_to_wait_for_epoch_ms;
         let Ok(limit) = u64::try_from(limit) else {
             return;
@@ -235,7 +237,7 @@ impl Leader {
             _ => {
                 let synced = self.views.describe(&self.established);
                 let followers = self.learners.values().filter_map(|l| l.server);
-                let present: BTreeSet<i64> = followers.chain([self.start.me]).collect();
+                let present: BTreeSet<ServerId> = followers.chain([self.start.me]).collect();
                 let hint = if self.views.have_quorum(&present) {
                     " Enough followers present. Perhaps the initTicks need to be increased."
                 } else {

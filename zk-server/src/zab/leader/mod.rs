@@ -23,11 +23,10 @@ use proto_runtime::metrics::Summary;
 use super::handler::{Handler, Handlers, Stage};
 use super::io::Effect;
 use super::settings::{Settings, Start};
-use crate::ids::LinkId;
-use crate::ids::Now;
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::Database;
 use proposal::Outstanding;
@@ -58,25 +57,25 @@ pub struct Leader {
     views: Views,
     phase: Phase,
     /// the new epoch, as far as it is known while discovering
-    epoch: i64,
+    epoch: Epoch,
     began_us: u64,
     /// until when this phase has to end
     deadline_us: Option<u64>,
     /// until when this server's disk has to have written an epoch
     disk_deadline_us: Option<u64>,
     /// have sent which epoch they accepted
-    connecting: BTreeSet<i64>,
+    connecting: BTreeSet<ServerId>,
     /// have accepted the new one
-    electing: BTreeSet<i64>,
+    electing: BTreeSet<ServerId>,
     /// have the leader's history on their disks
-    established: BTreeSet<i64>,
+    established: BTreeSet<ServerId>,
     learners: Handlers,
     outstanding: Outstanding,
-    last_proposed: i64,
-    last_committed: i64,
+    last_proposed: Zxid,
+    last_committed: Zxid,
     proposal_sizes: ProposalSizes,
     /// milliseconds from the making of a transaction to each server's ACK
-    ack_ms: BTreeMap<i64, Summary>,
+    ack_ms: BTreeMap<ServerId, Summary>,
     /// a reconfiguration has made another server the leader
     resigned: bool,
     rounds: Rounds,
@@ -96,7 +95,7 @@ impl Leader {
         Self {
             views: Views::new(start.active.clone(), start.last_seen.clone()),
             phase: Phase::Discovering,
-            epoch: start.accepted_epoch + 1,
+            epoch: start.accepted_epoch.offset(1),
             began_us: now.mono_us,
             deadline_us: Some(now.mono_us + settings.ticks_us(settings.init_limit)),
             disk_deadline_us: None,
@@ -105,8 +104,8 @@ impl Leader {
             established: BTreeSet::new(),
             learners: Handlers::new(settings),
             outstanding: Outstanding::default(),
-            last_proposed: 0,
-            last_committed: 0,
+            last_proposed: Zxid::ZERO,
+            last_committed: Zxid::ZERO,
             proposal_sizes: ProposalSizes::default(),
             ack_ms: BTreeMap::new(),
             resigned: false,
@@ -157,7 +156,7 @@ impl Leader {
     pub fn on_support_lost(&mut self, out: &mut Vec<Effect>) {
         let is_forming = !matches!(self.phase, Phase::Serving | Phase::Over);
         let followers = self.learners.values().filter_map(|learner| learner.server);
-        let present: BTreeSet<i64> = followers.chain([self.start.me]).collect();
+        let present: BTreeSet<ServerId> = followers.chain([self.start.me]).collect();
         let is_followed = self.views.have_quorum(&present) || self.is_backed_by_oracle();
         if is_forming && !is_followed && !mutants::is_active(Mutant::LeadNobody) {
             let reason = "the servers that elected this one look for a leader again";
@@ -166,7 +165,7 @@ impl Leader {
     }
 
     /// Reports whether the machine of that server is out of reach.
-    pub fn set_unreachable(&mut self, server: i64, gone: bool, now: Now) {
+    pub fn set_unreachable(&mut self, server: ServerId, gone: bool, now: Now) {
         for learner in self.learners.values_mut() {
             if learner.server == Some(server) {
                 learner.silence.set_unreachable(gone, &self.settings, now);
@@ -181,7 +180,7 @@ impl Leader {
     }
 
     /// Asks this server's disk for an epoch. While a disk hangs, another server can lead.
-    fn write_epoch(&mut self, which: Epoch, now: Now, out: &mut Vec<Effect>) {
+    fn write_epoch(&mut self, which: EpochFile, now: Now, out: &mut Vec<Effect>) {
         if !mutants::is_active(Mutant::WaitForDisk) {
             self.disk_deadline_us = Some(now.mono_us + self.patience_us());
         }
@@ -237,8 +236,8 @@ impl Leader {
             DiskDone::EpochWritten { which, value } if value == self.epoch => {
                 self.disk_deadline_us = None;
                 match (which, self.phase) {
-                    (Epoch::Accepted, Phase::Accepting) => self.on_epoch_accepted(db, now, out),
-                    (Epoch::Current, Phase::Establishing) => {
+                    (EpochFile::Accepted, Phase::Accepting) => self.on_epoch_accepted(db, now, out),
+                    (EpochFile::Current, Phase::Establishing) => {
                         self.established.insert(self.start.me);
                         if self.is_persisting() {
                             self.set_deadline(now);
@@ -248,7 +247,7 @@ impl Leader {
                     _ => {}
                 }
             }
-            DiskDone::Logged { zxid } => self.on_logged(zxid.0, now, out),
+            DiskDone::Logged { zxid } => self.on_logged(zxid, now, out),
             DiskDone::LogRead { link, records } => self.on_log_read(link, &records, db, now, out),
             _ => {}
         }
@@ -267,7 +266,7 @@ impl Leader {
     /// configuration, when the transaction is a reconfiguration.
     pub fn on_txn_appended(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         record: Bytes,
         config: Option<View>,
         now: Now,

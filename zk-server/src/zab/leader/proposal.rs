@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
 
+use crate::ids::{ServerId, Zxid};
 use crate::quorum::View;
 
 use super::acks::Acks;
@@ -12,7 +13,7 @@ use super::quorum::Views;
 
 #[derive(Debug)]
 pub(super) struct Proposal {
-    pub zxid: i64,
+    pub zxid: Zxid,
     pub record: Bytes,
     /// a quorum of these has to log it
     pub views: Views,
@@ -29,7 +30,7 @@ impl Proposal {
     }
 
     pub(super) fn to_packet(&self) -> QuorumPacket {
-        QuorumPacket::with_data(PacketType::Proposal, self.zxid, self.record.clone())
+        QuorumPacket::with_data(PacketType::Proposal, self.zxid.0, self.record.clone())
     }
 }
 
@@ -38,7 +39,7 @@ impl Proposal {
 pub(super) struct Outstanding {
     proposals: VecDeque<Proposal>,
     /// up to this zxid this server has logged them
-    logged: i64,
+    logged: Zxid,
 }
 
 impl Outstanding {
@@ -59,7 +60,7 @@ impl Outstanding {
     }
 
     /// False when there is no such proposal.
-    pub(super) fn acknowledge(&mut self, server: i64, zxid: i64) -> bool {
+    pub(super) fn acknowledge(&mut self, server: ServerId, zxid: Zxid) -> bool {
         let found = self
             .index_of(zxid)
             .and_then(|at| self.proposals.get_mut(at));
@@ -67,21 +68,21 @@ impl Outstanding {
     }
 
     /// When it was made, in milliseconds since 1970.
-    pub(super) fn made_ms(&self, zxid: i64) -> Option<i64> {
+    pub(super) fn made_ms(&self, zxid: Zxid) -> Option<i64> {
         self.proposals.get(self.index_of(zxid)?)?.made_ms()
     }
 
     /// Proposals up to `zxid` that this server had not logged yet, with their times.
-    pub(super) fn unlogged_up_to(&self, zxid: i64) -> impl Iterator<Item = (i64, i64)> + '_ {
-        let from = self.index_of(self.logged + 1).unwrap_or(0);
+    pub(super) fn unlogged_up_to(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, i64)> + '_ {
+        let from = self.index_of(self.logged.next()).unwrap_or(0);
         let rest = self.proposals.iter().skip(from);
         rest.take_while(move |proposal| proposal.zxid <= zxid)
             .filter_map(|proposal| Some((proposal.zxid, proposal.made_ms()?)))
     }
 
     /// Marks everything up to `zxid` as logged by this server.
-    pub(super) fn mark_logged(&mut self, me: i64, zxid: i64) {
-        let from = self.index_of(self.logged + 1).unwrap_or(0);
+    pub(super) fn mark_logged(&mut self, me: ServerId, zxid: Zxid) {
+        let from = self.index_of(self.logged.next()).unwrap_or(0);
         for proposal in self.proposals.iter_mut().skip(from) {
             if proposal.zxid > zxid {
                 break;
@@ -93,14 +94,14 @@ impl Outstanding {
 
     /// Removes the acknowledgements of a server that is synchronised again, as its log may have
     /// changed.
-    pub(super) fn remove_acks_of(&mut self, server: i64) {
+    pub(super) fn remove_acks_of(&mut self, server: ServerId) {
         for proposal in &mut self.proposals {
             proposal.acks.remove(server);
         }
     }
 
     /// Removes the oldest proposal if a quorum has logged it, or the server `alone`, which is enough by itself.
-    pub(super) fn pop_committed(&mut self, alone: Option<i64>) -> Option<Proposal> {
+    pub(super) fn pop_committed(&mut self, alone: Option<ServerId>) -> Option<Proposal> {
         let oldest = self.proposals.front()?;
         let enough = alone.is_some_and(|id| oldest.acks.contains(id));
         if enough || oldest.views.have_quorum(oldest.acks.servers()) {
@@ -110,9 +111,9 @@ impl Outstanding {
         }
     }
 
-    fn index_of(&self, zxid: i64) -> Option<usize> {
+    fn index_of(&self, zxid: Zxid) -> Option<usize> {
         let first = self.proposals.front()?.zxid;
-        let at = usize::try_from(zxid.checked_sub(first)?).ok()?;
+        let at = usize::try_from(zxid.0.checked_sub(first.0)?).ok()?;
         (at < self.proposals.len()).then_some(at)
     }
 }

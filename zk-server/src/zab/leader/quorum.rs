@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::config::Role;
+use crate::ids::ServerId;
 use crate::quorum::View;
 
 use super::Leader;
@@ -26,29 +27,32 @@ impl Views {
     }
 
     /// `ids` has each once.
-    pub(super) fn have_quorum<'a>(&self, ids: impl IntoIterator<Item = &'a i64> + Copy) -> bool {
+    pub(super) fn have_quorum<'a>(
+        &self,
+        ids: impl IntoIterator<Item = &'a ServerId> + Copy,
+    ) -> bool {
         self.active.is_quorum(ids) && self.pending().is_none_or(|view| view.is_quorum(ids))
     }
 
     /// Whether one of them lists the server.
-    pub(super) fn has_member(&self, id: i64) -> bool {
+    pub(super) fn has_member(&self, id: ServerId) -> bool {
         [&self.active, &self.last_seen]
             .iter()
             .any(|view| view.server(id).is_some())
     }
 
     /// Java: `hasSid`.
-    pub(super) fn is_voter_in_all(&self, id: i64) -> bool {
+    pub(super) fn is_voter_in_all(&self, id: ServerId) -> bool {
         self.active.is_voter(id) && self.pending().is_none_or(|view| view.is_voter(id))
     }
 
     /// Java: `ackSetsToString`, as `java.util.HashSet` prints it.
-    pub(super) fn describe(&self, ids: &BTreeSet<i64>) -> String {
+    pub(super) fn describe(&self, ids: &BTreeSet<ServerId>) -> String {
         let set = |view: &View| {
             let ids: Vec<String> = ids
                 .iter()
                 .filter(|&&id| view.is_voter(id))
-                .map(i64::to_string)
+                .map(ServerId::to_string)
                 .collect();
             format!("[{}]", ids.join(", "))
         };
@@ -61,7 +65,7 @@ impl Views {
 
 impl Leader {
     /// Whether these servers are enough, of which this one is.
-    pub(super) fn is_quorum_with_self(&self, ids: &BTreeSet<i64>) -> bool {
+    pub(super) fn is_quorum_with_self(&self, ids: &BTreeSet<ServerId>) -> bool {
         ids.contains(&self.start.me) && (self.views.have_quorum(ids) || self.is_backed_by_oracle())
     }
 
@@ -70,7 +74,7 @@ impl Leader {
         let followers = self.learners.values();
         let followers = followers.filter(|l| l.role == Role::Participant && l.is_forwarding());
         let (full, roomy): (Vec<_>, Vec<_>) = followers.partition(|l| l.is_disk_full);
-        let mut ids: BTreeSet<i64> = roomy.iter().filter_map(|l| l.server).collect();
+        let mut ids: BTreeSet<ServerId> = roomy.iter().filter_map(|l| l.server).collect();
         if !is_full {
             ids.insert(self.start.me);
         }

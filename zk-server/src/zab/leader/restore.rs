@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::Now;
+use crate::ids::{Now, ServerId};
 use crate::tree::Database;
 use crate::zab::io::Effect;
 use crate::zab::settings::{Settings, Start};
@@ -32,7 +32,7 @@ impl Leader {
     pub fn for_restore(settings: Settings, start: Start, now: Now) -> Self {
         let mut leader = Self::new(settings, start, now);
         leader.restore = Some(RestoreStep::Waits);
-        leader.epoch = leader.start.accepted_epoch + leader.epoch_increment();
+        leader.epoch = leader.start.accepted_epoch.offset(leader.epoch_increment());
         leader
     }
 
@@ -50,7 +50,7 @@ impl Leader {
         if self.resigned || self.views.pending().is_some() {
             return Some("a reconfiguration is under way: try again when it is in force");
         }
-        let synced: BTreeSet<i64> = self.synced_servers().collect();
+        let synced: BTreeSet<ServerId> = self.synced_servers().collect();
         (!self.views.have_quorum(&synced))
             .then_some("no quorum of the servers is in step: start the others first")
     }
@@ -58,7 +58,7 @@ impl Leader {
     /// A quorum has accepted the epoch.
     pub(super) fn request_install(&mut self, out: &mut Vec<Effect>) {
         // Not an epoch's first zxid: a learner that ends there counts as having all before it.
-        let zxid = (self.epoch - 1) << 32 | 1;
+        let zxid = self.epoch.offset(-1).zxid(1);
         out.push(Effect::InstallRestored { zxid });
     }
 

@@ -7,7 +7,7 @@ use proto::quorum::payload::{Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now};
+use crate::ids::{LinkId, Now, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::zab::handler::send;
 use crate::zab::io::Effect;
@@ -21,7 +21,7 @@ struct Waiting<T> {
     /// the earliest round that releases it
     round_us: u64,
     /// the last proposal before the request
-    zxid: i64,
+    zxid: Zxid,
     arrived_us: u64,
     answer: T,
 }
@@ -94,7 +94,7 @@ impl Leader {
     pub(super) fn on_ping_reply(
         &mut self,
         link: LinkId,
-        zxid: i64,
+        zxid: Zxid,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -174,7 +174,7 @@ impl Leader {
     pub fn on_revalidated(
         &mut self,
         link: LinkId,
-        session: i64,
+        session: SessionId,
         valid: bool,
         now: Now,
         out: &mut Vec<Effect>,
@@ -187,13 +187,17 @@ impl Leader {
     fn answer_revalidation(
         &mut self,
         link: LinkId,
-        session: i64,
+        session: SessionId,
         valid: bool,
         round_us: Option<u64>,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let waiting = self.waiting((link, Revalidated { session, valid }), round_us, now);
+        let answer = Revalidated {
+            session: session.0,
+            valid,
+        };
+        let waiting = self.waiting((link, answer), round_us, now);
         self.rounds.revalidations.push_back(waiting);
         if round_us.is_some_and(|us| us > self.rounds.sent_us) {
             self.request_round(now, out);
@@ -217,7 +221,7 @@ impl Leader {
 
     /// Also sends the answers to requests that came before proposal `logged`, which a quorum has logged. They must precede
     /// its commit: it may be the next write of the same client, or the end of the same session.
-    pub(super) fn send_answers_before(&mut self, logged: i64, out: &mut Vec<Effect>) {
+    pub(super) fn send_answers_before(&mut self, logged: Zxid, out: &mut Vec<Effect>) {
         let confirmed_us = self.rounds.confirmed_us;
         let is_proven = |round_us, zxid| round_us <= confirmed_us || zxid < logged;
         while let Some(next) = self.rounds.revalidations.front() {
@@ -231,7 +235,7 @@ impl Leader {
                 false => next.arrived_us.saturating_sub(confirmed_us),
             };
             self.rounds.revalidations.pop_front();
-            let has_age = answer.session == RENEWAL_SESSION
+            let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
             let packet = match has_age {
                 true => renewal::answer(age_us, self.rounds.all_keep_leases),

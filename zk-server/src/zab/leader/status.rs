@@ -8,7 +8,7 @@ use proto_runtime::metrics::Summary;
 
 use super::{Leader, Phase};
 use crate::config::Role;
-use crate::ids::LinkId;
+use crate::ids::{Epoch, LinkId, ServerId, Zxid};
 use crate::zab::handler::Handler;
 
 /// Bytes of the proposals of this leader; -1 before the first (Java: `BufferStats`).
@@ -44,7 +44,7 @@ pub struct LearnerStatus {
     pub link: LinkId,
     /// when it connected, in milliseconds since 1970
     pub since_ms: i64,
-    pub server: Option<i64>,
+    pub server: Option<ServerId>,
     pub peer: SocketAddr,
     pub role: Role,
     /// it may serve, and has sent something in time
@@ -52,13 +52,13 @@ pub struct LearnerStatus {
     pub received: u64,
     pub sent: u64,
     pub requests: u64,
-    pub last_zxid: i64,
+    pub last_zxid: Zxid,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderStatus {
     pub phase: Phase,
-    pub epoch: i64,
+    pub epoch: Epoch,
     pub learners: Vec<LearnerStatus>,
     /// without observers
     pub synced_followers: usize,
@@ -67,8 +67,8 @@ pub struct LeaderStatus {
     pub synced_observers: usize,
     pub outstanding: usize,
     pub pending_syncs: usize,
-    pub last_proposed: i64,
-    pub last_committed: i64,
+    pub last_proposed: Zxid,
+    pub last_committed: Zxid,
     pub proposal_sizes: ProposalSizes,
     /// when this leader was elected, on the monotonic clock
     pub began_us: u64,
@@ -80,7 +80,7 @@ impl Leader {
     }
 
     /// The new epoch, once it is decided.
-    pub fn epoch(&self) -> i64 {
+    pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
@@ -109,7 +109,7 @@ impl Leader {
     }
 
     /// Milliseconds from the making of a transaction to the ACK of each server.
-    pub fn ack_ms(&self) -> &BTreeMap<i64, Summary> {
+    pub fn ack_ms(&self) -> &BTreeMap<ServerId, Summary> {
         &self.ack_ms
     }
 
@@ -124,7 +124,7 @@ impl Leader {
     }
 
     /// Servers that are connected and in step: what a reconfiguration needs a quorum of.
-    pub fn synced_servers(&self) -> impl Iterator<Item = i64> + '_ {
+    pub fn synced_servers(&self) -> impl Iterator<Item = ServerId> + '_ {
         let synced = |l: &&Handler| l.is_forwarding() && l.counts_until_tick >= self.ticks;
         let followers = self.learners.values().filter(synced);
         let followers = followers.filter(|l| l.role == Role::Participant);

@@ -19,7 +19,7 @@ impl Leader {
     pub(super) fn synchronize(
         &mut self,
         link: LinkId,
-        zxid: i64,
+        zxid: Zxid,
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
@@ -119,7 +119,7 @@ impl Leader {
         self.phase = Phase::Serving;
         self.end_restore();
         self.deadline_us = None;
-        self.last_proposed = self.epoch << 32;
+        self.last_proposed = self.epoch.zxid(0);
         self.last_committed = self.last_proposed;
         self.next_half_us = now.mono_us + self.settings.ticks_us(1) / 2;
         self.half_tick = true;

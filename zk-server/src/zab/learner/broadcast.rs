@@ -8,6 +8,7 @@ use proto::zk::OpCode;
 
 use crate::auth::Identity;
 use crate::config::Role;
+use crate::ids::{ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::zab::io::Effect;
@@ -18,7 +19,7 @@ use super::{Learner, Phase, Waiting};
 
 impl Learner {
     pub(super) fn on_broadcast_packet(&mut self, packet: QuorumPacket, out: &mut Vec<Effect>) {
-        let (zxid, observer) = (packet.zxid, self.role == Role::Observer);
+        let (zxid, observer) = (Zxid(packet.zxid), self.role == Role::Observer);
         match packet.kind {
             PacketType::Ping => out.push(Effect::Pinged { zxid }),
             PacketType::Sync => match &mut self.observers {
@@ -26,13 +27,13 @@ impl Learner {
                 None => out.push(Effect::Synced),
             },
             PacketType::Revalidate => match Revalidated::read(&packet) {
-                Ok(answer) if answer.session == RENEWAL_SESSION => {
+                Ok(answer) if SessionId(answer.session) == RENEWAL_SESSION => {
                     self.on_renewed(packet, answer.valid, out)
                 }
                 Ok(answer) => match &mut self.observers {
                     Some(observers) => observers.on_revalidated(&packet, answer, out),
                     None => out.push(Effect::Revalidated {
-                        session: answer.session,
+                        session: SessionId(answer.session),
                         valid: answer.valid,
                     }),
                 },
@@ -44,7 +45,7 @@ impl Learner {
             }
             PacketType::Commit if !observer => self.commit(zxid, None, out),
             PacketType::CommitAndActivate if !observer => match packet.decode_activation() {
-                Ok((leader, _)) => self.commit(zxid, Some(leader), out),
+                Ok((leader, _)) => self.commit(zxid, Some(ServerId(leader)), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
             PacketType::Inform if observer => {
@@ -52,7 +53,7 @@ impl Learner {
                 self.on_inform(zxid, record, None, out);
             }
             PacketType::InformAndActivate if observer => match packet.decode_activation() {
-                Ok((leader, record)) => self.on_inform(zxid, record, Some(leader), out),
+                Ok((leader, record)) => self.on_inform(zxid, record, Some(ServerId(leader)), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
             // Java logs it and continues.
@@ -61,7 +62,7 @@ impl Learner {
         }
     }
 
-    fn on_proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
+    fn on_proposal(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<Effect>) {
         if let Some(config) = self.check(zxid, &record, out) {
             self.log_proposal(zxid, record, config, out);
         }
@@ -69,7 +70,7 @@ impl Learner {
 
     pub(super) fn log_proposal(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         record: Bytes,
         config: Option<View>,
         out: &mut Vec<Effect>,
@@ -93,7 +94,7 @@ impl Learner {
         out.push(Effect::Propose { zxid, record });
     }
 
-    fn commit(&mut self, zxid: i64, leader: Option<i64>, out: &mut Vec<Effect>) {
+    fn commit(&mut self, zxid: Zxid, leader: Option<ServerId>, out: &mut Vec<Effect>) {
         match self.uncommitted.pop_front() {
             Some(next) if next.zxid == zxid => {
                 debug_assert!(zxid <= self.last, "a commit was proposed");
@@ -113,7 +114,13 @@ impl Learner {
         }
     }
 
-    fn on_inform(&mut self, zxid: i64, record: Bytes, leader: Option<i64>, out: &mut Vec<Effect>) {
+    fn on_inform(
+        &mut self,
+        zxid: Zxid,
+        record: Bytes,
+        leader: Option<ServerId>,
+        out: &mut Vec<Effect>,
+    ) {
         self.on_proposal(zxid, record, out);
         if self.phase != Phase::Over {
             self.commit(zxid, leader, out);
@@ -121,7 +128,7 @@ impl Learner {
     }
 
     /// Everything up to this zxid is on stable storage.
-    pub(super) fn on_logged(&mut self, zxid: i64, out: &mut Vec<Effect>) {
+    pub(super) fn on_logged(&mut self, zxid: Zxid, out: &mut Vec<Effect>) {
         while self.unacked.front().is_some_and(|&next| next <= zxid) {
             if let Some(next) = self.unacked.pop_front() {
                 self.acknowledge(next, out);
@@ -133,23 +140,23 @@ impl Learner {
     /// last one, with their timeouts in milliseconds.
     pub fn answer_ping(
         &mut self,
-        zxid: i64,
-        touched: impl IntoIterator<Item = (i64, i32)>,
+        zxid: Zxid,
+        touched: impl IntoIterator<Item = (SessionId, i32)>,
         out: &mut Vec<Effect>,
     ) {
         if self.phase == Phase::Serving {
             let touched = touched.into_iter().map(|(session, timeout_ms)| Touch {
-                session,
+                session: session.0,
                 timeout_ms,
             });
-            self.send(Touch::ping_reply(zxid, touched), out);
+            self.send(Touch::ping_reply(zxid.0, touched), out);
         }
     }
 
     /// A client's request for the leader (`ToQuorum::Forward`).
     pub fn forward(
         &mut self,
-        session: i64,
+        session: SessionId,
         xid: i32,
         op: i32,
         body: Bytes,
@@ -161,7 +168,7 @@ impl Learner {
                 observers.record_own_sync();
             }
             let request = Request {
-                session,
+                session: session.0,
                 cxid: xid,
                 op,
                 body,
@@ -183,13 +190,13 @@ impl Learner {
     }
 
     /// `ToQuorum::Revalidate`
-    pub fn revalidate(&mut self, session: i64, timeout_ms: i32, out: &mut Vec<Effect>) {
+    pub fn revalidate(&mut self, session: SessionId, timeout_ms: i32, out: &mut Vec<Effect>) {
         if self.phase == Phase::Serving {
             if let Some(observers) = &mut self.observers {
                 observers.record_own_revalidation(session);
             }
             let ask = Revalidate {
-                session,
+                session: session.0,
                 timeout_ms,
             };
             self.send(ask.packet(), out);

@@ -4,9 +4,8 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::LinkId;
-use crate::ids::Now;
-use crate::store::epochs::Epoch;
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskOrder;
 use crate::zab::event::Event;
 use crate::zab::io::{Effect, Port};
@@ -34,17 +33,23 @@ impl Learner {
             Role::Observer => PacketType::ObserverInfo,
         };
         let info = LearnerInfo {
-            server: Some(self.start.me),
+            server: Some(self.start.me.0),
             protocol: PROTOCOL_VERSION,
-            config_version: Some(self.start.active.version()),
+            config_version: Some(self.start.active.version().0),
         };
-        self.send(info.packet(kind, self.start.accepted_epoch), out);
+        self.send(info.packet(kind, self.start.accepted_epoch.0), out);
     }
 
     /// Reports that a server looks for a leader; `later`: in a later election than the one that made this one follow. If it was to
     /// lead, another program may have its port and send nothing, or its machine has started again (Java waits for `initLimit`
     /// and `syncLimit`). Another follower that looks again has found that the leader is gone, if this one has not heard it either.
-    pub fn on_server_looking(&mut self, server: i64, later: bool, now: Now, out: &mut Vec<Effect>) {
+    pub fn on_server_looking(
+        &mut self,
+        server: ServerId,
+        later: bool,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
         let no_packet_yet = matches!(self.phase, Phase::Connecting { .. } | Phase::Registering);
         let no_longer_leads = no_packet_yet && later || self.is_silent(now);
         if no_longer_leads && server == self.leader && self.masters.is_empty() {
@@ -180,7 +185,7 @@ impl Learner {
         if packet.kind != PacketType::LeaderInfo {
             return self.abandon_on_unexpected(packet.kind, out);
         }
-        let (epoch, accepted) = (packet.zxid >> 32, self.start.accepted_epoch);
+        let (epoch, accepted) = (Zxid(packet.zxid).epoch(), self.start.accepted_epoch);
         if epoch < accepted {
             let reason = format!("Leaders epoch, {epoch} is less than accepted epoch, {accepted}");
             return self.abandon(reason, out);
@@ -191,7 +196,7 @@ impl Learner {
         } else {
             self.phase = Phase::Accepting;
             out.push(Effect::Disk(DiskOrder::WriteEpoch {
-                which: Epoch::Accepted,
+                which: EpochFile::Accepted,
                 value: epoch,
             }));
         }
@@ -206,14 +211,13 @@ impl Learner {
 
     /// `current_epoch` is `None` when the epoch had been accepted before: that does not count for
     /// the leader a second time.
-    fn send_ack_epoch(&mut self, current_epoch: Option<i64>, now: Now, out: &mut Vec<Effect>) {
+    fn send_ack_epoch(&mut self, current_epoch: Option<Epoch>, now: Now, out: &mut Vec<Effect>) {
         self.silence.reset(now);
         self.phase = Phase::Registered;
         // Nor does it count that of a server without data, which does not know what was committed.
-        let current_epoch = current_epoch.filter(|_| self.start.last_zxid >= 0);
-        self.send(
-            QuorumPacket::ack_epoch(self.start.last_zxid, current_epoch),
-            out,
-        );
+        let current_epoch = current_epoch.filter(|_| self.start.last_zxid >= Zxid::ZERO);
+        let current_epoch = current_epoch.map(|epoch| epoch.0);
+        let packet = QuorumPacket::ack_epoch(self.start.last_zxid.0, current_epoch);
+        self.send(packet, out);
     }
 }

@@ -18,9 +18,9 @@ use proto::quorum::{Identities, PacketType, QuorumPacket};
 use crate::auth::Identity;
 use crate::config::Role;
 use crate::core::records::RecordBuffer;
-use crate::ids::Now;
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::quorum::View;
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
 
@@ -30,7 +30,6 @@ use super::leader::LearnerStatus;
 use super::observer_master::ObserverMaster;
 use super::settings::{Settings, Start};
 use super::silence::{Due, Silence};
-use crate::ids::LinkId;
 
 /// Number of link ids that a learner owns, from the one that it is given. They cover Java's five attempts to connect,
 /// `leaderConnectDelayDuringRetryMs` apart, and some earlier ones with shorter pauses for a leader that is not listening
@@ -56,11 +55,11 @@ pub enum Phase {
     /// ACKEPOCH is sent: DIFF, TRUNC or SNAP is next.
     Registered,
     ReceivingSnapshot {
-        zxid: i64,
+        zxid: Zxid,
     },
     /// Packets of the leader wait meanwhile.
     Truncating {
-        zxid: i64,
+        zxid: Zxid,
     },
     /// The history that is missing here comes in.
     Synchronizing,
@@ -75,7 +74,7 @@ pub enum Phase {
 /// A proposal that is not committed.
 #[derive(Debug)]
 struct Waiting {
-    zxid: i64,
+    zxid: Zxid,
     record: Bytes,
     config: Option<View>,
 }
@@ -85,18 +84,18 @@ pub struct Learner {
     settings: Settings,
     start: Start,
     role: Role,
-    leader: i64,
+    leader: ServerId,
     /// observer: the followers that may serve it, in the order in which it tries them; empty: the leader
-    masters: Vec<i64>,
+    masters: Vec<ServerId>,
     /// whom it has dialled last
-    master: i64,
+    master: ServerId,
     first_link: LinkId,
     link: LinkId,
     phase: Phase,
     /// why the last dial failed
     unreachable: String,
     /// the leader's, once it has sent it
-    epoch: i64,
+    epoch: Epoch,
     /// of the leader; what takes its time here does not count
     silence: Silence,
     /// renewals that the leader has not answered, each with the observer that has asked for it
@@ -110,15 +109,15 @@ pub struct Learner {
     /// the role has ended, and no packet of the leader has come in it
     has_reached_no_server_yet: bool,
     /// the last transaction here that is committed
-    applied: i64,
+    applied: Zxid,
     /// the last one that was proposed, or that is committed
-    last: i64,
+    last: Zxid,
     /// while no server runs: proposals that are not committed, in order
     waiting: VecDeque<Waiting>,
     /// came while the log was being cut
     held: VecDeque<QuorumPacket>,
     /// proposals after NEWLEADER that are not acknowledged yet, in order
-    unacked: VecDeque<i64>,
+    unacked: VecDeque<Zxid>,
     /// while serving: proposals that are not committed, in order
     uncommitted: VecDeque<Waiting>,
     /// came with NEWLEADER
@@ -139,8 +138,8 @@ impl Learner {
     pub fn new(
         settings: Settings,
         start: Start,
-        leader: i64,
-        masters: Vec<i64>,
+        leader: ServerId,
+        masters: Vec<ServerId>,
         first_link: LinkId,
         now: Now,
         out: &mut Vec<Effect>,
@@ -234,10 +233,10 @@ impl Learner {
     pub fn on_disk_done(&mut self, done: DiskDone, db: &Database, now: Now, out: &mut Vec<Effect>) {
         match done {
             DiskDone::EpochWritten { which, value } => match (which, self.phase) {
-                (Epoch::Accepted, Phase::Accepting) if value == self.epoch => {
+                (EpochFile::Accepted, Phase::Accepting) if value == self.epoch => {
                     self.on_epoch_accepted(now, out);
                 }
-                (Epoch::Current, Phase::Establishing) if value == self.epoch => {
+                (EpochFile::Current, Phase::Establishing) if value == self.epoch => {
                     self.finish_sync(now, out);
                 }
                 _ => {}
@@ -246,7 +245,7 @@ impl Learner {
                 self.silence.reset(now);
                 self.on_truncated(database, now, out);
             }
-            DiskDone::Logged { zxid } => self.on_logged(zxid.0, out),
+            DiskDone::Logged { zxid } => self.on_logged(zxid, out),
             DiskDone::LogRead { link, records } => {
                 if let Some(observers) = &mut self.observers {
                     observers.on_log_read(link, &records, &self.start, db, now, out);
@@ -375,7 +374,7 @@ impl Learner {
     }
 
     /// Reports whether the machine of that server is out of reach.
-    pub fn set_unreachable(&mut self, server: i64, gone: bool, now: Now) {
+    pub fn set_unreachable(&mut self, server: ServerId, gone: bool, now: Now) {
         if server == self.master {
             self.silence.set_unreachable(gone, &self.settings, now);
         }
@@ -398,7 +397,7 @@ impl Learner {
     }
 
     /// The last transaction that was applied.
-    pub fn applied(&self) -> i64 {
+    pub fn applied(&self) -> Zxid {
         self.applied
     }
 
@@ -407,12 +406,12 @@ impl Learner {
     }
 
     /// The server that this one follows.
-    pub fn leader(&self) -> i64 {
+    pub fn leader(&self) -> ServerId {
         self.leader
     }
 
     /// The server that it is connected to, or dials: the leader, or the master of an observer.
-    pub fn master(&self) -> i64 {
+    pub fn master(&self) -> ServerId {
         self.master
     }
 
@@ -475,7 +474,7 @@ impl Learner {
     }
 
     /// The leader's epoch, as far as it is known.
-    pub fn epoch(&self) -> i64 {
+    pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
@@ -518,7 +517,7 @@ impl Learner {
 }
 
 /// A server that is not in the configuration follows without a vote.
-fn role_in(view: &View, me: i64) -> Role {
+fn role_in(view: &View, me: ServerId) -> Role {
     match view.server(me) {
         Some(server) => server.role,
         None => Role::Participant,

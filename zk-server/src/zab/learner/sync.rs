@@ -7,16 +7,15 @@ use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{LinkId, Now, Zxid};
+use crate::ids::{LinkId, Now, ServerId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
 use crate::zab::config::{self, Transaction};
 use crate::zab::event::{Event, Sync};
 use crate::zab::io::Effect;
-use crate::zab::zxid::{begins_epoch, epoch_of, is_successor};
 
 use crate::zab::observer_master::ObserverMaster;
 
@@ -24,7 +23,7 @@ use super::{Learner, Phase, Waiting, role_in};
 
 impl Learner {
     pub(super) fn begin_sync(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
-        let (zxid, leader, ours) = (packet.zxid, self.source(), self.applied);
+        let (zxid, leader, ours) = (Zxid(packet.zxid), self.source(), self.applied);
         let receiving = |sync| {
             Effect::Log(Event::Receiving {
                 leader,
@@ -34,11 +33,11 @@ impl Learner {
             })
         };
         match packet.kind {
-            PacketType::Diff if ours >= 0 => {
+            PacketType::Diff if ours >= Zxid::ZERO => {
                 out.push(receiving(Sync::Diff));
                 self.phase = Phase::Synchronizing;
             }
-            PacketType::Trunc if (0..=self.applied).contains(&zxid) => {
+            PacketType::Trunc if (Zxid::ZERO..=self.applied).contains(&zxid) => {
                 out.push(receiving(Sync::Trunc));
                 if zxid == self.applied {
                     self.phase = Phase::Synchronizing;
@@ -46,7 +45,7 @@ impl Learner {
                     self.truncate(zxid, out);
                 }
             }
-            PacketType::Snap if zxid >= 0 => {
+            PacketType::Snap if zxid >= Zxid::ZERO => {
                 out.push(receiving(Sync::Snap));
                 self.phase = Phase::ReceivingSnapshot { zxid };
                 out.push(Effect::ReceiveSnapshot {
@@ -80,12 +79,12 @@ impl Learner {
         self.phase = Phase::Synchronizing;
     }
 
-    fn truncate(&mut self, zxid: i64, out: &mut Vec<Effect>) {
+    fn truncate(&mut self, zxid: Zxid, out: &mut Vec<Effect>) {
         self.phase = Phase::Truncating { zxid };
         self.truncating = true;
         let more =
             mutants::is_active(Mutant::CutOneMore) || mutants::is_active(Mutant::CutOneMoreUnseen);
-        let zxid = Zxid(zxid - i64::from(more));
+        let zxid = Zxid(zxid.0 - i64::from(more));
         out.push(Effect::Disk(DiskOrder::Truncate { zxid }));
     }
 
@@ -100,11 +99,11 @@ impl Learner {
             return;
         };
         self.truncating = false;
-        let end = database.last_zxid().0;
+        let end = database.last_zxid();
         out.push(Effect::Install(database));
         // No transaction has an epoch's first zxid; what comes before it is here, as the log had
         // transactions of that epoch.
-        let same = begins_epoch(zxid) && epoch_of(zxid) == epoch_of(self.applied);
+        let same = zxid.begins_epoch() && zxid.epoch() == self.applied.epoch();
         let unseen = mutants::is_active(Mutant::CutOneMoreUnseen);
         if end != zxid && !(same && end < zxid) && !unseen {
             // What is left is sound: the leader fills it up when this server comes again.
@@ -124,22 +123,25 @@ impl Learner {
     }
 
     pub(super) fn on_sync_packet(&mut self, packet: QuorumPacket, now: Now, out: &mut Vec<Effect>) {
+        let zxid = Zxid(packet.zxid);
         match packet.kind {
             PacketType::Proposal => {
                 let record = packet.data.unwrap_or_default();
-                self.on_sync_proposal(packet.zxid, record, out);
+                self.on_sync_proposal(zxid, record, out);
             }
-            PacketType::Commit => self.on_sync_commit(packet.zxid, None, out),
+            PacketType::Commit => self.on_sync_commit(zxid, None, out),
             PacketType::CommitAndActivate => match packet.decode_activation() {
-                Ok((leader, _)) => self.on_sync_commit(packet.zxid, Some(leader), out),
+                Ok((leader, _)) => self.on_sync_commit(zxid, Some(ServerId(leader)), out),
                 Err(error) => self.abandon(error.to_string(), out),
             },
             PacketType::Inform => {
                 let record = packet.data.unwrap_or_default();
-                self.on_sync_inform(packet.zxid, record, None, out);
+                self.on_sync_inform(zxid, record, None, out);
             }
             PacketType::InformAndActivate => match packet.decode_activation() {
-                Ok((leader, record)) => self.on_sync_inform(packet.zxid, record, Some(leader), out),
+                Ok((leader, record)) => {
+                    self.on_sync_inform(zxid, record, Some(ServerId(leader)), out)
+                }
                 Err(error) => self.abandon(error.to_string(), out),
             },
             PacketType::NewLeader if self.phase == Phase::Synchronizing => {
@@ -154,7 +156,7 @@ impl Learner {
         }
     }
 
-    fn on_sync_proposal(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
+    fn on_sync_proposal(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<Effect>) {
         if zxid <= self.last {
             return;
         }
@@ -171,12 +173,12 @@ impl Learner {
     /// Whether a transaction may be next; its configuration when it is a reconfiguration.
     pub(super) fn check(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         record: &[u8],
         out: &mut Vec<Effect>,
     ) -> Option<Option<View>> {
-        if !is_successor(self.last, zxid) && epoch_of(zxid) <= epoch_of(self.last) {
-            let (last, next) = (self.last, self.last + 1);
+        if !zxid.is_successor_of(self.last) && zxid.epoch() <= self.last.epoch() {
+            let (last, next) = (self.last, self.last.next());
             let reason = format!(
                 "DIFF sync got proposal 0x{zxid:x}, last queued 0x{last:x}, expected 0x{next:x}"
             );
@@ -196,7 +198,7 @@ impl Learner {
         }
     }
 
-    fn on_sync_commit(&mut self, zxid: i64, leader: Option<i64>, out: &mut Vec<Effect>) {
+    fn on_sync_commit(&mut self, zxid: Zxid, leader: Option<ServerId>, out: &mut Vec<Effect>) {
         if zxid <= self.applied {
             return;
         }
@@ -217,9 +219,9 @@ impl Learner {
     /// A leader of 3.4 proposes to observers too what it will inform them of.
     fn on_sync_inform(
         &mut self,
-        zxid: i64,
+        zxid: Zxid,
         record: Bytes,
-        leader: Option<i64>,
+        leader: Option<ServerId>,
         out: &mut Vec<Effect>,
     ) {
         if zxid <= self.applied {
@@ -233,7 +235,7 @@ impl Learner {
         }
     }
 
-    fn apply(&mut self, zxid: i64, record: Bytes, out: &mut Vec<Effect>) {
+    fn apply(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<Effect>) {
         self.applied = zxid;
         out.push(Effect::Apply { zxid, record });
         if self.phase != Phase::Synchronizing {
@@ -243,7 +245,7 @@ impl Learner {
 
     /// The leader waits for an ACK of every proposal that it sent after NEWLEADER, whether it has
     /// committed it since or not (Java: `SyncLimitCheck`).
-    pub(super) fn queue_ack(&mut self, zxid: i64) {
+    pub(super) fn queue_ack(&mut self, zxid: Zxid) {
         if self.role == Role::Participant {
             self.unacked.push_back(zxid);
         }
@@ -251,7 +253,7 @@ impl Learner {
 
     /// Everything committed is applied, and on its way to the disk: the epoch is next.
     fn on_new_leader(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
-        let (epoch, theirs) = (self.epoch, epoch_of(packet.zxid));
+        let (epoch, theirs) = (self.epoch, Zxid(packet.zxid).epoch());
         if theirs != epoch {
             let reason = format!("NEWLEADER of epoch {theirs} from the leader of epoch {epoch}");
             return self.abandon(reason, out);
@@ -274,7 +276,7 @@ impl Learner {
         }
         self.phase = Phase::Establishing;
         out.push(Effect::Disk(DiskOrder::WriteEpoch {
-            which: Epoch::Current,
+            which: EpochFile::Current,
             value: epoch,
         }));
     }
@@ -284,7 +286,7 @@ impl Learner {
         self.silence.reset(now);
         self.start.current_epoch = self.epoch;
         self.phase = Phase::Established;
-        self.acknowledge(self.epoch << 32, out);
+        self.acknowledge(self.epoch.zxid(0), out);
     }
 
     fn on_up_to_date(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -295,7 +297,7 @@ impl Learner {
             }
         }
         self.phase = Phase::Serving;
-        self.acknowledge(self.epoch << 32, out);
+        self.acknowledge(self.epoch.zxid(0), out);
         if self.settings.observer_masters && self.role == Role::Participant {
             let (me, epoch) = (self.start.me, self.epoch);
             let master =
@@ -314,8 +316,8 @@ impl Learner {
         }
     }
 
-    pub(super) fn acknowledge(&self, zxid: i64, out: &mut Vec<Effect>) {
-        self.send(QuorumPacket::new(PacketType::Ack, zxid), out);
+    pub(super) fn acknowledge(&self, zxid: Zxid, out: &mut Vec<Effect>) {
+        self.send(QuorumPacket::new(PacketType::Ack, zxid.0), out);
     }
 
     fn record_proposed_config(&mut self, view: &View, out: &mut Vec<Effect>) {
@@ -330,7 +332,7 @@ impl Learner {
     pub(super) fn activate_config(
         &mut self,
         view: View,
-        leader: Option<i64>,
+        leader: Option<ServerId>,
         out: &mut Vec<Effect>,
     ) {
         let view = view.with_hosts_of(&self.start.active);
@@ -357,7 +359,7 @@ impl Learner {
     }
 }
 
-pub(super) fn commit_mismatch_message(zxid: i64, next: Option<i64>) -> String {
+pub(super) fn commit_mismatch_message(zxid: Zxid, next: Option<Zxid>) -> String {
     match next {
         Some(next) => format!("Committing 0x{zxid:x}, but next proposal is 0x{next:x}"),
         None => format!("Committing 0x{zxid:x}, but there is no proposal"),

@@ -8,9 +8,9 @@ use proto::zk::OpCode;
 
 use super::pump::{Role, World};
 use crate::auth::Identity;
-use crate::ids::{LinkId, Now, Zxid};
+use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::quorum::View;
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
 use crate::zab::leader::Phase;
@@ -114,12 +114,12 @@ impl Alone {
         observers: &[i64],
     ) -> Self {
         let start = Start {
-            me: 1,
+            me: ServerId(1),
             active: view.clone(),
             last_seen: view,
-            accepted_epoch: 4,
-            current_epoch: 4,
-            last_zxid: z(4, 1),
+            accepted_epoch: Epoch(4),
+            current_epoch: Epoch(4),
+            last_zxid: Zxid(z(4, 1)),
             oracle: None,
             connects_us: 0,
             patience_us: u64::MAX,
@@ -150,11 +150,11 @@ impl Alone {
             };
             alone.gets(id, info.packet(kind, 4));
         }
-        alone.epoch(Epoch::Accepted);
+        alone.epoch(EpochFile::Accepted);
         for &id in followers.iter().chain(observers) {
             alone.gets(id, QuorumPacket::ack_epoch(z(4, 1), Some(4)));
         }
-        alone.epoch(Epoch::Current);
+        alone.epoch(EpochFile::Current);
         for &id in followers.iter().chain(observers) {
             alone.gets(id, QuorumPacket::new(Ack, z(5, 0)));
         }
@@ -163,8 +163,11 @@ impl Alone {
         alone
     }
 
-    fn epoch(&mut self, which: Epoch) {
-        let done = DiskDone::EpochWritten { which, value: 5 };
+    fn epoch(&mut self, which: EpochFile) {
+        let done = DiskDone::EpochWritten {
+            which,
+            value: Epoch(5),
+        };
         self.leader
             .on_disk_done(done, &self.db, at(0), &mut self.out);
     }
@@ -179,7 +182,7 @@ impl Alone {
         let data = config.as_ref().map(|view| view.text().clone());
         let record = data.map_or_else(|| record(zxid), |text| reconfig(zxid, &text));
         self.leader
-            .on_txn_appended(zxid, record, config, at(1), &mut self.out);
+            .on_txn_appended(Zxid(zxid), record, config, at(1), &mut self.out);
     }
 
     pub(super) fn logged(&mut self, zxid: i64) {
@@ -204,7 +207,7 @@ impl Alone {
 
     fn committed(&self) -> Option<i64> {
         self.out.iter().rev().find_map(|effect| match effect {
-            Effect::Commit { zxid } => Some(*zxid),
+            Effect::Commit { zxid } => Some(zxid.0),
             _ => None,
         })
     }
@@ -294,7 +297,7 @@ fn forwarded_request_reaches_the_server() {
     };
     assert_eq!(
         (remote.link, remote.session, remote.xid),
-        (LinkId(2), 77, 3)
+        (LinkId(2), SessionId(77), 3)
     );
     assert_eq!(
         (remote.op, &remote.body[..]),
@@ -310,13 +313,13 @@ fn forwarded_request_reaches_the_server() {
         alone.out[..],
         [Effect::Revalidate {
             link: LinkId(3),
-            session: 77,
+            session: SessionId(77),
             timeout_ms: 4000
         }]
     ));
     alone
         .leader
-        .on_revalidated(LinkId(3), 77, true, at(1), &mut alone.out);
+        .on_revalidated(LinkId(3), SessionId(77), true, at(1), &mut alone.out);
     assert_eq!(alone.to(3), [(Revalidate, -1)]);
     let touch = proto::quorum::Touch {
         session: 77,
@@ -325,7 +328,10 @@ fn forwarded_request_reaches_the_server() {
     alone.gets(3, proto::quorum::Touch::ping_reply(z(5, 0), [touch]));
     assert!(matches!(
         alone.out.last(),
-        Some(Effect::Touch { session: 77, .. })
+        Some(Effect::Touch {
+            session: SessionId(77),
+            ..
+        })
     ));
     for kind in [Request, Revalidate, Ping] {
         alone.out.clear();
@@ -366,7 +372,7 @@ fn a_reconfiguration_needs_both_quorums_and_may_name_another_leader() {
         Effect::Activate { leader, .. } => *leader,
         _ => None,
     });
-    assert_eq!(activated, Some(3), "it has acknowledged more");
+    assert_eq!(activated, Some(ServerId(3)), "it has acknowledged more");
     alone.acks(2, z(5, 2));
     alone.acks(4, z(5, 2));
     assert_eq!(
@@ -400,7 +406,13 @@ fn pongs_touch_sessions() {
     let touched = world.nodes[0].answered.iter();
     assert_eq!(
         touched
-            .filter(|e| matches!(e, Effect::Touch { session: 7, .. }))
+            .filter(|e| matches!(
+                e,
+                Effect::Touch {
+                    session: SessionId(7),
+                    ..
+                }
+            ))
             .count(),
         2
     );

@@ -5,8 +5,8 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use super::pump::{Role, World};
-use crate::ids::LinkId;
-use crate::store::epochs::Epoch;
+use crate::ids::{Epoch, LinkId, ServerId, Zxid};
+use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::zab::leader::Phase;
 use crate::zab::testing::{at, database, record, replay, view, zxid as z};
@@ -230,12 +230,12 @@ fn info(server: i64, protocol: i32, config_version: i64) -> QuorumPacket {
 
 fn start(me: i64, voters: i64) -> Start {
     Start {
-        me,
+        me: ServerId(me),
         active: view(voters, 0),
         last_seen: view(voters, 0),
-        accepted_epoch: 0,
-        current_epoch: 0,
-        last_zxid: 0,
+        accepted_epoch: Epoch(0),
+        current_epoch: Epoch(0),
+        last_zxid: Zxid(0),
         oracle: None,
         connects_us: 0,
         patience_us: u64::MAX,
@@ -295,7 +295,7 @@ fn servers_of_no_configuration_use_up_neither_epochs_nor_places() {
     assert_eq!(taken.count(), 128);
     assert!(!registers(2, 4, &mut out), "a member has its place");
     let epoch = out.iter().find_map(|effect| match effect {
-        Effect::Disk(DiskOrder::WriteEpoch { value, .. }) => Some(*value),
+        Effect::Disk(DiskOrder::WriteEpoch { value, .. }) => Some(value.0),
         _ => None,
     });
     assert_eq!(epoch, Some(5), "that of the members");
@@ -328,10 +328,10 @@ fn a_leader_whose_voters_look_again_gives_up_early_if_configured() {
     let mut out = Vec::new();
     let mut leader = Leader::new(settings, start(1, 3), at(0));
     leader.on_listening(at(0), &mut out);
-    leader.on_server_looking(2, at(200), &mut out);
-    leader.on_server_looking(9, at(300), &mut out);
+    leader.on_server_looking(ServerId(2), at(200), &mut out);
+    leader.on_server_looking(ServerId(9), at(300), &mut out);
     assert_eq!(leader.phase(), Phase::Discovering);
-    leader.on_server_looking(2, at(201), &mut out);
+    leader.on_server_looking(ServerId(2), at(201), &mut out);
     assert_eq!(leader.phase(), Phase::Over);
 }
 
@@ -345,14 +345,19 @@ fn an_initial_configuration_gets_the_epoch_as_its_version() {
     let db = replay([], 0);
     let mut leader = Leader::new(settings, start(1, 1), at(0));
     leader.on_listening(at(0), &mut out);
-    for which in [Epoch::Accepted, Epoch::Current] {
-        let done = DiskDone::EpochWritten { which, value: 1 };
+    for which in [EpochFile::Accepted, EpochFile::Current] {
+        let done = DiskDone::EpochWritten {
+            which,
+            value: Epoch(1),
+        };
         leader.on_disk_done(done, &db, at(0), &mut out);
     }
     let effects = out.iter().filter_map(|effect| match effect {
-        Effect::Seen(view) => Some(("seen", view.version())),
+        Effect::Seen(view) => Some(("seen", view.version().0)),
         Effect::Serve { .. } => Some(("serve", 0)),
-        Effect::Activate { view, leader } if *leader == Some(1) => Some(("active", view.version())),
+        Effect::Activate { view, leader } if *leader == Some(ServerId(1)) => {
+            Some(("active", view.version().0))
+        }
         _ => None,
     });
     assert_eq!(

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::pump::History;
 use crate::ids::Zxid;
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::zab::testing::replay;
 
@@ -53,8 +53,8 @@ impl Disk {
             DiskOrder::WriteEpoch { which, value } => {
                 self.synced = self.log.len();
                 match which {
-                    Epoch::Accepted => self.accepted = value,
-                    Epoch::Current => self.current = value,
+                    EpochFile::Accepted => self.accepted = value.0,
+                    EpochFile::Current => self.current = value.0,
                 }
                 Some(DiskDone::EpochWritten { which, value })
             }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use super::pump::{Link, Role, Wire, World};
-use crate::ids::{LinkId, Zxid};
+use crate::ids::{LinkId, SessionId};
 use crate::store::orders::DiskOrder;
 use crate::zab::{Effect, Port, leader, learner};
 
@@ -26,7 +26,7 @@ impl World {
 
     fn one(&mut self, at: usize, effect: Effect) {
         match effect {
-            Effect::Dial { link, server, port } => self.dial(at, link, server, port),
+            Effect::Dial { link, server, port } => self.dial(at, link, server.0, port),
             Effect::Send { link, packet } => self.send(at, link, packet),
             Effect::SendSnapshot { link } => {
                 let history = self.nodes[at].history.clone();
@@ -56,10 +56,10 @@ impl World {
                 let node = &mut self.nodes[at];
                 assert!(!node.serving);
                 node.disk.orders.push_back(DiskOrder::Append {
-                    zxid: Zxid(zxid),
+                    zxid,
                     record: record.clone(),
                 });
-                node.apply(zxid, record);
+                node.apply(zxid.0, record);
             }
             Effect::Install(database) => {
                 let node = &mut self.nodes[at];
@@ -72,20 +72,19 @@ impl World {
                     node.disk.images.push_back(history);
                 }
             }
-            Effect::Serve { epoch } => self.serve(at, epoch),
+            Effect::Serve { epoch } => self.serve(at, epoch.0),
             Effect::Propose { zxid, record } => {
                 let node = &mut self.nodes[at];
                 assert!(node.serving);
-                node.proposals.push_back((zxid, record.clone()));
-                let zxid = Zxid(zxid);
+                node.proposals.push_back((zxid.0, record.clone()));
                 let append = DiskOrder::Append { zxid, record };
                 node.disk.orders.push_back(append);
             }
-            Effect::Commit { zxid } => self.commit(at, zxid),
+            Effect::Commit { zxid } => self.commit(at, zxid.0),
             Effect::Pinged { zxid } => {
                 let mut out = Vec::new();
                 if let Role::Learning(learner) = &mut self.nodes[at].role {
-                    learner.answer_ping(zxid, [(7, 4000)], &mut out);
+                    learner.answer_ping(zxid, [(SessionId(7), 4000)], &mut out);
                 }
                 self.carry_out(at, out);
             }

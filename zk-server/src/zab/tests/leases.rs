@@ -5,7 +5,7 @@ use proto::quorum::QuorumPacket;
 use proto::zk::OpCode;
 
 use super::broadcast::{Alone, request};
-use crate::ids::LinkId;
+use crate::ids::{LinkId, ServerId, SessionId};
 use crate::zab::leader::Phase;
 use crate::zab::testing::{at, view, zxid as z};
 use crate::zab::{Effect, renewal};
@@ -117,7 +117,7 @@ fn sync_is_answered_before_the_commit_of_a_later_write() {
     else {
         panic!("{:?}", alone.out);
     };
-    assert_eq!((first, second), (z(5, 1), z(5, 2)));
+    assert_eq!((first.0, second.0), (z(5, 1), z(5, 2)));
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn unknown_session_waits_for_a_round_and_answers_keep_their_order() {
     for (session, valid) in [(7, false), (8, true)] {
         alone
             .leader
-            .on_revalidated(LinkId(2), session, valid, at(1), &mut alone.out);
+            .on_revalidated(LinkId(2), SessionId(session), valid, at(1), &mut alone.out);
     }
     assert_eq!(alone.count(2, Revalidate), 0);
     alone.answers_ping(2, 2);
@@ -147,8 +147,8 @@ fn leader_gives_up_early_only_for_dark_followers_while_all_keep_leases() {
             .iter()
             .filter(|e| matches!(e, Effect::Probe { .. }));
         assert_eq!(probes.count(), 2 * usize::from(renews));
-        alone.leader.set_unreachable(2, true, at(1900));
-        alone.leader.set_unreachable(3, is_dark, at(1900));
+        alone.leader.set_unreachable(ServerId(2), true, at(1900));
+        alone.leader.set_unreachable(ServerId(3), is_dark, at(1900));
         alone.leader.tick(at(2000), &mut alone.out);
         assert_eq!(alone.leader.phase(), Phase::Serving);
         alone.leader.tick(at(2001), &mut alone.out);

@@ -7,8 +7,8 @@ use proto::quorum::{Identities, LearnerInfo, PROTOCOL_VERSION, PacketType, Quoru
 use proto::zk::OpCode;
 
 use super::pump::{History, World};
-use crate::ids::LinkId;
-use crate::store::epochs::Epoch;
+use crate::ids::{Epoch, LinkId, ServerId, SessionId, Zxid};
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
 use crate::zab::learner::Phase;
@@ -20,18 +20,19 @@ const SETTINGS: Settings = Settings {
     observer_masters: true,
     ..Settings::DEFAULT
 };
+const LEADER: ServerId = ServerId(1);
 /// to the leader
 const UP: LinkId = LinkId(40);
 const OBSERVERS: [LinkId; 2] = [LinkId(1), LinkId(2)];
 
 fn start(me: i64) -> Start {
     Start {
-        me,
+        me: ServerId(me),
         active: view(3, 2),
         last_seen: view(3, 2),
-        accepted_epoch: 5,
-        current_epoch: 5,
-        last_zxid: z(5, 2),
+        accepted_epoch: Epoch(5),
+        current_epoch: Epoch(5),
+        last_zxid: Zxid(z(5, 2)),
         oracle: None,
         connects_us: 0,
         patience_us: u64::MAX,
@@ -51,9 +52,9 @@ impl Master {
     }
 
     /// Any learner of leader 1.
-    fn serving(me: i64, masters: Vec<i64>) -> Self {
+    fn serving(me: i64, masters: Vec<ServerId>) -> Self {
         let mut out = Vec::new();
-        let learner = Learner::new(SETTINGS, start(me), 1, masters, UP, at(0), &mut out);
+        let learner = Learner::new(SETTINGS, start(me), LEADER, masters, UP, at(0), &mut out);
         let mut master = Self {
             learner,
             db: database(&[z(5, 1), z(5, 2)], 9),
@@ -61,13 +62,13 @@ impl Master {
         };
         master.learner.on_connected(UP, at(0), &mut master.out);
         master.gets(UP, QuorumPacket::leader_info(6));
-        master.done(Epoch::Accepted);
+        master.done(EpochFile::Accepted);
         master.gets(UP, QuorumPacket::new(Diff, z(5, 2)));
         master.gets(
             UP,
             QuorumPacket::with_data(NewLeader, z(6, 0), Bytes::new()),
         );
-        master.done(Epoch::Current);
+        master.done(EpochFile::Current);
         assert!(!master.learner.serves_observers());
         master.gets(UP, QuorumPacket::new(UpToDate, -1));
         assert_eq!(master.learner.phase(), Phase::Serving);
@@ -102,8 +103,11 @@ impl Master {
         self.gets(link, info.packet(kind, 5));
     }
 
-    fn done(&mut self, which: Epoch) {
-        let done = DiskDone::EpochWritten { which, value: 6 };
+    fn done(&mut self, which: EpochFile) {
+        let done = DiskDone::EpochWritten {
+            which,
+            value: Epoch(6),
+        };
         self.learner
             .on_disk_done(done, &self.db, at(0), &mut self.out);
     }
@@ -164,7 +168,7 @@ fn observer_gets_missing_transactions_then_every_commit() {
             if packet.kind == Inform && packet.data == Some(record(z(6, 1))))
     });
     assert!(informed);
-    assert_eq!(master.learner.observers()[0].server, Some(4));
+    assert_eq!(master.learner.observers()[0].server, Some(ServerId(4)));
 }
 
 /// The previous master had more transactions. Nothing that it has is taken back (Java: TRUNC).
@@ -204,7 +208,9 @@ fn answers_to_sync_go_to_their_senders() {
     let mut master = Master::with_observers();
     master.gets(OBSERVERS[1], sync(7));
     let (op, none) = (OpCode::Sync.code(), Bytes::new());
-    master.learner.forward(8, 1, op, none, &[], &mut master.out);
+    master
+        .learner
+        .forward(SessionId(8), 1, op, none, &[], &mut master.out);
     master.gets(OBSERVERS[0], sync(9));
     assert_eq!(master.sent(UP).len(), 3);
     let answer = || QuorumPacket::new(Sync, 0);
@@ -245,7 +251,7 @@ fn observer_gets_the_leaders_answer_to_its_renewal() {
 
 #[test]
 fn observer_does_not_vouch_for_the_leases_of_its_master() {
-    for (masters, is_direct) in [(vec![], true), (vec![2], false)] {
+    for (masters, is_direct) in [(vec![], true), (vec![ServerId(2)], false)] {
         let mut observer = Master::serving(4, masters);
         observer.learner.renew(None, false, &mut observer.out);
         let Some(Effect::Send { packet, .. }) = observer.out.pop() else {
@@ -265,19 +271,29 @@ fn session_is_revalidated_for_the_server_it_has_moved_to() {
         timeout_ms: 4000,
     };
     master.gets(OBSERVERS[0], ask(7).packet());
-    master.learner.revalidate(8, 4000, &mut master.out);
+    master
+        .learner
+        .revalidate(SessionId(8), 4000, &mut master.out);
     master.gets(OBSERVERS[1], ask(7).packet());
     assert_eq!(master.sent(UP).len(), 3);
     let answer = |session, valid| Revalidated { session, valid }.packet();
     master.out.clear();
     master.gets(UP, answer(7, true));
     assert_eq!(master.sent(OBSERVERS[0]).len(), 1);
-    let touched = |e: &Effect| matches!(e, Effect::Touch { session: 7, .. });
+    let touched = |e: &Effect| {
+        matches!(
+            e,
+            Effect::Touch {
+                session: SessionId(7),
+                ..
+            }
+        )
+    };
     assert!(master.out.iter().any(touched), "{:?}", master.out);
     master.out.clear();
     master.gets(UP, answer(8, true));
     let own = [&Effect::Revalidated {
-        session: 8,
+        session: SessionId(8),
         valid: true,
     }];
     let same = |(a, b): (&Effect, &&Effect)| format!("{a:?}") == format!("{b:?}");
@@ -334,15 +350,15 @@ fn observers_are_left_with_the_role() {
 #[test]
 fn an_observer_tries_one_master_after_the_other() {
     let mut out = Vec::new();
-    let masters = vec![3, 2];
-    let mut observer = Learner::new(SETTINGS, start(4), 1, masters, UP, at(0), &mut out);
+    let masters = vec![ServerId(3), ServerId(2)];
+    let mut observer = Learner::new(SETTINGS, start(4), LEADER, masters, UP, at(0), &mut out);
     let mut dialled = Vec::new();
     for ms in (0..).step_by(100).take(3) {
         observer.tick(at(ms), &mut out);
         for effect in std::mem::take(&mut out) {
             if let Effect::Dial { link, server, port } = effect {
                 assert_eq!(port, Port::Observers);
-                dialled.push(server);
+                dialled.push(server.0);
                 observer.on_link_closed(link, "Connection refused", at(ms), &mut out);
             }
         }
@@ -355,15 +371,15 @@ fn an_observer_tries_one_master_after_the_other() {
 #[test]
 fn an_observer_whose_masters_refuse_tries_the_leader() {
     let mut out = Vec::new();
-    let masters = vec![3, 2];
-    let mut observer = Learner::new(SETTINGS, start(4), 1, masters, UP, at(0), &mut out);
+    let masters = vec![ServerId(3), ServerId(2)];
+    let mut observer = Learner::new(SETTINGS, start(4), LEADER, masters, UP, at(0), &mut out);
     let mut dialled = Vec::new();
     for ms in (0..).step_by(1000).take(8) {
         observer.tick(at(ms), &mut out);
         for effect in std::mem::take(&mut out) {
             if let Effect::Dial { link, server, port } = effect {
-                assert_eq!(port == Port::Quorum, server == 1);
-                dialled.push(server);
+                assert_eq!(port == Port::Quorum, server == LEADER);
+                dialled.push(server.0);
                 observer.on_link_closed(link, "Connection refused", at(ms), &mut out);
             }
         }
@@ -386,7 +402,8 @@ fn an_observer_waits_before_it_connects_to_the_leader() {
     let mut waits = std::collections::BTreeSet::new();
     for id in [4, 5] {
         let mut out = Vec::new();
-        let mut observer = Learner::new(settings, start(id), 1, Vec::new(), UP, at(7), &mut out);
+        let mut observer =
+            Learner::new(settings, start(id), LEADER, Vec::new(), UP, at(7), &mut out);
         assert_eq!(dials(&out), 0);
         waits.extend(observer.next_deadline());
         observer.tick(at(507), &mut out);
@@ -394,7 +411,7 @@ fn an_observer_waits_before_it_connects_to_the_leader() {
     }
     assert_eq!(waits.len(), 2, "not all at once");
     let mut out = Vec::new();
-    Learner::new(settings, start(2), 1, Vec::new(), UP, at(7), &mut out);
+    Learner::new(settings, start(2), LEADER, Vec::new(), UP, at(7), &mut out);
     assert_eq!(dials(&out), 1, "a follower does not wait");
 }
 

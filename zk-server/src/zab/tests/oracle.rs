@@ -4,8 +4,8 @@ use bytes::Bytes;
 use proto::quorum::PacketType::*;
 use proto::quorum::{LearnerInfo, PROTOCOL_VERSION, QuorumPacket};
 
-use crate::ids::{LinkId, Zxid};
-use crate::store::epochs::Epoch;
+use crate::ids::{Epoch, LinkId, ServerId, Zxid};
+use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
 use crate::zab::leader::Phase;
@@ -23,12 +23,12 @@ struct Alone {
 impl Alone {
     fn new(voters: i64, oracle: Option<bool>) -> Self {
         let start = Start {
-            me: 1,
+            me: ServerId(1),
             active: view(voters, 0),
             last_seen: view(voters, 0),
-            accepted_epoch: 4,
-            current_epoch: 4,
-            last_zxid: z(4, 1),
+            accepted_epoch: Epoch(4),
+            current_epoch: Epoch(4),
+            last_zxid: Zxid(z(4, 1)),
             oracle,
             connects_us: 0,
             patience_us: u64::MAX,
@@ -44,8 +44,11 @@ impl Alone {
     }
 
     fn epochs(&mut self) {
-        for which in [Epoch::Accepted, Epoch::Current] {
-            let done = DiskDone::EpochWritten { which, value: 5 };
+        for which in [EpochFile::Accepted, EpochFile::Current] {
+            let done = DiskDone::EpochWritten {
+                which,
+                value: Epoch(5),
+            };
             self.leader
                 .on_disk_done(done, &self.db, at(0), &mut self.out);
         }
@@ -78,7 +81,7 @@ impl Alone {
     fn write(&mut self, zxid: i64) {
         let record: Bytes = record(zxid);
         self.leader
-            .on_txn_appended(zxid, record, None, at(1), &mut self.out);
+            .on_txn_appended(Zxid(zxid), record, None, at(1), &mut self.out);
         let done = DiskDone::Logged { zxid: Zxid(zxid) };
         self.leader
             .on_disk_done(done, &self.db, at(1), &mut self.out);
@@ -86,7 +89,7 @@ impl Alone {
 
     fn committed(&self) -> Option<i64> {
         let commits = self.out.iter().filter_map(|effect| match effect {
-            Effect::Commit { zxid } => Some(*zxid),
+            Effect::Commit { zxid } => Some(zxid.0),
             _ => None,
         });
         commits.last()

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use super::disk::Disk;
-use crate::ids::{LinkId, Now, Zxid};
+use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::quorum::View;
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
@@ -48,13 +48,17 @@ impl Node {
     pub(super) fn apply(&mut self, zxid: i64, record: Bytes) {
         assert!(self.db.last_zxid().0 < zxid);
         self.db.apply_logged(&record).unwrap();
-        self.db.committed_mut().push(zxid, record.clone());
+        self.db.committed_mut().push(Zxid(zxid), record.clone());
         self.history.push((zxid, record));
     }
 
     /// A database that was read keeps all of its history until now.
     pub(super) fn install(&mut self, mut db: Database) {
-        self.history = db.committed().iter().map(|(z, r)| (z, r.clone())).collect();
+        self.history = db
+            .committed()
+            .iter()
+            .map(|(z, r)| (z.0, r.clone()))
+            .collect();
         db.committed_mut().set_limit(self.kept);
         self.db = db;
     }
@@ -158,12 +162,12 @@ impl World {
     fn start(&self, at: usize) -> Start {
         let node = &self.nodes[at];
         Start {
-            me: node.id,
+            me: ServerId(node.id),
             active: self.view.clone(),
             last_seen: self.view.clone(),
-            accepted_epoch: node.disk.accepted,
-            current_epoch: node.disk.current,
-            last_zxid: node.db.last_zxid().0,
+            accepted_epoch: Epoch(node.disk.accepted),
+            current_epoch: Epoch(node.disk.current),
+            last_zxid: node.db.last_zxid(),
             oracle: None,
             connects_us: 0,
             patience_us: u64::MAX,
@@ -186,7 +190,8 @@ impl World {
         let first = LinkId(self.next_link);
         self.next_link += learner::LINKS;
         let start = self.start(at);
-        let masters = self.masters(id, leader);
+        let leader = ServerId(leader);
+        let masters = self.masters(start.me, leader);
         let learner = Learner::new(
             self.settings,
             start,
@@ -202,12 +207,12 @@ impl World {
     }
 
     /// Servers that an observer may connect to when followers serve observers.
-    fn masters(&self, id: i64, leader: i64) -> Vec<i64> {
+    fn masters(&self, id: ServerId, leader: ServerId) -> Vec<ServerId> {
         if !self.settings.observer_masters || !self.view.is_observer(id) {
             return Vec::new();
         }
         let voters = self.view.voters().iter().copied();
-        let mut masters: Vec<i64> = voters.filter(|&id| id != leader).collect();
+        let mut masters: Vec<ServerId> = voters.filter(|&id| id != leader).collect();
         let first = self.masters_left % masters.len();
         masters.rotate_left(first);
         masters
@@ -232,7 +237,7 @@ impl World {
         };
         let base = node.db.last_zxid().0;
         let last = node.proposals.back().map_or(base, |&(z, _)| z);
-        let zxid = last.max(leader.epoch() << 32) + 1;
+        let zxid = last.max(leader.epoch().zxid(0).0) + 1;
         self.author += 1;
         let record = record_by(zxid, self.author);
         node.proposals.push_back((zxid, record.clone()));
@@ -241,7 +246,7 @@ impl World {
             record: record.clone(),
         });
         let mut out = Vec::new();
-        leader.on_txn_appended(zxid, record, None, self.now, &mut out);
+        leader.on_txn_appended(Zxid(zxid), record, None, self.now, &mut out);
         self.carry_out(at, out);
         zxid
     }

@@ -3,8 +3,8 @@
 use proto::quorum::PacketType::*;
 use proto::quorum::{LearnerInfo, PROTOCOL_VERSION, QuorumPacket};
 
-use crate::ids::{LinkId, Zxid};
-use crate::store::epochs::Epoch;
+use crate::ids::{Epoch, LinkId, ServerId, Zxid};
+use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::tree::{Database, EphemeralTypes};
 use crate::zab::leader::Phase;
@@ -23,12 +23,12 @@ const LAST: i64 = 4 << 32 | 7;
 impl Story {
     fn new(voters: i64) -> Self {
         let start = Start {
-            me: 1,
+            me: ServerId(1),
             active: view(voters, 0),
             last_seen: view(voters, 0),
-            accepted_epoch: 4,
-            current_epoch: 4,
-            last_zxid: LAST,
+            accepted_epoch: Epoch(4),
+            current_epoch: Epoch(4),
+            last_zxid: Zxid(LAST),
             oracle: Some(true),
             connects_us: 0,
             patience_us: u64::MAX,
@@ -42,8 +42,11 @@ impl Story {
         story
     }
 
-    fn written(&mut self, which: Epoch) {
-        let done = DiskDone::EpochWritten { which, value: 6 };
+    fn written(&mut self, which: EpochFile) {
+        let done = DiskDone::EpochWritten {
+            which,
+            value: Epoch(6),
+        };
         self.leader
             .on_disk_done(done, &self.db, at(0), &mut self.out);
         self.offer();
@@ -59,7 +62,7 @@ impl Story {
     /// Does what `Effect::InstallRestored` asks for.
     fn offer(&mut self) {
         let offer = self.out.iter().find_map(|effect| match effect {
-            Effect::InstallRestored { zxid } => Some(*zxid),
+            Effect::InstallRestored { zxid } => Some(zxid.0),
             _ => None,
         });
         if let Some(zxid) = offer.filter(|&zxid| self.db.last_zxid().0 != zxid) {
@@ -96,12 +99,12 @@ impl Story {
     }
 
     fn keeps(&self) -> bool {
-        self.has(|effect| matches!(effect, Effect::PersistRestored { epoch: 6 }))
+        self.has(|effect| matches!(effect, Effect::PersistRestored { epoch: Epoch(6) }))
     }
 
     fn ordered_current(&self) -> bool {
         self.has(|effect| {
-            let which = Epoch::Current;
+            let which = EpochFile::Current;
             matches!(effect, Effect::Disk(DiskOrder::WriteEpoch { which: w, .. }) if *w == which)
         })
     }
@@ -120,7 +123,7 @@ impl Story {
 fn others_have_it_before_the_files_of_the_leader_do() {
     let mut story = Story::new(3);
     story.connects(2);
-    story.written(Epoch::Accepted);
+    story.written(EpochFile::Accepted);
     assert_eq!(
         story.sent(2),
         [(LeaderInfo, z(6, 0))],
@@ -140,7 +143,7 @@ fn others_have_it_before_the_files_of_the_leader_do() {
     // A slow disk: learners are kept from leaving.
     story.leader.tick(at(60_000), &mut story.out);
     assert!(story.sent(2).iter().any(|sent| sent.0 == Ping));
-    story.written(Epoch::Current);
+    story.written(EpochFile::Current);
     assert_eq!(story.leader.phase(), Phase::Serving);
     assert!(story.sent(2).contains(&(UpToDate, -1)));
     assert!(!story.sent(3).contains(&(UpToDate, -1)));
@@ -150,7 +153,7 @@ fn others_have_it_before_the_files_of_the_leader_do() {
 fn without_a_quorum_that_has_it_nothing_is_kept() {
     let mut story = Story::new(3);
     story.connects(2);
-    story.written(Epoch::Accepted);
+    story.written(EpochFile::Accepted);
     story.accepts(2);
     story.leader.tick(at(60_000), &mut story.out);
     assert_eq!(story.leader.phase(), Phase::Over);
@@ -161,13 +164,13 @@ fn without_a_quorum_that_has_it_nothing_is_kept() {
 fn a_quorum_that_is_lost_while_the_files_get_it_is_missed() {
     let mut story = Story::new(3);
     story.connects(2);
-    story.written(Epoch::Accepted);
+    story.written(EpochFile::Accepted);
     story.accepts(2);
     story.acknowledges(2);
     story
         .leader
         .on_link_closed(LinkId(2), "cut", &mut story.out);
-    story.written(Epoch::Current);
+    story.written(EpochFile::Current);
     assert_eq!(story.leader.phase(), Phase::Establishing);
     story.leader.tick(at(60_000), &mut story.out);
     assert_eq!(story.leader.phase(), Phase::Over);
@@ -177,11 +180,11 @@ fn a_quorum_that_is_lost_while_the_files_get_it_is_missed() {
 #[test]
 fn a_server_alone_brings_it_when_it_is_the_ensemble() {
     let mut story = Story::new(1);
-    story.written(Epoch::Accepted);
+    story.written(EpochFile::Accepted);
     assert!(story.keeps());
-    story.written(Epoch::Current);
+    story.written(EpochFile::Current);
     assert_eq!(story.leader.phase(), Phase::Serving);
     let mut story = Story::new(2);
-    story.written(Epoch::Accepted);
+    story.written(EpochFile::Accepted);
     assert!(!story.has(|effect| matches!(effect, Effect::InstallRestored { .. })));
 }

@@ -6,8 +6,8 @@ use proto::quorum::PacketType::*;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use super::pump::{History, Wire, World};
-use crate::ids::LinkId;
-use crate::store::epochs::Epoch;
+use crate::ids::{Epoch, LinkId, ServerId, Zxid};
+use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::zab::learner::Phase;
 use crate::zab::renewal;
@@ -180,22 +180,30 @@ impl Alone {
 
     fn with(settings: Settings, last_zxid: i64) -> Self {
         let start = Start {
-            me: 2,
+            me: ServerId(2),
             active: view(3, 1),
             last_seen: view(3, 1),
-            accepted_epoch: last_zxid >> 32,
-            current_epoch: last_zxid >> 32,
-            last_zxid,
+            accepted_epoch: Epoch(last_zxid >> 32),
+            current_epoch: Epoch(last_zxid >> 32),
+            last_zxid: Zxid(last_zxid),
             oracle: None,
             connects_us: 0,
             patience_us: u64::MAX,
         };
         let mut out = Vec::new();
-        let mut learner = Learner::new(settings, start, 1, Vec::new(), LINK, at(0), &mut out);
+        let mut learner = Learner::new(
+            settings,
+            start,
+            ServerId(1),
+            Vec::new(),
+            LINK,
+            at(0),
+            &mut out,
+        );
         learner.on_connected(LINK, at(0), &mut out);
         let mut alone = Self { learner, out };
         alone.gets(QuorumPacket::leader_info(5));
-        alone.done(Epoch::Accepted);
+        alone.done(EpochFile::Accepted);
         alone.out.clear();
         alone
     }
@@ -205,8 +213,11 @@ impl Alone {
             .on_packet(LINK, packet, &database(&[], 0), at(1), &mut self.out);
     }
 
-    fn done(&mut self, which: Epoch) {
-        let done = DiskDone::EpochWritten { which, value: 5 };
+    fn done(&mut self, which: EpochFile) {
+        let done = DiskDone::EpochWritten {
+            which,
+            value: Epoch(5),
+        };
         self.learner
             .on_disk_done(done, &database(&[], 0), at(1), &mut self.out);
     }
@@ -216,7 +227,7 @@ impl Alone {
         let mut alone = Self::with(settings, z(4, 1));
         alone.gets(QuorumPacket::new(Diff, z(4, 1)));
         alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
-        alone.done(Epoch::Current);
+        alone.done(EpochFile::Current);
         alone.gets(QuorumPacket::new(UpToDate, -1));
         alone.learner.renew(None, false, &mut alone.out);
         alone.gets(answer);
@@ -233,7 +244,7 @@ impl Alone {
 
     fn applied(&self) -> Vec<i64> {
         let applied = self.out.iter().filter_map(|effect| match effect {
-            Effect::Apply { zxid, .. } => Some(*zxid),
+            Effect::Apply { zxid, .. } => Some(zxid.0),
             _ => None,
         });
         applied.collect()
@@ -273,7 +284,7 @@ fn only_what_is_committed_is_applied_before_uptodate() {
     );
     alone.commit(z(5, 1));
     alone.proposal(z(5, 3));
-    alone.done(Epoch::Current);
+    alone.done(EpochFile::Current);
     assert_eq!(alone.acks(), [z(5, 0)]);
     alone.learner.on_disk_done(
         DiskDone::Logged {
@@ -290,7 +301,7 @@ fn only_what_is_committed_is_applied_before_uptodate() {
     );
     alone.gets(QuorumPacket::new(UpToDate, -1));
     let proposed = alone.out.iter().filter_map(|effect| match effect {
-        Effect::Propose { zxid, .. } => Some(*zxid),
+        Effect::Propose { zxid, .. } => Some(zxid.0),
         _ => None,
     });
     assert_eq!(proposed.collect::<Vec<_>>(), [z(5, 2), z(5, 3)]);
@@ -317,13 +328,15 @@ fn a_configuration_that_is_only_proposed_is_not_in_force_at_uptodate() {
         }
         let begins = z(5, 0);
         alone.gets(QuorumPacket::with_data(NewLeader, begins, &text[..]));
-        alone.done(Epoch::Current);
+        alone.done(EpochFile::Current);
         alone.gets(QuorumPacket::new(UpToDate, -1));
         let activated = |alone: &Alone| {
             let mut views = alone.out.iter();
-            views.any(|e| matches!(e, Effect::Activate { view, .. } if view.version() == z(5, 1)))
+            views.any(
+                |e| matches!(e, Effect::Activate { view, .. } if view.version() == Zxid(z(5, 1))),
+            )
         };
-        let seen = |e: &Effect| matches!(e, Effect::Seen(view) if view.version() == z(5, 1));
+        let seen = |e: &Effect| matches!(e, Effect::Seen(view) if view.version() == Zxid(z(5, 1)));
         assert!(alone.out.iter().any(seen), "committed: {committed}");
         assert_eq!(activated(&alone), committed);
         if !committed {
@@ -354,7 +367,10 @@ fn a_snapshot_is_saved_before_it_is_used() {
     let mut alone = Alone::new(z(4, 9));
     alone.gets(QuorumPacket::new(Snap, z(3, 1)));
     let zxid = z(3, 1);
-    assert_eq!(alone.learner.phase(), Phase::ReceivingSnapshot { zxid });
+    assert_eq!(
+        alone.learner.phase(),
+        Phase::ReceivingSnapshot { zxid: Zxid(zxid) }
+    );
     let db = database(&[z(3, 1)], 9);
     alone.out.clear();
     alone
@@ -436,7 +452,14 @@ fn a_silent_leader_is_left() {
         let next = |alone: &Alone| alone.learner.next_deadline().unwrap() / 1000;
         while next(alone) < ms {
             let probes = |alone: &Alone| {
-                let probes = |e: &&Effect| matches!(e, Effect::Probe { server: 1 });
+                let probes = |e: &&Effect| {
+                    matches!(
+                        e,
+                        Effect::Probe {
+                            server: ServerId(1)
+                        }
+                    )
+                };
                 alone.out.iter().filter(probes).count()
             };
             let before = probes(alone);
@@ -456,7 +479,7 @@ fn a_silent_leader_is_left() {
     alone.gets(QuorumPacket::new(Diff, z(4, 1)));
     alone.gets(QuorumPacket::new(NewLeader, z(5, 0)));
     assert_eq!(alone.learner.next_deadline(), None);
-    alone.done(Epoch::Current);
+    alone.done(EpochFile::Current);
     alone.gets(QuorumPacket::new(UpToDate, -1));
     late(&mut alone, 10_001);
 }
@@ -479,11 +502,11 @@ fn dark_leader_is_left_early_only_if_all_keep_leases() {
             ..Settings::DEFAULT
         };
         let mut alone = Alone::renewed_by(settings, answer);
-        alone.learner.set_unreachable(1, true, at(1900));
+        alone.learner.set_unreachable(ServerId(1), true, at(1900));
         if leaves_ms == 10_001 {
             alone
                 .learner
-                .on_server_looking(3, true, at(1900), &mut alone.out);
+                .on_server_looking(ServerId(3), true, at(1900), &mut alone.out);
         }
         alone.learner.tick(at(leaves_ms - 1), &mut alone.out);
         assert_eq!(alone.reason(), None);
@@ -530,7 +553,7 @@ fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
         let mut alone = Alone::renewed_by(Settings::DEFAULT, renewal::answer(0, true));
         alone
             .learner
-            .on_server_looking(3, later, at(ms), &mut alone.out);
+            .on_server_looking(ServerId(3), later, at(ms), &mut alone.out);
         assert_eq!(alone.reason().is_some(), leaves, "{ms} ms, {later}");
     }
 }
@@ -538,12 +561,12 @@ fn two_followers_that_do_not_hear_the_leader_leave_it_together() {
 #[test]
 fn leader_with_a_pre_zab_protocol_is_refused() {
     let start = Start {
-        me: 2,
+        me: ServerId(2),
         active: view(3, 0),
         last_seen: view(3, 0),
-        accepted_epoch: 0,
-        current_epoch: 0,
-        last_zxid: 0,
+        accepted_epoch: Epoch(0),
+        current_epoch: Epoch(0),
+        last_zxid: Zxid(0),
         oracle: None,
         connects_us: 0,
         patience_us: u64::MAX,
@@ -552,7 +575,7 @@ fn leader_with_a_pre_zab_protocol_is_refused() {
     let mut learner = Learner::new(
         Settings::DEFAULT,
         start,
-        1,
+        ServerId(1),
         Vec::new(),
         LINK,
         at(0),

@@ -10,6 +10,7 @@ use proto::zk::error::ErrorCode;
 use proto::zk::multi::next_header;
 use proto::zk::request::CreateMode;
 use proto::zk::response::{PathResponse, StatResponse};
+use zk_server::ids::SessionId;
 use zk_server::tree::ephemeral::{CONTAINER_OWNER, ttl_owner};
 use zk_server::tree::txn::{Body, Kind, Record};
 
@@ -37,7 +38,7 @@ pub(super) fn check(
     let mut before = Before {
         model,
         zxid: answer.zxid - 1,
-        session: record.header.client_id,
+        session: SessionId(record.header.client_id),
         changed: BTreeMap::new(),
     };
     if let Body::Error(code) = record.body {
@@ -77,7 +78,7 @@ pub(super) fn expected(model: &Model, zxid: i64, parts: &[Operation]) -> Result<
     let mut before = Before {
         model,
         zxid,
-        session: 1,
+        session: SessionId(1),
         changed: BTreeMap::new(),
     };
     before.all(parts)
@@ -87,7 +88,7 @@ pub(super) fn expected(model: &Model, zxid: i64, parts: &[Operation]) -> Result<
 struct Before<'a> {
     model: &'a Model,
     zxid: i64,
-    session: i64,
+    session: SessionId,
     /// by the parts of a multi before this one: version and owner, or none
     changed: BTreeMap<String, Option<(i32, i64)>>,
 }
@@ -272,10 +273,10 @@ fn kind(mode: CreateMode) -> Kind {
 }
 
 /// `ephemeralOwner` of what a session makes.
-pub fn owner(kind: Kind, session: i64) -> i64 {
+pub fn owner(kind: Kind, session: SessionId) -> i64 {
     match kind {
         Kind::Plain => 0,
-        Kind::Ephemeral => session,
+        Kind::Ephemeral => session.0,
         Kind::Container => CONTAINER_OWNER,
         Kind::Ttl(ttl) => ttl_owner(ttl).unwrap_or(0),
     }

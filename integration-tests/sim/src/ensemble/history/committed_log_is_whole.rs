@@ -1,12 +1,14 @@
 //! The transactions that a server would send as DIFF have no gap (ZOOKEEPER-4925).
 
+use zk_server::ids::ServerId;
+
 use super::{COMMITTED_LOG_IS_WHOLE, Judgement, broken};
 use crate::ensemble::facts::Facts;
 
 /// Checks the transactions that a server keeps for learners: `zxids` are neighbours in the history.
 pub fn committed_log(
     facts: &Facts,
-    server: i64,
+    server: ServerId,
     zxids: impl IntoIterator<Item = i64>,
 ) -> Judgement {
     let mut before = None;

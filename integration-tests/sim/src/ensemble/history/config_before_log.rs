@@ -1,10 +1,12 @@
 //! A reconfiguration is in a file before it is in the log.
 
+use zk_server::ids::ServerId;
+
 use super::{CONFIG_BEFORE_LOG, Judgement, broken};
 
 /// Judges a reconfiguration that a server logs while its files have the version `known`. After a restart the server must
 /// know that the new quorum counts.
-pub fn config_logged(server: i64, zxid: i64, known: i64) -> Judgement {
+pub fn config_logged(server: ServerId, zxid: i64, known: i64) -> Judgement {
     if known >= zxid {
         return (CONFIG_BEFORE_LOG, Ok(()));
     }

@@ -11,7 +11,7 @@ use super::{
     History, Judgement, LINEARIZABLE_WRITES, Pending, SEQUENTIAL_ONCE, SESSION_ORDER, SessionView,
     broken,
 };
-use crate::ensemble::facts::Facts;
+use crate::ensemble::facts::{Facts, epoch_of};
 use crate::ensemble::operation::Operation;
 
 impl History {
@@ -26,7 +26,7 @@ impl History {
     ) {
         let zxid = header.zxid;
         if header.err == ErrorCode::SessionExpired as i32 {
-            judged.push(expired(facts, view.session, zxid >> 32));
+            judged.push(expired(facts, view.session, epoch_of(zxid)));
             return;
         }
         if header.err == ErrorCode::SessionMoved as i32 {

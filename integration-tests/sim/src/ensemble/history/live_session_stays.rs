@@ -1,6 +1,8 @@
 //! A live client keeps its session wherever Apache's servers keep it. There a session has its whole timeout from each
 //! message that reaches a leader, and from the start of each leader.
 
+use zk_server::ids::SessionId;
+
 use super::{Judgement, LIVE_SESSION_STAYS, broken};
 
 /// The time until which Apache's servers would keep a session; none if they may have ended it.
@@ -25,7 +27,7 @@ impl ApacheDeadline {
     }
 
     /// Judges the reply that a session has timed out.
-    pub fn judge(self, session: i64, now: u64) -> Judgement {
+    pub fn judge(self, session: SessionId, now: u64) -> Judgement {
         match self.0 {
             Some(deadline) if now < deadline => broken(
                 LIVE_SESSION_STAYS,

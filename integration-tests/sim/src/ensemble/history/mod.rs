@@ -33,6 +33,7 @@ use session_order::in_order;
 pub use sync_is_whole::abandoned;
 use synced_reads::synced;
 use watch_rules::{missed_watches, unwatched};
+use zk_server::ids::SessionId;
 
 use crate::coverage::Counts;
 
@@ -123,7 +124,7 @@ pub struct Pending {
 /// Observations of one session.
 #[derive(Debug, Default)]
 pub struct SessionView {
-    pub session: i64,
+    pub session: SessionId,
     /// the highest zxid of a reply
     pub seen: i64,
     pub last_write: i64,

@@ -5,6 +5,7 @@ use proto::buf::Reader;
 use proto::jute::Jute;
 use proto::zk::error::ErrorCode;
 use proto::zk::response::ReplyHeader;
+use zk_server::ids::SessionId;
 
 use super::{Judgement, ONE_HOLDER, broken};
 use crate::ensemble::facts::Facts;
@@ -17,7 +18,7 @@ pub fn confirms_session(frame: &[u8]) -> bool {
 }
 
 /// Judges an answer to a session, which its server sent at `sent_at`.
-pub fn answered(facts: &Facts, session: i64, sent_at: u64) -> Judgement {
+pub fn answered(facts: &Facts, session: SessionId, sent_at: u64) -> Judgement {
     match facts.timed_out.get(&session) {
         Some(&ended_at) if ended_at < sent_at => broken(
             ONE_HOLDER,
@@ -31,7 +32,7 @@ pub fn answered(facts: &Facts, session: i64, sent_at: u64) -> Judgement {
 
 /// Judges the timeout of a session whose connection is open. Its client gives up a silent connection after two thirds of
 /// the timeout, and holds its locks until then.
-pub fn timed_out(session: i64, since_answer_us: u64, timeout_us: u64) -> Judgement {
+pub fn timed_out(session: SessionId, since_answer_us: u64, timeout_us: u64) -> Judgement {
     if since_answer_us >= timeout_us * 2 / 3 {
         return (ONE_HOLDER, Ok(()));
     }

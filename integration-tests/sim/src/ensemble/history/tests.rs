@@ -8,11 +8,12 @@ use proto::zk::request::CreateMode;
 use proto::zk::stat::Stat;
 use proto::zk::txn::TxnHeader;
 use proto::zk::watch::{EventType, WatcherEvent};
+use zk_server::ids::{Epoch, ServerId, SessionId};
 
 use super::super::plan::Plan;
 use super::*;
 
-const SESSION: i64 = 7;
+const SESSION: SessionId = SessionId(7);
 
 fn z(n: i64) -> i64 {
     1 << 32 | n
@@ -20,7 +21,7 @@ fn z(n: i64) -> i64 {
 
 fn record(zxid: i64, op: OpCode, cxid: i32, body: impl FnOnce(&mut Vec<u8>)) -> Bytes {
     let header = TxnHeader {
-        client_id: SESSION,
+        client_id: SESSION.0,
         cxid,
         zxid,
         time: 0,
@@ -49,8 +50,8 @@ fn facts() -> Facts {
         Some(&b"y"[..]).write(out);
         1i32.write(out);
     });
-    facts.propose(1, z(1), 0, &create).unwrap();
-    facts.propose(1, z(2), z(1), &set).unwrap();
+    facts.propose(ServerId(1), z(1), 0, &create).unwrap();
+    facts.propose(ServerId(1), z(2), z(1), &set).unwrap();
     facts.commit(z(2)).unwrap();
     facts
 }
@@ -320,7 +321,7 @@ fn refused_write_must_have_a_reason() {
     let judge = |operation: Operation, code: ErrorCode, replied: ErrorCode| {
         let mut facts = facts();
         let failed = record(z(3), OpCode::Error, 3, |out| (code as i32).write(out));
-        facts.propose(1, z(3), z(2), &failed).unwrap();
+        facts.propose(ServerId(1), z(3), z(2), &failed).unwrap();
         facts.commit(z(3)).unwrap();
         let frame = reply(3, z(3), replied as i32, &[]);
         let pending = asked(3, operation);
@@ -423,7 +424,7 @@ fn a_request_is_carried_out_once() {
         Some(&b"y"[..]).write(out);
         2i32.write(out);
     });
-    facts.propose(1, z(3), z(2), &again).unwrap();
+    facts.propose(ServerId(1), z(3), z(2), &again).unwrap();
     facts.commit(z(3)).unwrap();
     assert!(facts.repeated.is_some());
 }
@@ -497,10 +498,10 @@ fn events_name_their_transaction_and_come_in_its_order() {
 
 #[test]
 fn a_session_is_over_when_something_ends_it() {
-    let over = |facts: &Facts, epoch| expired(facts, SESSION, epoch).1.is_ok();
+    let over = |facts: &Facts, epoch| expired(facts, SESSION, Epoch(epoch)).1.is_ok();
     let mut facts = facts();
     let created = record(z(3), OpCode::CreateSession, 0, |out| 4000i32.write(out));
-    facts.propose(1, z(3), z(2), &created).unwrap();
+    facts.propose(ServerId(1), z(3), z(2), &created).unwrap();
     facts.commit(z(3)).unwrap();
     assert_eq!(facts.model.open_sessions(), BTreeSet::from([SESSION]));
     assert!(!over(&facts, 1));
@@ -508,7 +509,7 @@ fn a_session_is_over_when_something_ends_it() {
     let closed = record(z(4), OpCode::CloseSession, 0, |out| {
         Vec::<&str>::new().write(out);
     });
-    facts.propose(1, z(4), z(3), &closed).unwrap();
+    facts.propose(ServerId(1), z(4), z(3), &closed).unwrap();
     assert!(over(&facts, 1), "under way");
     facts.commit(z(4)).unwrap();
     assert!(over(&facts, 1));
@@ -518,14 +519,14 @@ fn a_session_is_over_when_something_ends_it() {
 #[test]
 fn holes_and_lost_configurations_are_seen() {
     let facts = facts();
-    assert!(committed_log(&facts, 1, [z(1), z(2)]).1.is_ok());
-    assert!(committed_log(&facts, 1, [z(2), z(1)]).1.is_err());
-    assert!(committed_log(&facts, 1, [z(1), z(3)]).1.is_err());
+    assert!(committed_log(&facts, ServerId(1), [z(1), z(2)]).1.is_ok());
+    assert!(committed_log(&facts, ServerId(1), [z(2), z(1)]).1.is_err());
+    assert!(committed_log(&facts, ServerId(1), [z(1), z(3)]).1.is_err());
     assert!(abandoned("connection closed").1.is_ok());
     let hole = "Committing 0x100000003, but next proposal is 0x100000004";
     assert!(abandoned(hole).1.is_err());
-    assert!(config_logged(1, z(2), z(2)).1.is_ok());
-    assert!(config_logged(1, z(2), z(1)).1.is_err());
+    assert!(config_logged(ServerId(1), z(2), z(2)).1.is_ok());
+    assert!(config_logged(ServerId(1), z(2), z(1)).1.is_err());
 }
 
 /// A container that had a child, and what servers may remove by themselves.
@@ -542,7 +543,7 @@ fn containers_go_when_they_are_left() {
     };
     let delete = |n, op, path: &'static str| record(z(n), op, 0, |out| path.write(out));
     let mut commit = |n, record: &Bytes| {
-        facts.propose(1, z(n), z(n - 1), record).unwrap();
+        facts.propose(ServerId(1), z(n), z(n - 1), record).unwrap();
         let done = facts.commit(z(n));
         (done.is_ok(), facts.model.left_containers().len())
     };

@@ -1,12 +1,14 @@
 //! Acknowledged means kept: a write that was acknowledged to a client is in the history of every leader of a
 //! later epoch, and at the end on every server.
 
+use zk_server::ids::Epoch;
+
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     let (node, zxid, before) = match *seen {
         Seen::Established { node, zxid, epoch } => (node, zxid, epoch),
-        Seen::Settled { node, zxid, .. } => (node, zxid, i64::MAX),
+        Seen::Settled { node, zxid, .. } => (node, zxid, Epoch(i64::MAX)),
         _ => return Verdict::Silent,
     };
     let acknowledged = facts.acknowledged_in.range(..before).next_back();

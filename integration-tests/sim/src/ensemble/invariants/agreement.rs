@@ -2,7 +2,9 @@
 //! that moment, so that every later leader has it. A reconfiguration is held by a quorum of the
 //! configuration before it, too, and so is the epoch of a leader that serves.
 
-use super::{Facts, Seen, Verdict};
+use zk_server::ids::{Epoch, ServerId};
+
+use super::{Facts, Seen, Verdict, epoch_of};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     let (node, to) = match *seen {
@@ -32,10 +34,10 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     Verdict::Holds
 }
 
-fn established(facts: &Facts, node: i64, epoch: i64, zxid: i64) -> Verdict {
+fn established(facts: &Facts, node: ServerId, epoch: Epoch, zxid: i64) -> Verdict {
     // A leader that wrote nothing has put in force what it began with, all the same.
     let earlier = facts.began_with.range(..epoch);
-    let in_force = earlier.filter(|(one, _)| **one > zxid >> 32);
+    let in_force = earlier.filter(|(one, _)| **one > epoch_of(zxid));
     let in_force = in_force.map(|(_, config)| *config).max();
     let ends_with = facts.config_of(zxid).max(in_force.unwrap_or(0));
     let begins_with = facts.began_with.get(&epoch).copied();

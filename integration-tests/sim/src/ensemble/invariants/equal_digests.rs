@@ -1,5 +1,7 @@
 //! Equal digests: after a transaction the tree is the same on every server, byte for byte.
 
+use zk_server::ids::ServerId;
+
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
@@ -16,7 +18,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     }
 }
 
-pub(super) fn compare(facts: &Facts, node: i64, zxid: i64, digest: Option<i64>) -> Verdict {
+pub(super) fn compare(facts: &Facts, node: ServerId, zxid: i64, digest: Option<i64>) -> Verdict {
     let theirs = facts.proposals.get(&zxid).and_then(|p| p.digest);
     match (theirs, digest) {
         (Some(theirs), Some(ours)) if theirs != ours => Verdict::Broken(format!(

@@ -21,7 +21,7 @@ mod primary_integrity;
 mod tests;
 mod total_order;
 
-use super::facts::{Facts, Seen};
+use super::facts::{Facts, Seen, epoch_of};
 use crate::Verdict;
 
 type Check = fn(&Facts, &Seen) -> Verdict;

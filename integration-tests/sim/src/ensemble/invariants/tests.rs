@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use zk_server::ids::{Epoch, ServerId, SessionId};
 
 use super::super::facts::Proposal;
 use super::super::plan::Plan;
@@ -17,10 +18,10 @@ fn proposal(prev: i64, leader: i64) -> Proposal {
         prev,
         record: Bytes::new(),
         digest: Some(prev),
-        session: 0,
+        session: SessionId::NONE,
         cxid: 0,
         op: 0,
-        leader,
+        leader: ServerId(leader),
         config: 0,
     }
 }
@@ -30,11 +31,13 @@ fn proposal(prev: i64, leader: i64) -> Proposal {
 fn facts() -> Facts {
     let mut facts = Facts {
         committed: vec![z(1, 1), z(1, 2), z(1, 3)],
-        leaders: BTreeMap::from([(1, BTreeSet::from([1]))]),
-        durable: BTreeMap::from([(1, z(1, 4)), (2, z(1, 3)), (3, z(1, 2))]),
-        epochs: BTreeMap::from([(1, 1), (2, 1), (3, 1)]),
+        leaders: BTreeMap::from([(Epoch(1), BTreeSet::from([ServerId(1)]))]),
+        durable: [(1, 4), (2, 3), (3, 2)]
+            .map(|(id, n)| (ServerId(id), z(1, n)))
+            .into(),
+        epochs: [1, 2, 3].map(|id| (ServerId(id), Epoch(1))).into(),
         acknowledged: z(1, 3),
-        acknowledged_in: BTreeMap::from([(1, z(1, 3))]),
+        acknowledged_in: BTreeMap::from([(Epoch(1), z(1, 3))]),
         configs: BTreeMap::from([(0, Plan::calm(0).view())]),
         ..Facts::default()
     };
@@ -48,7 +51,7 @@ fn facts() -> Facts {
 
 fn delivered(from: i64, to: i64) -> Seen {
     Seen::Delivered {
-        node: 2,
+        node: ServerId(2),
         from,
         to,
         digest: Some(to - 1),
@@ -57,8 +60,12 @@ fn delivered(from: i64, to: i64) -> Seen {
 
 /// Name, something that is right, something that is not.
 fn cases() -> Vec<(&'static str, Seen, Seen)> {
-    let node = 3;
-    let established = |node, epoch, zxid| Seen::Established { node, epoch, zxid };
+    let node = ServerId(3);
+    let established = |node, epoch, zxid| Seen::Established {
+        node: ServerId(node),
+        epoch: Epoch(epoch),
+        zxid,
+    };
     let accepted = |prev, same| Seen::Accepted {
         node,
         zxid: z(1, 3),
@@ -66,7 +73,7 @@ fn cases() -> Vec<(&'static str, Seen, Seen)> {
         same,
     };
     let broadcast = |node| Seen::Broadcast {
-        node,
+        node: ServerId(node),
         zxid: z(1, 5),
         prev: z(1, 4),
     };
@@ -82,13 +89,13 @@ fn cases() -> Vec<(&'static str, Seen, Seen)> {
         orphan,
     };
     let epoch_written = |node| Seen::EpochWritten {
-        node,
-        epoch: 1,
+        node: ServerId(node),
+        epoch: Epoch(1),
         zxid: z(1, 3),
     };
     let acked_leader = |epoch| Seen::AckedLeader {
-        node: 2,
-        epoch,
+        node: ServerId(2),
+        epoch: Epoch(epoch),
         zxid: z(1, 3),
     };
     let cut = |to| Seen::Cut {
@@ -137,7 +144,11 @@ fn cases() -> Vec<(&'static str, Seen, Seen)> {
         ("MemoryIsDisk", idle(z(1, 2)), idle(z(1, 3))),
         ("CutsExactly", cut(z(1, 3)), cut(z(1, 2))),
         ("EqualDigests", settled(z(1, 2)), settled(7)),
-        ("EphemeralHasSession", ephemerals(None), ephemerals(Some(1))),
+        (
+            "EphemeralHasSession",
+            ephemerals(None),
+            ephemerals(Some(SessionId(1))),
+        ),
     ]
 }
 
@@ -180,8 +191,8 @@ fn every_invariant_has_its_file() {
 #[test]
 fn a_leader_that_serves_has_a_quorum_of_both_configurations_in_its_epoch() {
     let seen = Seen::Established {
-        node: 1,
-        epoch: 1,
+        node: ServerId(1),
+        epoch: Epoch(1),
         zxid: z(1, 3),
     };
     let mut facts = facts();
@@ -191,16 +202,16 @@ fn a_leader_that_serves_has_a_quorum_of_both_configurations_in_its_epoch() {
         ..Plan::calm(0)
     };
     facts.configs.insert(z(1, 4), plan.view());
-    facts.began_with.insert(1, z(1, 4));
+    facts.began_with.insert(Epoch(1), z(1, 4));
     assert_eq!(agreement::check(&facts, &seen), Verdict::Holds);
-    facts.epochs.remove(&2);
+    facts.epochs.remove(&ServerId(2));
     assert!(matches!(
         agreement::check(&facts, &seen),
         Verdict::Broken(_)
     ));
-    facts.epochs.insert(4, 1);
+    facts.epochs.insert(ServerId(4), Epoch(1));
     assert_eq!(agreement::check(&facts, &seen), Verdict::Holds);
-    facts.epochs.insert(3, 0);
+    facts.epochs.insert(ServerId(3), Epoch(0));
     assert!(matches!(
         agreement::check(&facts, &seen),
         Verdict::Broken(_)
@@ -218,11 +229,11 @@ fn a_minority_commits_nothing_and_a_new_configuration_needs_the_old_one_too() {
     let mut facts = facts();
     assert!(matches!(agreement(&facts), Verdict::Broken(_)));
     // What 2 had before it lost its files counts.
-    facts.lost.insert(2, z(1, 4));
-    facts.durable.insert(2, 0);
+    facts.lost.insert(ServerId(2), z(1, 4));
+    facts.durable.insert(ServerId(2), 0);
     assert_eq!(agreement(&facts), Verdict::Holds);
     facts.lost.clear();
-    facts.durable.insert(2, z(1, 4));
+    facts.durable.insert(ServerId(2), z(1, 4));
     assert_eq!(agreement(&facts), Verdict::Holds);
     // The fourth one makes 1 and 4 to 6 the members: 2 does not count there.
     let plan = Plan {
@@ -236,8 +247,10 @@ fn a_minority_commits_nothing_and_a_new_configuration_needs_the_old_one_too() {
         .insert(z(1, 4), zk_server::quorum::View::new(config));
     facts.proposals.get_mut(&z(1, 4)).unwrap().config = z(1, 4);
     assert!(matches!(agreement(&facts), Verdict::Broken(_)));
-    facts.durable.extend([(4, z(1, 4)), (5, z(1, 4))]);
+    facts
+        .durable
+        .extend([4, 5].map(|id| (ServerId(id), z(1, 4))));
     assert_eq!(agreement(&facts), Verdict::Holds);
-    facts.durable.insert(2, z(1, 3));
+    facts.durable.insert(ServerId(2), z(1, 3));
     assert!(matches!(agreement(&facts), Verdict::Broken(_)));
 }

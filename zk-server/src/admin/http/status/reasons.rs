@@ -8,6 +8,7 @@ use proto_status::page::{Finding, Page, Query, Site};
 
 use super::kafka::Kafka;
 use super::tree::PublicTree;
+use crate::ids::SessionId;
 use crate::net::Net;
 use crate::threads::why;
 
@@ -54,7 +55,7 @@ pub(super) async fn add_history(
         Question::Session(id) => {
             let is_open = net
                 .core
-                .with_server(|server| server.database().sessions().contains_key(id));
+                .with_server(|server| server.database().sessions().contains_key(&SessionId(*id)));
             is_open.unwrap_or(false).into()
         }
         _ => 0,

@@ -9,6 +9,7 @@ use proto_status::page::{Finding, Level, format_count};
 use crate::admin::monitor::ServerStats;
 use crate::config::QuorumServer;
 use crate::election::links::Contact;
+use crate::ids::ServerId;
 use crate::net::Net;
 use crate::peer::PeerStatus;
 use crate::quorum::View;
@@ -76,12 +77,14 @@ impl Servers {
             return Vec::new();
         };
         let is_down = |server: &&Server| server.state == State::Down;
-        let is_voter = |server: &Server| server.id.is_some_and(|id| view.is_voter(id));
+        let is_voter = |server: &Server| server.id.is_some_and(|id| view.is_voter(ServerId(id)));
         let running = self
             .all
             .iter()
             .filter(|server| is_voter(server) && !is_down(server));
-        let running: Vec<i64> = running.filter_map(|server| server.id).collect();
+        let running: Vec<_> = running
+            .filter_map(|server| server.id.map(ServerId))
+            .collect();
         let mut findings = Vec::new();
         let has_leader = self.leader().is_some();
         if !has_leader {
@@ -95,7 +98,7 @@ impl Servers {
             let sentence = format!("ZooKeeper has no leader and accepts no writes: {cause}.");
             findings.push(Finding::new(Level::Error, "no-quorum", "", sentence));
         }
-        let is_needed = |lost: &i64| !view.is_quorum(running.iter().filter(|id| *id != lost));
+        let is_needed = |lost: &ServerId| !view.is_quorum(running.iter().filter(|id| *id != lost));
         let is_at_limit = has_leader && running.iter().any(is_needed);
         // Without a leader no server serves.
         for server in self
@@ -170,7 +173,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
         learners: learners.as_deref(),
         is_serving: all
             .iter()
-            .any(|server| server.id == Some(peer.id) && server.state != State::NotServing),
+            .any(|server| server.id == Some(peer.id.0) && server.state != State::NotServing),
         reaches_client_ports: all
             .iter()
             .any(|server| server.client.is_some() && server.state != State::Down),
@@ -180,10 +183,10 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
     let wall_ms = |mono_us: u64| {
         now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
     };
-    for server in all.iter_mut().filter(|server| server.id != Some(peer.id)) {
+    for server in all.iter_mut().filter(|server| server.id != Some(peer.id.0)) {
         let contact = contacts
             .iter()
-            .find(|contact| Some(contact.server) == server.id);
+            .find(|contact| Some(contact.server.0) == server.id);
         server.state = connections.state_of(server, contact);
         server.is_silent &= server.state == State::Down || connections.reaches_client_ports;
         server.since_ms = contact.and_then(|one| Some(wall_ms(one.failing.as_ref()?.0)));
@@ -204,17 +207,18 @@ struct Connections<'a> {
 
 impl Connections<'_> {
     fn state_of(&self, server: &Server, election: Option<&Contact>) -> State {
-        let is_observer = server.id.is_some_and(|id| self.peer.active.is_observer(id));
+        let id = server.id.map(ServerId);
+        let is_observer = id.is_some_and(|id| self.peer.active.is_observer(id));
         // A leader with `leaderServes=no` answers that it does not serve.
         let is_learner = matches!(self.peer.state, PeerState::Following | PeerState::Observing);
-        if is_learner && self.is_serving && self.peer.leader == server.id {
+        if is_learner && self.is_serving && self.peer.leader == id {
             return State::Leader;
         }
         if !matches!(server.state, State::Down | State::Unknown | State::Running) {
             return server.state;
         }
         let mut learners = self.learners.into_iter().flatten();
-        let learner = learners.find(|learner| learner.server == server.id);
+        let learner = learners.find(|learner| learner.server == id);
         // The connections to an unplugged machine stay open for a while.
         if server.is_silent && self.reaches_client_ports {
             return State::Down;

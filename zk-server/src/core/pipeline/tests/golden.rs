@@ -21,6 +21,7 @@ use crate::auth::Providers;
 use crate::core::Settings;
 use crate::core::growth::Growth;
 use crate::core::overlay::Overlay;
+use crate::ids::SessionId;
 use crate::image::ZxidDigest;
 use crate::tree::data_tree::TxnStamp;
 use crate::tree::txn::{Body, Create, Kind, Record};
@@ -159,7 +160,7 @@ fn prepare(db: &Database, java: &[u8]) -> Option<Vec<u8>> {
         growth: &mut Growth::default(),
         ids: &[],
         at: TxnStamp {
-            session: header.client_id,
+            session: SessionId(header.client_id),
             zxid: header.zxid,
             time: header.time,
         },

@@ -18,7 +18,7 @@ use super::transactions::{Transactions, find_boundary};
 use super::verify::{Depth, check, find_manifest};
 use super::{BackupError, Folders, copy_content, file_name, remove_staged, staging_path, sync_dir};
 use crate::ids::Zxid;
-use crate::store::epochs::{self, Epoch};
+use crate::store::epochs::{self, EpochFile};
 use crate::store::error::StoreError;
 use crate::store::facade::VERSION_DIR;
 use crate::store::lock::FolderLock;
@@ -332,14 +332,14 @@ fn copy_epoch(
     end: Zxid,
 ) -> Result<(), StoreError> {
     let dir = &backup.snapshot_dir;
-    let had = epochs::read(&RealDisk, dir, Epoch::Current)?;
-    let current = epochs::read(&RealDisk, &source.snapshot_dir, Epoch::Current)?;
-    let wanted = current.max(had).map(|epoch| epoch.max(end.0 >> 32));
+    let had = epochs::read(&RealDisk, dir, EpochFile::Current)?;
+    let current = epochs::read(&RealDisk, &source.snapshot_dir, EpochFile::Current)?;
+    let wanted = current.max(had).map(|epoch| epoch.max(end.epoch()));
     if let Some(epoch) = wanted.filter(|_| wanted != had) {
-        let changed = [Epoch::Accepted, Epoch::Current];
+        let changed = [EpochFile::Accepted, EpochFile::Current];
         manifest.unlist(dir, changed.map(|file| file.file_name().to_owned()))?;
-        epochs::write(&RealDisk, dir, Epoch::Accepted, epoch)?;
-        epochs::write(&RealDisk, dir, Epoch::Current, epoch)?;
+        epochs::write(&RealDisk, dir, EpochFile::Accepted, epoch)?;
+        epochs::write(&RealDisk, dir, EpochFile::Current, epoch)?;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{BackupError, damaged_error, file_name, staging_path, sync_dir};
 use crate::store::disk::{DirEntry, Disk, read_small};
-use crate::store::epochs::Epoch;
+use crate::store::epochs::EpochFile;
 use crate::store::error::StoreError;
 use crate::store::names::{LOG, SNAPSHOT, zxid_of};
 use crate::store::real::RealDisk;
@@ -142,7 +142,7 @@ impl Manifest {
 /// Lists the files that a server reads: snapshots, logs and epochs.
 pub(super) fn data_files(dir: &Path) -> Result<Vec<DirEntry>, StoreError> {
     let mut files = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
-    let epochs = [Epoch::Current, Epoch::Accepted].map(Epoch::file_name);
+    let epochs = [EpochFile::Current, EpochFile::Accepted].map(EpochFile::file_name);
     files.retain(|DirEntry { name, .. }| {
         zxid_of(name, LOG).or(zxid_of(name, SNAPSHOT)).is_some() || epochs.contains(&&**name)
     });

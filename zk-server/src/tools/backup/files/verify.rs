@@ -15,7 +15,7 @@ use super::manifest::{Checksum, LOG_MARK, MANIFEST, Manifest, data_files};
 use super::transactions::{is_unfinished, operations};
 use super::{BackupError, Folders, damaged_error, file_name};
 use crate::ids::Zxid;
-use crate::store::epochs::{self, Epoch};
+use crate::store::epochs::{self, EpochFile};
 use crate::store::error::StoreError;
 use crate::store::names::Named;
 use crate::store::reader::{Damage, Entry, LogReader, PAST_END, Step};
@@ -170,7 +170,7 @@ pub(super) fn check(
         names: files.into_iter().map(|file| file.name).collect(),
         ..Verified::default()
     };
-    for epoch in [Epoch::Current, Epoch::Accepted] {
+    for epoch in [EpochFile::Current, EpochFile::Accepted] {
         if let Err(error) = epochs::read(&RealDisk, dir, epoch) {
             let why = format!("{} is not a number", epoch.file_name());
             return Err(match error {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::quorum::PeerState;
 
 use super::ballot::{Ballots, Vote};
+use crate::ids::ServerId;
 
 /// Time for which an unreachable server is not voted for.
 const PASSED_OVER_US: u64 = 10_000_000;
@@ -19,20 +20,20 @@ const TRIED_AGAIN_US: u64 = 1_000_000;
 #[derive(Debug, Default)]
 pub(super) struct PassedOver {
     /// when each could not be reached the last time
-    unreached: BTreeMap<i64, u64>,
+    unreached: BTreeMap<ServerId, u64>,
     /// in this round others vote for a lower id, and must have a reason
-    refused: BTreeSet<i64>,
+    refused: BTreeSet<ServerId>,
     /// for the rest of this round none is
     is_off: bool,
 }
 
 impl PassedOver {
-    pub(super) fn mark_unreached(&mut self, server: i64, now_us: u64) {
+    pub(super) fn mark_unreached(&mut self, server: ServerId, now_us: u64) {
         self.unreached.insert(server, now_us);
     }
 
     /// There is a new connection with it: it may have started again, with another port.
-    pub(super) fn mark_reachable(&mut self, server: i64) {
+    pub(super) fn mark_reachable(&mut self, server: ServerId) {
         self.unreached.remove(&server);
     }
 
@@ -47,22 +48,22 @@ impl PassedOver {
         self.is_off = true;
     }
 
-    pub(super) fn mark_refused(&mut self, server: i64) {
+    pub(super) fn mark_refused(&mut self, server: ServerId) {
         self.refused.insert(server);
     }
 
     /// Whether this server could not reach that one lately.
-    pub(super) fn is_unreached(&self, server: i64) -> bool {
+    pub(super) fn is_unreached(&self, server: ServerId) -> bool {
         self.unreached.contains_key(&server)
     }
 
     /// Whether a leader that others follow may be tried.
-    pub(super) fn may_follow(&self, server: i64, now_us: u64) -> bool {
+    pub(super) fn may_follow(&self, server: ServerId, now_us: u64) -> bool {
         let at = self.unreached.get(&server);
         at.is_none_or(|at| now_us >= at + TRIED_AGAIN_US)
     }
 
-    pub(super) fn contains(&self, server: i64) -> bool {
+    pub(super) fn contains(&self, server: ServerId) -> bool {
         !self.is_off && (self.unreached.contains_key(&server) || self.refused.contains(&server))
     }
 }

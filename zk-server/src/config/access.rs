@@ -189,7 +189,7 @@ fn read_weight(set: &mut Settings, key: &str, fallback: u32, least: u32) -> u32 
     match u32::try_from(set.int(key)) {
         Ok(weight) if weight > 0 && weight < least => {
             set.warn(format!(
-                "{}: less than the weight of a local session, {least}, which counts.",
+                "{}: less than the weight of a local session, {least}, which applies.",
                 set.describe_key(key)
             ));
             least
@@ -197,7 +197,7 @@ fn read_weight(set: &mut Settings, key: &str, fallback: u32, least: u32) -> u32 
         Ok(weight) if weight > 0 => weight,
         _ => {
             set.warn(format!(
-                "{}: it should be larger than 0; {fallback} counts.",
+                "{}: it should be larger than 0; {fallback} applies.",
                 set.describe_key(key)
             ));
             fallback

@@ -126,14 +126,14 @@ pub(super) fn read_members(
         );
     }
     let next = files.next.filter(|_| files.dynamic.is_some());
-    let counts = set.bool("reconfigEnabled");
-    if let Some(file) = next.filter(|_| !counts) {
+    let is_reconfig_enabled = set.bool("reconfigEnabled");
+    if let Some(file) = next.filter(|_| !is_reconfig_enabled) {
         set.warn(format!(
             "{}: members that were proposed and never agreed on have no effect without reconfigEnabled=true",
             file.source()
         ));
     }
-    let last_seen = match next.filter(|_| counts) {
+    let last_seen = match next.filter(|_| is_reconfig_enabled) {
         Some(file) => Some(QuorumConfig::parse(file, true, multi)?),
         None => None,
     };
@@ -382,7 +382,7 @@ fn read_sync_limit(set: &mut Settings, key: &str) -> usize {
     let limit = usize::try_from(set.int(key)).unwrap_or(0);
     if limit == 0 {
         set.warn(format!(
-            "{}: no observer would ever be let in; 1 counts.",
+            "{}: no observer would ever be let in; 1 applies.",
             set.describe_key(key)
         ));
     }

@@ -102,8 +102,7 @@ pub fn load_arguments(arguments: &[String], flags: JvmFlags) -> Result<Config, C
     })
 }
 
-/// Returns the value of a key for the scripts: the value of a key of this file, as a start reads it, or the
-/// number in `myid`.
+/// Returns the value of a key as a start reads it, or the number in `myid`. The scripts ask for these.
 pub fn read_value(path: &Path, key: &str) -> Result<Option<String>, ConfigError> {
     let cfg = parse(path, &read(path)?)?;
     match key {
@@ -211,7 +210,7 @@ fn read_myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
 
 fn folder_problem(path: &Path) -> Option<&'static str> {
     match std::fs::metadata(path) {
-        Ok(found) if !found.is_dir() => Some("is no folder"),
+        Ok(found) if !found.is_dir() => Some("is not a folder"),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Some("does not exist"),
         Ok(_) | Err(_) => None,
     }

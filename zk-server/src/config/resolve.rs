@@ -297,14 +297,14 @@ impl Settings {
             _ => return,
         };
         let text = &value.text;
-        let (known, counts) = match key.kind {
+        let (known, fallback) = match key.kind {
             Kind::Bool => (parse_strict_bool(text).is_some(), "false"),
             _ => (words.contains(&text.as_str()), key.default),
         };
         if !known {
             let [on, off] = words;
             self.warnings.push(format!(
-                "{}: {name}={text} is neither {on} nor {off}{}; as in Java, {counts} counts.",
+                "{}: {name}={text} is neither {on} nor {off}{}; as in Java, {fallback} applies.",
                 value.place,
                 stray_character_hint(text)
             ));
@@ -409,7 +409,7 @@ impl Settings {
         };
         read.unwrap_or_else(|| {
             self.warnings.push(format!(
-                "{}: {name}={} is not a number{}{}; the default {fallback} counts.",
+                "{}: {name}={} is not a number{}{}; the default {fallback} applies.",
                 value.place,
                 value.text,
                 number_hint(name, &value.text),
@@ -430,13 +430,13 @@ impl Settings {
         i32::try_from(wide).unwrap_or_else(|_| {
             let fallback = default(name).parse().unwrap_or_default();
             self.warnings.push(format!(
-                "{name}={wide} is out of range; the default {fallback} counts."
+                "{name}={wide} is out of range; the default {fallback} applies."
             ));
             fallback
         })
     }
 
-    /// A property that cannot be read stops Java's server; here its default counts.
+    /// A property that cannot be read stops Java's server; here its default applies.
     pub fn float(&mut self, name: &str) -> f64 {
         let fallback = default(name).parse().unwrap_or_default();
         let Some(value) = self.value(name) else {
@@ -444,7 +444,7 @@ impl Settings {
         };
         value.text.parse().unwrap_or_else(|_| {
             self.warnings.push(format!(
-                "{}: {name}={} is not a number; the default {fallback} counts.",
+                "{}: {name}={} is not a number; the default {fallback} applies.",
                 value.place, value.text
             ));
             fallback
@@ -491,7 +491,7 @@ pub(super) fn lint_warnings(file: &Properties) -> Vec<String> {
 fn repeated_key_warnings(file: &Properties) -> Vec<String> {
     let warning = |repeated: &Repeated| {
         format!(
-            "{}, line {}: {} is set again in line {}, which counts: take one of them out.",
+            "{}, line {}: {} is set again in line {}, which applies: take one of them out.",
             file.source(),
             repeated.ignored,
             repeated.key,

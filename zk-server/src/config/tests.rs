@@ -219,7 +219,7 @@ fn keys_are_unique_and_each_names_one_test() {
     let mut names = BTreeSet::new();
     let tests = test_functions();
     for key in keys::all() {
-        assert!(names.insert(key.name), "{} stands twice", key.name);
+        assert!(names.insert(key.name), "{} is listed twice", key.name);
         assert!(!key.doc.is_empty() && !key.since.is_empty(), "{}", key.name);
         assert_eq!(
             tests.iter().filter(|test| *test == key.test).count(),
@@ -610,10 +610,10 @@ fn a_switch_that_is_neither_on_nor_off_is_warned_about() {
     assert!(config.admin.enabled && config.files.force_sync);
     assert!(!prepare::core_settings(&config).enforce_quota);
     let expected = [
-        "zoo.cfg, line 3: admin.enableServer=flase is neither true nor false; as in Java, true counts.",
-        "zoo.cfg, line 4: forceSync=noo is neither yes nor no; as in Java, yes counts.",
-        "zoo.cfg, line 5: enforceQuota=yes is neither true nor false; as in Java, false counts.",
-        "zoo.cfg, line 6: metricsProvider.exportJvmInfo=No is neither true nor false; as in Java, false counts.",
+        "zoo.cfg, line 3: admin.enableServer=flase is neither true nor false; as in Java, true applies.",
+        "zoo.cfg, line 4: forceSync=noo is neither yes nor no; as in Java, yes applies.",
+        "zoo.cfg, line 5: enforceQuota=yes is neither true nor false; as in Java, false applies.",
+        "zoo.cfg, line 6: metricsProvider.exportJvmInfo=No is neither true nor false; as in Java, false applies.",
     ];
     let mut warnings = config.warnings;
     warnings.sort();

@@ -225,7 +225,7 @@ impl Links {
         }
     }
 
-    /// A connection to a server stands and `initial` was written.
+    /// A connection to a server is open and `initial` was written.
     pub fn on_dialled(
         &mut self,
         server: ServerId,
@@ -323,7 +323,7 @@ impl Links {
             out.push(Order::Close { wire });
             if is_due(&mut self.non_members_warned_at, now) {
                 out.push(Order::Warn(format!(
-                    "Closing the connection of {remote} on the election port: server {server} stands in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
+                    "Closing the connection of {remote} on the election port: server {server} is in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
                 )));
             }
             return;
@@ -339,7 +339,7 @@ impl Links {
         // It runs; whether it can be reached shows when it is dialled back.
         peer.report_reachable(server, out);
         peer.hold_offered(server, wire, remote, out);
-        // The connection that stands may be dead: that server would not dial otherwise.
+        // The open connection may be dead: that server would not dial otherwise.
         if let Some(old) = peer.wire.take() {
             out.push(Order::Close { wire: old });
         }

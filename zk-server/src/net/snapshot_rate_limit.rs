@@ -11,7 +11,7 @@ use proto_runtime::metrics::Summary;
 pub struct SnapshotRateLimit {
     pub(crate) snapshots: RateLimiter,
     pub(crate) restores: RateLimiter,
-    figures: Mutex<SnapshotCommandMetrics>,
+    metrics: Mutex<SnapshotCommandMetrics>,
 }
 
 /// For metrics.
@@ -30,7 +30,7 @@ impl SnapshotRateLimit {
         Self {
             snapshots: RateLimiter::new(Duration::from_millis(interval_ms / 1000)),
             restores: RateLimiter::new(Duration::from_millis(interval_ms)),
-            figures: Mutex::default(),
+            metrics: Mutex::default(),
         }
     }
 
@@ -44,7 +44,7 @@ impl SnapshotRateLimit {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, SnapshotCommandMetrics> {
-        self.figures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

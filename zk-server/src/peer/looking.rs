@@ -253,7 +253,7 @@ impl Peer {
             last_zxid: self.last_appended,
             oracle: self.settings.oracle,
             connects_us,
-            patience_us: self.retries.patience_us(leader),
+            takeover_timeout_us: self.retries.takeover_timeout_us(leader),
         };
         let mut effects = Vec::new();
         let zab = self.settings.zab;

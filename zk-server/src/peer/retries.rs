@@ -6,8 +6,8 @@ use crate::ids::{Now, ServerId};
 const FIRST_US: u64 = 100_000;
 const LONGEST_US: u64 = 2_000_000;
 /// Time that the first leader may take to accept a connection. A lost SYN is sent again after a second.
-const PATIENCE_US: u64 = 1_500_000;
-const LEAST_PATIENCE_US: u64 = 200_000;
+const FIRST_TAKEOVER_TIMEOUT_US: u64 = 1_500_000;
+const MIN_TAKEOVER_TIMEOUT_US: u64 = 200_000;
 
 /// Of a learner's roles since it served last.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub(super) struct Retries {
     from_us: u64,
     /// the reason was logged
     logged: bool,
-    /// roles of any kind that took all the patience and ended before this server served
+    /// Number of roles of any kind that used the whole takeover timeout and ended before this server served.
     fruitless: u32,
     /// a leader that has not accepted a connection yet, and how long it has had for that in all its roles
     unconnected: Option<(ServerId, u64)>,
@@ -35,7 +35,7 @@ impl Retries {
 
     /// A role of any kind has ended before this server served.
     pub(super) fn record_fruitless_role(&mut self, lasted_us: u64) {
-        if lasted_us >= self.whole_patience_us() {
+        if lasted_us >= self.full_timeout_us() {
             self.fruitless = self.fruitless.saturating_add(1);
         }
     }
@@ -48,16 +48,16 @@ impl Retries {
     }
 
     /// Time that a leader may keep this server waiting before another one is tried.
-    pub(super) fn patience_us(&self, leader: ServerId) -> u64 {
+    pub(super) fn takeover_timeout_us(&self, leader: ServerId) -> u64 {
         let had = self.unconnected.filter(|(id, _)| *id == leader);
         let left_us = self
-            .whole_patience_us()
+            .full_timeout_us()
             .saturating_sub(had.map_or(0, |(_, us)| us));
-        left_us.max(LEAST_PATIENCE_US)
+        left_us.max(MIN_TAKEOVER_TIMEOUT_US)
     }
 
-    fn whole_patience_us(&self) -> u64 {
-        PATIENCE_US << self.fruitless.min(10)
+    fn full_timeout_us(&self) -> u64 {
+        FIRST_TAKEOVER_TIMEOUT_US << self.fruitless.min(10)
     }
 
     pub(super) fn reset(&mut self) {

@@ -14,7 +14,7 @@ pub enum ZabState {
     Broadcast,
 }
 
-/// A moment of a peer.
+/// State of a peer at one time.
 #[derive(Debug, Clone)]
 pub struct PeerStatus {
     pub id: ServerId,

@@ -153,7 +153,7 @@ pub struct Ensemble {
     me: ServerId,
     /// where this server's clients connect, when a reconfiguration has changed it
     client: watch::Sender<Option<ClientPort>>,
-    figures: Mutex<ElectionMetrics>,
+    metrics: Mutex<ElectionMetrics>,
     /// how the configurations of others differ, as it was logged last
     differences: Mutex<BTreeMap<ServerId, String>>,
     /// warnings about hosts that connected to the quorum port and are not servers
@@ -174,7 +174,7 @@ impl Ensemble {
             quorum,
             election,
             view: Mutex::new(view),
-            figures: Mutex::default(),
+            metrics: Mutex::default(),
             differences: Mutex::default(),
             host_warnings: HostWarnings::default(),
             leader_report: Mutex::default(),
@@ -226,7 +226,7 @@ impl Ensemble {
     }
 
     pub fn metrics(&self) -> MutexGuard<'_, ElectionMetrics> {
-        self.figures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts the member's events.

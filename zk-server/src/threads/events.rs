@@ -68,7 +68,7 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
                 Role::Observer => "Observer",
             };
             let line = format!("{what}, sid: {server}, has connected from {peer}");
-            (peer, Some(*server), line, "it stands in no configuration")
+            (peer, Some(*server), line, "it is in no configuration")
         }
         zab::Event::LearnerClosed {
             server,

@@ -269,9 +269,9 @@ fn note_snapshot(written: &Written, begun: Instant, jobs: &Jobs) {
         jobs.queue.purge();
     }
     {
-        let mut figures = jobs.queue.metrics();
-        figures.snapshot_ms.record(millis(begun.elapsed()));
-        figures.last_snapshot = Some((written.zxid, super::clock::wall_ms() / 1000));
+        let mut metrics = jobs.queue.metrics();
+        metrics.snapshot_ms.record(millis(begun.elapsed()));
+        metrics.last_snapshot = Some((written.zxid, super::clock::wall_ms() / 1000));
     }
     tracing::info!(
         "Snapshot {} taken in {} ms",

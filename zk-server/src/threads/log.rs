@@ -68,7 +68,7 @@ pub struct LogQueue {
     orders: Mutex<Orders>,
     came: Condvar,
     stop: AtomicBool,
-    figures: Mutex<LogMetrics>,
+    metrics: Mutex<LogMetrics>,
     /// for the disk, to finish what was appended
     pub(super) waiting: Waiting,
     /// from the start of the log thread to its end
@@ -190,7 +190,7 @@ impl LogQueue {
     }
 
     pub fn metrics(&self) -> MutexGuard<'_, LogMetrics> {
-        self.figures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Orders that the thread has not taken yet.
@@ -215,11 +215,11 @@ impl LogQueue {
             return;
         }
         let done = Instant::now();
-        let mut figures = self.metrics();
+        let mut metrics = self.metrics();
         for (came, records) in arrivals.drain(..) {
             let (queued, whole) = (millis(taken - came), millis(done - came));
-            figures.queue_ms.record_many(queued, records);
-            figures.queue_and_flush_ms.record_many(whole, records);
+            metrics.queue_ms.record_many(queued, records);
+            metrics.queue_and_flush_ms.record_many(whole, records);
         }
     }
 
@@ -446,10 +446,10 @@ impl JobRunner for Reports {
             tracing::info!("The transaction log is written again");
         }
         {
-            let mut figures = self.queue.metrics();
-            figures.fsync_ms.record(millis(sync.elapsed));
-            figures.batch_size.record(records);
-            figures.slow_syncs += u64::from(slow);
+            let mut metrics = self.queue.metrics();
+            metrics.fsync_ms.record(millis(sync.elapsed));
+            metrics.batch_size.record(records);
+            metrics.slow_syncs += u64::from(slow);
         }
         if slow {
             tracing::warn!(

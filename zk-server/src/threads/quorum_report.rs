@@ -298,7 +298,7 @@ mod tests {
     #[test]
     fn an_old_notification_does_not_make_a_server_reachable() {
         let mut report = QuorumReport::default();
-        // Its connection stands, behind a broken network.
+        // Its connection is open, behind a broken network.
         let contacts = [contact(2, Some(5 * S)), contact(3, Some(6 * S))];
         let warning = look(&mut report, &contacts, Some(90 * S), 93 * S).unwrap();
         let Line::Warn(warning) = warning else {

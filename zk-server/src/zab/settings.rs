@@ -97,5 +97,5 @@ pub struct Start {
     pub connects_us: u64,
     /// Time that a leader may take to accept a connection, and this server's disk to write an epoch, before another server
     /// has its turn to lead. It grows with each role that comes to nothing.
-    pub patience_us: u64,
+    pub takeover_timeout_us: u64,
 }

@@ -56,7 +56,7 @@ pub struct Client {
     input: BytesMut,
     last_received: u64,
     last_sent: u64,
-    /// sent at once when the connection stands
+    /// sent at once when the connection is open
     pub(super) made: u64,
     pub silent_until: u64,
     /// when its last write was acknowledged

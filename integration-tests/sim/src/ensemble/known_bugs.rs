@@ -94,7 +94,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     ),
     (
         "2623: a check outside of a multi spoils the log",
-        &[In("a check stands outside of a multi")],
+        &[In("a check is outside of a multi")],
     ),
     (
         "3701: the disk is full during TRUNC",
@@ -204,7 +204,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         &[In(LEADER_CUT.name), In(DARK_LEADER.name)],
     ),
     (
-        "ClickHouse#116690: sessions that live told as lost",
+        "ClickHouse#116690: sessions that live are reported as lost",
         &[
             In("watches while clients are slow and move"),
             In("sessions end while the leader changes"),
@@ -444,7 +444,7 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
-        name: "a check stands outside of a multi",
+        name: "a check is outside of a multi",
         issues: &[2623],
         premise: &["check outside a multi", "leader elected"],
         build: |plan, rng| {

@@ -13,7 +13,7 @@ use crate::peer::{PeerStatus, ZabState};
 use crate::zab::Learner;
 use crate::zab::leader::{LeaderStatus, LearnerStatus, ProposalSizes};
 
-/// A moment of a member and, while it leads, of what it leads.
+/// State of a member and, while it leads, of its learners.
 #[derive(Debug, Clone)]
 pub struct Member {
     pub status: PeerStatus,

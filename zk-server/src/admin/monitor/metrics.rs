@@ -49,12 +49,12 @@ fn packets(net: &Net) -> [Vec<(String, Sum)>; 2] {
     let Some(ensemble) = net.core.ensemble() else {
         return Default::default();
     };
-    let figures = links.filter_map(|learner| {
+    let metrics = links.filter_map(|learner| {
         let link = ensemble.quorum.link(learner.link)?;
         Some((learner.server?.to_string(), link.metrics()))
     });
-    let of_each = figures.map(|(server, figures)| {
-        let [waiting, ms] = [&figures.waiting, &figures.ms].map(Sum::from_summary);
+    let of_each = metrics.map(|(server, metrics)| {
+        let [waiting, ms] = [&metrics.waiting, &metrics.ms].map(Sum::from_summary);
         ((server.clone(), waiting), (server, ms))
     });
     let (waiting, ms) = of_each.unzip();
@@ -89,7 +89,7 @@ struct CoreMetrics {
 }
 
 #[derive(Debug)]
-pub struct Figures {
+pub struct Metrics {
     server: ServerStats,
     core: CoreMetrics,
     log: LogMetrics,
@@ -116,7 +116,7 @@ pub struct Figures {
     observer_masters: bool,
 }
 
-impl Figures {
+impl Metrics {
     pub fn collect(net: &Net) -> Self {
         let core = net.core.with_server(|server| {
             let tree = server.database().tree();

@@ -1,6 +1,6 @@
 //! The metrics of the server under Java's names: for `mntr`, the AdminServer's `monitor` and
 //! Prometheus (Java: `ServerMetrics`, `ServerStats`, the metrics providers). All three read the same
-//! [`Figures`].
+//! [`Metrics`].
 
 mod member;
 mod metrics;
@@ -22,7 +22,7 @@ use crate::net::Net;
 use crate::threads::deferred_flush;
 use crate::zab::leader::ProposalSizes;
 pub use member::{Member, zab_name};
-pub use metrics::Figures;
+pub use metrics::Metrics;
 pub use serve::serve;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -58,7 +58,7 @@ pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
             append_samples(&family, &mut values);
         }
     } else if !net.config.metrics.off {
-        Figures::collect(net).append_values(&mut values);
+        Metrics::collect(net).append_values(&mut values);
     }
     values
 }
@@ -90,7 +90,7 @@ fn with_name_of_3_10(counter: &MetricFamily) -> MetricFamily {
 }
 
 fn families(net: &Net) -> Vec<MetricFamily> {
-    let mut families = Figures::collect(net).families();
+    let mut families = Metrics::collect(net).families();
     if net.config.metrics.export_process {
         proto_runtime::metrics::process::export_metrics(&mut families);
     }

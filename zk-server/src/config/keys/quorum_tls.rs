@@ -32,7 +32,7 @@ pub(super) const KEYS: &[Key] = &[
         Text,
         "",
         "3.8",
-        "file with its password, which counts first",
+        "file with its password, which applies first",
     )
     .tested_by(OPTIONS),
     Key::prop(
@@ -56,7 +56,7 @@ pub(super) const KEYS: &[Key] = &[
         Text,
         "",
         "3.8",
-        "file with its password, which counts first",
+        "file with its password, which applies first",
     )
     .tested_by(OPTIONS),
     Key::prop(

@@ -300,7 +300,7 @@ pub(super) const KEYS: &[Key] = &[
         Int,
         "6",
         "3.6",
-        "names of a path that count; never more than 4 are told",
+        "names of a path that count; never more than 4 are reported",
     )
     .tested_by(TOP_PATHS),
     Key::prop(

@@ -50,7 +50,7 @@ pub(super) const KEYS: &[Key] = &[
         Text,
         "",
         "3.8",
-        "file with its password, which counts first",
+        "file with its password, which applies first",
     )
     .tested_by(STORES),
     Key::prop("ssl.keyStore.type", Text, "", "3.5.5", "its format")
@@ -69,7 +69,7 @@ pub(super) const KEYS: &[Key] = &[
         Text,
         "",
         "3.8",
-        "file with its password, which counts first",
+        "file with its password, which applies first",
     )
     .tested_by(STORES),
     Key::prop("ssl.trustStore.type", Text, "", "3.5.5", "its format")
@@ -135,7 +135,7 @@ pub(super) const KEYS: &[Key] = &[
         Bool,
         "true",
         "3.5.5",
-        "false: ssl.clientHostnameVerification does not count",
+        "false: ssl.clientHostnameVerification does not apply",
     )
     .tested_by("client_needs_a_certificate_for_its_host_on_request"),
     Key::prop(

@@ -64,14 +64,14 @@ fn quotas_are_counted_and_hard_ones_enforced() {
         .unwrap();
     w.create(&mut c, "/q/a", 0).unwrap();
     w.create(&mut c, "/q/b", 0).unwrap();
-    let figures = |w: &mut World, c: &mut Client| {
+    let usage = |w: &mut World, c: &mut Client| {
         let stats = w.get(c, "/zookeeper/quota/q/zookeeper_stats", false);
         stats.unwrap().0
     };
-    assert_eq!(figures(&mut w, &mut c), b"count=3,bytes=12");
+    assert_eq!(usage(&mut w, &mut c), b"count=3,bytes=12");
     assert_eq!(w.create(&mut c, "/q/c", 0), Err(ErrorCode::QuotaExceeded));
     w.delete(&mut c, "/q/a", -1).unwrap();
-    assert_eq!(figures(&mut w, &mut c), b"count=2,bytes=8");
+    assert_eq!(usage(&mut w, &mut c), b"count=2,bytes=8");
     w.check_log();
 }
 

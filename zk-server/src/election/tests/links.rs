@@ -301,7 +301,7 @@ fn servers_of_no_configuration_are_limited() {
         }
     });
     let warnings = |out: &[Order]| {
-        let refused = |order: &&Order| matches!(order, Order::Warn(text) if text.contains("stands in no configuration"));
+        let refused = |order: &&Order| matches!(order, Order::Warn(text) if text.contains("is in no configuration"));
         out.iter().filter(refused).count()
     };
     assert_eq!(warnings(&out), 1, "not for each");

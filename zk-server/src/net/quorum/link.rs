@@ -51,7 +51,7 @@ pub struct LinkMetrics {
 
 #[derive(Debug)]
 struct Outbox {
-    figures: LinkMetrics,
+    metrics: LinkMetrics,
     /// packets that wait, and when the first of them came
     packets: u64,
     since: Option<Instant>,
@@ -86,7 +86,7 @@ impl Link {
             id,
             write: OnceLock::new(),
             out: Mutex::new(Outbox {
-                figures: LinkMetrics::default(),
+                metrics: LinkMetrics::default(),
                 packets: 0,
                 since: None,
                 items: VecDeque::new(),
@@ -105,7 +105,7 @@ impl Link {
         self.out.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The connection stands: what was queued may leave.
+    /// The connection is open: what was queued may leave.
     pub fn open(&self, write: Wire) {
         if self.write.set(write).is_ok() {
             self.flush_more();
@@ -181,7 +181,7 @@ impl Link {
     }
 
     pub fn metrics(&self) -> LinkMetrics {
-        self.out().figures.clone()
+        self.out().metrics.clone()
     }
 
     /// Bytes that wait to be written.
@@ -275,7 +275,7 @@ impl Link {
 
 impl Outbox {
     fn record_queued(&mut self) {
-        self.figures.waiting.record(self.packets);
+        self.metrics.waiting.record(self.packets);
         self.packets += 1;
         if self.since.is_none() {
             self.since = Some(Instant::now());
@@ -286,7 +286,7 @@ impl Outbox {
     fn record_drained(&mut self) {
         if let (true, Some(since)) = (self.items.is_empty(), self.since) {
             let ms = since.elapsed().as_millis();
-            self.figures
+            self.metrics
                 .ms
                 .record(u64::try_from(ms).unwrap_or(u64::MAX));
             (self.packets, self.since) = (0, None);

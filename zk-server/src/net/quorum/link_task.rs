@@ -113,7 +113,7 @@ pub(super) async fn run_incoming(
     if crowded && !net.is_from_member(&packet) {
         return core.warn_of_non_server(
             peer,
-            "it stands in no configuration, and file descriptors are short",
+            "it is in no configuration, and file descriptors are short",
         );
     }
     let link = net.add(net.next_accepted());

@@ -162,7 +162,7 @@ impl QuorumNet {
         super::peer_auth::hosts_of(&views.active, views.proposed.as_ref())
     }
 
-    /// Whether a learner's first packet is one of a server that stands in a configuration.
+    /// Whether a learner's first packet is from a server that a configuration lists.
     fn is_from_member(&self, first: &QuorumPacket) -> bool {
         let id = LearnerInfo::read(first).server.map(ServerId);
         id.is_some_and(|id| self.server(id).is_some())

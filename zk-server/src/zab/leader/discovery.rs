@@ -37,7 +37,7 @@ impl Leader {
         }
         if !self.views.has_member(server) && self.non_member_count() >= MAX_NON_MEMBERS {
             return Err(format!(
-                "server {server} stands in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
+                "server {server} is in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
             ));
         }
         if let Some(older) = self.learners.older_link(server) {
@@ -162,7 +162,7 @@ impl Leader {
             if (epoch, zxid) > (ours, last) {
                 // It has accepted the epoch, which counts once. If the others are not enough, it has to lead.
                 if self.views.active.is_voter(server) {
-                    let soon = now.mono_us + self.patience_us();
+                    let soon = now.mono_us + self.takeover_timeout_us();
                     self.deadline_us = self.deadline_us.map(|at| at.min(soon));
                 }
                 return Err(format!(

@@ -174,15 +174,15 @@ impl Leader {
     }
 
     /// Time before another server has its turn.
-    fn patience_us(&self) -> u64 {
+    fn takeover_timeout_us(&self) -> u64 {
         let limit = self.settings.ticks_us(self.settings.init_limit);
-        limit.min(self.start.patience_us)
+        limit.min(self.start.takeover_timeout_us)
     }
 
     /// Asks this server's disk for an epoch. While a disk hangs, another server can lead.
     fn write_epoch(&mut self, which: EpochFile, now: Now, out: &mut Vec<Effect>) {
         if !mutants::is_active(Mutant::WaitForDisk) {
-            self.disk_deadline_us = Some(now.mono_us + self.patience_us());
+            self.disk_deadline_us = Some(now.mono_us + self.takeover_timeout_us());
         }
         let value = self.epoch;
         out.push(Effect::Disk(DiskOrder::WriteEpoch { which, value }));

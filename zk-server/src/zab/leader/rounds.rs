@@ -34,7 +34,7 @@ pub(super) struct Rounds {
     confirmed_us: u64,
     /// Another round begins when the last one is confirmed.
     is_wanted: bool,
-    /// what renewals are told of the learners
+    /// Whether all learners keep leases. The answers to renewals carry it.
     all_keep_leases: bool,
     /// who has asked for a `sync`; `None`: a client of this server
     syncs: VecDeque<Waiting<Option<LinkId>>>,

@@ -148,7 +148,7 @@ impl Learner {
         let limit = match settings.connect_limit {
             0 if role == Role::Participant => {
                 let limit = settings.ticks_us(settings.init_limit);
-                limit.min(start.patience_us)
+                limit.min(start.takeover_timeout_us)
             }
             0 => settings.ticks_us(settings.init_limit),
             limit => settings.ticks_us(limit),

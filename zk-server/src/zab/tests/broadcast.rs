@@ -122,7 +122,7 @@ impl Alone {
             last_zxid: Zxid(z(4, 1)),
             oracle: None,
             connects_us: 0,
-            patience_us: u64::MAX,
+            takeover_timeout_us: u64::MAX,
         };
         let settings = Settings {
             reconfig_enabled,

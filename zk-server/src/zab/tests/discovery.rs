@@ -238,7 +238,7 @@ fn start(me: i64, voters: i64) -> Start {
         last_zxid: Zxid(0),
         oracle: None,
         connects_us: 0,
-        patience_us: u64::MAX,
+        takeover_timeout_us: u64::MAX,
     }
 }
 

@@ -140,7 +140,7 @@ fn leader_gives_up_early_only_for_dark_followers_while_all_keep_leases() {
         for id in [2, 3].into_iter().chain(renews.then_some(4)) {
             alone.gets(id, renewal::request(false, true));
         }
-        assert_eq!(alone.count(2, Ping), usize::from(renews), "it is told");
+        assert_eq!(alone.count(2, Ping), usize::from(renews), "it is notified");
         alone.leader.tick(at(1300), &mut alone.out);
         let probes = alone
             .out

@@ -35,7 +35,7 @@ fn start(me: i64) -> Start {
         last_zxid: Zxid(z(5, 2)),
         oracle: None,
         connects_us: 0,
-        patience_us: u64::MAX,
+        takeover_timeout_us: u64::MAX,
     }
 }
 

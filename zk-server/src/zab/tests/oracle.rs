@@ -31,7 +31,7 @@ impl Alone {
             last_zxid: Zxid(z(4, 1)),
             oracle,
             connects_us: 0,
-            patience_us: u64::MAX,
+            takeover_timeout_us: u64::MAX,
         };
         let mut alone = Self {
             leader: Leader::new(Settings::DEFAULT, start, at(0)),

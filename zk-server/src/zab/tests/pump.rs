@@ -170,7 +170,7 @@ impl World {
             last_zxid: node.db.last_zxid(),
             oracle: None,
             connects_us: 0,
-            patience_us: u64::MAX,
+            takeover_timeout_us: u64::MAX,
         }
     }
 

@@ -31,7 +31,7 @@ impl Story {
             last_zxid: Zxid(LAST),
             oracle: Some(true),
             connects_us: 0,
-            patience_us: u64::MAX,
+            takeover_timeout_us: u64::MAX,
         };
         let mut story = Self {
             leader: Leader::for_restore(Settings::DEFAULT, start, at(0)),

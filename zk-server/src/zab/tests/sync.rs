@@ -188,7 +188,7 @@ impl Alone {
             last_zxid: Zxid(last_zxid),
             oracle: None,
             connects_us: 0,
-            patience_us: u64::MAX,
+            takeover_timeout_us: u64::MAX,
         };
         let mut out = Vec::new();
         let mut learner = Learner::new(
@@ -569,7 +569,7 @@ fn leader_with_a_pre_zab_protocol_is_refused() {
         last_zxid: Zxid(0),
         oracle: None,
         connects_us: 0,
-        patience_us: u64::MAX,
+        takeover_timeout_us: u64::MAX,
     };
     let mut out = Vec::new();
     let mut learner = Learner::new(

@@ -44,7 +44,7 @@ pub(super) fn check(
     if let Body::Error(code) = record.body {
         if code != answer.err {
             let replied = answer.err;
-            return Err(format!("failed with {code}, error {replied} was told"));
+            return Err(format!("failed with {code}, error {replied} was sent"));
         }
     }
     let right = match operation {
@@ -63,7 +63,7 @@ pub(super) fn check(
         _ if over_quota && before.has_quota(operation) => return Ok(()),
         Err(expected) if expected as i32 == actual => return Ok(()),
         Ok(()) if actual == 0 => {}
-        right => return Err(format!("told error {actual}, it must be {right:?}")),
+        right => return Err(format!("got error {actual}, it must be {right:?}")),
     }
     if done(operation, &record.body, &mut before) {
         reply(model, operation, answer)
@@ -293,14 +293,14 @@ fn reply(model: &Model, operation: &Operation, answer: &Answer<'_>) -> Result<()
             {
                 Ok(())
             } else {
-                Err(format!("{} was told, it was not made", response.path))
+                Err(format!("{} was reported, it was not made", response.path))
             }
         }
         Operation::Set { path, .. } if !path.starts_with("/zookeeper") => {
             let response = StatResponse::from_bytes(answer.body).map_err(|e| e.to_string())?;
             match model.at(path, answer.zxid) {
                 Some(znode) => stat_is(path, answer.zxid, &response.stat, znode),
-                None => Err(format!("{path} was told to be set, it is not there")),
+                None => Err(format!("{path} was reported as set, it is not there")),
             }
         }
         _ => Ok(()),

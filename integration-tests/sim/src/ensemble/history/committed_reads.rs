@@ -43,7 +43,7 @@ pub(super) fn stat_is(path: &str, zxid: i64, stat: &Stat, znode: &Znode) -> Resu
         Ok(())
     } else {
         Err(format!(
-            "{path} at 0x{zxid:x} was told as {actual:x?}, it is {expected:x?}"
+            "{path} at 0x{zxid:x} was reported as {actual:x?}, it is {expected:x?}"
         ))
     }
 }
@@ -54,12 +54,12 @@ fn data(facts: &Facts, path: &str, zxid: i64, err: i32, body: &[u8]) -> Result<(
         (Some(znode), 0) => {
             let response = GetDataResponse::from_bytes(body).map_err(|e| e.to_string())?;
             if response.data != znode.data.as_deref() {
-                return Err(format!("{path} at 0x{zxid:x} has other data than was told"));
+                return Err(format!("{path} at 0x{zxid:x} has other data than was sent"));
             }
             stat_is(path, zxid, &response.stat, znode)
         }
         (znode, err) => Err(format!(
-            "{path} at 0x{zxid:x}: told error {err}, it is {znode:?}"
+            "{path} at 0x{zxid:x}: got error {err}, it is {znode:?}"
         )),
     }
 }
@@ -72,7 +72,7 @@ fn exists(facts: &Facts, path: &str, zxid: i64, err: i32, body: &[u8]) -> Result
             stat_is(path, zxid, &response.stat, znode)
         }
         (znode, err) => Err(format!(
-            "{path} at 0x{zxid:x}: told error {err}, it is {znode:?}"
+            "{path} at 0x{zxid:x}: got error {err}, it is {znode:?}"
         )),
     }
 }
@@ -89,12 +89,12 @@ fn children(facts: &Facts, path: &str, zxid: i64, err: i32, body: &[u8]) -> Resu
                 Ok(())
             } else {
                 Err(format!(
-                    "{path} at 0x{zxid:x} has {expected:?}, told were {actual:?}"
+                    "{path} at 0x{zxid:x} has {expected:?}, the reply has {actual:?}"
                 ))
             }
         }
         (znode, err) => Err(format!(
-            "{path} at 0x{zxid:x}: told error {err}, it is {znode:?}"
+            "{path} at 0x{zxid:x}: got error {err}, it is {znode:?}"
         )),
     }
 }

@@ -13,6 +13,6 @@ pub fn expired(facts: &Facts, session: SessionId, epoch: Epoch) -> Judgement {
     if !lives || is_restored || facts.closing.contains(&session) {
         return (EXPIRY_IS_REAL, Ok(()));
     }
-    let what = format!("session 0x{session:x} lives and was told that it is over");
+    let what = format!("session 0x{session:x} lives and was reported as over");
     broken(EXPIRY_IS_REAL, what)
 }

@@ -371,7 +371,7 @@ fn refused_write_must_have_a_reason() {
         assert_eq!(before(&parts), Err(right), "{parts:?}");
         assert_eq!(before(&parts[..parts.len() - 1]), Ok(()), "{parts:?}");
         let broken = judge(multi(&parts), right, ErrorCode::Ok);
-        assert_eq!(broken, [LINEARIZABLE_WRITES], "it was told as done");
+        assert_eq!(broken, [LINEARIZABLE_WRITES], "it was reported as done");
     }
     assert_eq!(
         judge(plain("/b"), NodeExists, NodeExists),

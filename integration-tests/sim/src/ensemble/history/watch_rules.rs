@@ -63,7 +63,7 @@ impl History {
                 broken(
                     WATCH_BEFORE_DATA,
                     format!(
-                        "{path} at 0x{zxid:x} is not as it was at 0x{since:x}, and nothing was told"
+                        "{path} at 0x{zxid:x} is not as it was at 0x{since:x}, and no event was sent"
                     ),
                 )
             });
@@ -105,7 +105,7 @@ pub(super) fn missed_watches(
             Some((at, change)) => broken(
                 WATCH_BEFORE_DATA,
                 format!(
-                    "session 0x{:x} sees 0x{zxid:x} and was not told that {path} changed at 0x{at:x} \
+                    "session 0x{:x} sees 0x{zxid:x} and was not notified that {path} changed at 0x{at:x} \
                      ({change:?}; watched since 0x{:x})",
                     view.session, armed.zxid
                 ),
@@ -138,7 +138,7 @@ fn event_order(view: &mut SessionView, zxid: i64) -> Result<(), String> {
     if zxid > 0 && zxid < view.last_event {
         let (session, last_event) = (view.session, view.last_event);
         return Err(format!(
-            "session 0x{session:x} was told of 0x{last_event:x}, then of 0x{zxid:x}"
+            "session 0x{session:x} was notified of 0x{last_event:x}, then of 0x{zxid:x}"
         ));
     }
     view.last_event = zxid.max(view.last_event);
@@ -176,7 +176,7 @@ fn cause(
         let it = first.is_some_and(|(at, _)| at == zxid || zxid <= 0 || armed.again);
         if !it {
             return Err(format!(
-                "session 0x{:x} was told {what:?} of {path} at 0x{zxid:x}; after 0x{:x} that happened at {first:x?}",
+                "session 0x{:x} was sent {what:?} of {path} at 0x{zxid:x}; after 0x{:x} that happened at {first:x?}",
                 view.session, armed.zxid
             ));
         }
@@ -185,7 +185,7 @@ fn cause(
         Ok(())
     } else {
         Err(format!(
-            "session 0x{:x} was told {what:?} of {path} and had no watch there",
+            "session 0x{:x} was sent {what:?} of {path} and had no watch there",
             view.session
         ))
     }

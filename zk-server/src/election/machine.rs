@@ -541,6 +541,11 @@ impl Election {
 
     fn conclude(&mut self, vote: Vote, out: &mut Vec<Effect>) {
         let looking = self.looking.take();
+        debug_assert!(looking.is_some(), "a round is decided once");
+        debug_assert!(
+            vote.leader != self.me || looking.as_ref().is_some_and(|l| l.basis.has_vote()),
+            "a server without a history never leads"
+        );
         if let Some(looking) = looking.filter(|_| vote.leader == self.me) {
             let all = looking.received.iter();
             let backers = all.filter(|(_, ballot)| ballot.vote.leader == self.me);

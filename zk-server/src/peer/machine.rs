@@ -10,6 +10,7 @@ use crate::core::io::Output;
 use crate::core::stats::Stats;
 use crate::election::{Basis, Election};
 use crate::ids::{ConnId, Epoch, LinkId, Now, ServerId, Zxid};
+use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
@@ -213,8 +214,8 @@ impl Peer {
         assert!(has_its_role, "a server ends with its role");
         assert!(self.pending.is_empty(), "a server has all proposals");
         assert!(
-            self.leader().is_some() || server.database().last_zxid() <= self.last_appended,
-            "a learner applies only what it has appended"
+            server.database().last_zxid() <= self.last_appended,
+            "a server applies only what it has appended"
         );
     }
 
@@ -256,6 +257,10 @@ impl Peer {
         match &done {
             DiskDone::EpochWritten { which, value } => match which {
                 EpochFile::Current => {
+                    debug_assert!(
+                        *value == self.accepted_epoch || mutants::is_active(Mutant::RestoreAhead),
+                        "only the accepted epoch becomes the current one"
+                    );
                     self.current_epoch = *value;
                     self.discovered = true;
                 }

@@ -185,6 +185,7 @@ impl Leader {
             self.disk_deadline_us = Some(now.mono_us + self.takeover_timeout_us());
         }
         let value = self.epoch;
+        debug_assert!(value > self.start.accepted_epoch, "an epoch never falls");
         out.push(Effect::Disk(DiskOrder::WriteEpoch { which, value }));
     }
 

@@ -44,6 +44,11 @@ pub(super) struct Outstanding {
 
 impl Outstanding {
     pub(super) fn push(&mut self, proposal: Proposal) {
+        let previous = self.proposals.back();
+        debug_assert!(
+            previous.is_none_or(|previous| previous.zxid.next() == proposal.zxid),
+            "proposals have no holes"
+        );
         self.proposals.push_back(proposal);
     }
 

@@ -236,6 +236,8 @@ impl Learner {
     }
 
     fn apply(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<Effect>) {
+        debug_assert!(self.applied < zxid, "commits are in order");
+        debug_assert!(zxid <= self.last, "a commit was proposed");
         self.applied = zxid;
         out.push(Effect::Apply { zxid, record });
         if self.phase != Phase::Synchronizing {

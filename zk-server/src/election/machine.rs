@@ -1,13 +1,5 @@
-//! One server's part in the elections (Java: `FastLeaderElection.lookForLeader` and `WorkerReceiver`). Lives as long as the
-//! server. While the server has a leader, the machine answers peers that are looking for one. Sends nothing itself and reads
-//! no clock.
-//!
-//! Where it differs from Java on purpose: a round is decided without waiting for better votes when none can
-//! come, all other voters having voted alike or having just gone down; the decision is sent to the voters, so
-//! that no older vote stays on its way to a server that was away; the interval between notifications does not
-//! start over with each message that comes in, and grows to 3 s, not to a minute: one message that got lost
-//! would keep a server out for as long; a server that could not be reached as the leader gives way to the
-//! best of the others (`passed_over`).
+//! One server's part in the elections (Java: `FastLeaderElection.lookForLeader` and `WorkerReceiver`). The parent module
+//! explains the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 

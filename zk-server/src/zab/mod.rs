@@ -1,9 +1,45 @@
-//! ZAB between a leader and its learners: discovery, synchronisation, broadcast (Java: `Leader`,
-//! `LearnerHandler`, `Learner`, `Follower`, `Observer`). Pure: packets and completions in,
-//! [`Effect`]s out; the tree belongs to the server, files to the disk thread, sockets to the driver.
+//! ZAB, the protocol between a leader and its learners (Java: `Leader`, `LearnerHandler`, `Learner`, `Follower`, `Observer`).
 //!
-//! The owner of a machine carries out the effects of one call, in order, before the next call. A leader reads the database
-//! and relies on it to hold all that it has committed.
+//! All servers must apply the same transactions in the same order, and keep each one that a client saw acknowledged. Any of
+//! them can lose power, and a replaced leader may not know that it is replaced. An elected leader goes through three phases:
+//!
+//! 1. Discovery. It chooses an epoch above all that a quorum has accepted. A quorum then writes that epoch to disk, and so
+//!    promises to follow no earlier leader. A follower whose history is ahead of the leader's is not counted.
+//! 2. Synchronisation. It gives each learner its own history, by DIFF, TRUNC or SNAP, and then sends NEWLEADER.
+//! 3. Broadcast. It serves once a quorum has acknowledged NEWLEADER. It commits a proposal when a quorum has logged it.
+//!
+//! Any two quorums share a server. So the leader has all that earlier leaders have committed, and they can commit nothing that
+//! it does not have. Of two servers, an oracle (`oraclePath`) can take the place of the second one.
+//!
+//! # Invariants
+//!
+//! - A server's accepted epoch never falls, and only the accepted epoch becomes its current one.
+//! - A learner acknowledges NEWLEADER when the history and then the epoch are on its disk, and a proposal when it is logged.
+//! - A leader proposes in its own epoch, without holes. Commits have the order of the proposals.
+//! - A serving server applies only what is committed, and only what it has handed to its log. Its own disk may be behind.
+//!
+//! Debug builds assert the order of epochs, proposals and commits, here and in [`crate::peer`]. A packet that would break it
+//! is ignored, or ends its link or the role. The random runs in `tests/` and the simulator check what is on the disks.
+//!
+//! # Design
+//!
+//! [`Leader`] and [`Learner`] own no tree, file or socket. Packets and completions go in, and [`Effect`]s come out. The owner
+//! carries out the effects of one call, in order, before the next call, so a leader's database holds all that it has
+//! committed. One call decides what a learner is missing, sends it, and adds the learner to the broadcast. No proposal can
+//! come between these steps, and no lock is needed.
+//!
+//! # Differences from Apache's
+//!
+//! The packets are Apache's, so both kinds of server share one ensemble. `docs/guarantees.md` names the tests of each promise.
+//!
+//! - A follower that is synchronised again loses its acknowledgements of uncommitted proposals, because its log may be cut.
+//!   Apache's leader still counts them, and can lose an acknowledged write when two servers then lose power.
+//! - A leader measures when a quorum last answered it, and learners renew a lease from that. So no server answers a session
+//!   that another one has ended, and a replaced leader answers no `sync`. Apache's servers do both until `syncLimit`.
+//! - Followers leave a leader whose machine is dark before `syncLimit`, but only while the leader and all its learners keep
+//!   leases. Otherwise a lock could have two holders.
+//!
+//! `zk-server/ARCHITECTURE.md` has the details under "Leases" and "zab".
 
 mod config;
 pub mod event;

@@ -260,7 +260,7 @@ fn agree_on_epoch(socket: &mut TcpStream) -> bool {
 /// Servers 2 and 3, which agree that the third leads, and its quorum port.
 fn false_quorum(ensemble: &Ensemble) -> (TcpListener, [FalsePeer; 2]) {
     let view = view_of(ensemble);
-    let port = view.server(3).unwrap().addresses[0].1;
+    let port = view.server(ServerId(3)).unwrap().addresses[0].1;
     let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
     let votes = |state| {
         move |notification: &Notification| {

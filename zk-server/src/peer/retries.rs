@@ -1,13 +1,13 @@
 //! Delay before this server asks the next leader after a refusal, which may last until an operator corrects a file.
 //! Connections are delayed, and votes are not.
 
-use crate::ids::Now;
+use crate::ids::{Now, ServerId};
 
 const FIRST_US: u64 = 100_000;
 const LONGEST_US: u64 = 2_000_000;
 /// Time that the first leader may take to accept a connection. A lost SYN is sent again after a second.
-const PATIENCE_US: u64 = 1_500_000;
-const LEAST_PATIENCE_US: u64 = 200_000;
+const FIRST_TAKEOVER_TIMEOUT_US: u64 = 1_500_000;
+const MIN_TAKEOVER_TIMEOUT_US: u64 = 200_000;
 
 /// Of a learner's roles since it served last.
 #[derive(Debug, Default)]
@@ -20,10 +20,10 @@ pub(super) struct Retries {
     from_us: u64,
     /// the reason was logged
     logged: bool,
-    /// roles of any kind that took all the patience and ended before this server served
+    /// Number of roles of any kind that used the whole takeover timeout and ended before this server served.
     fruitless: u32,
     /// a leader that has not accepted a connection yet, and how long it has had for that in all its roles
-    unconnected: Option<(i64, u64)>,
+    unconnected: Option<(ServerId, u64)>,
 }
 
 impl Retries {
@@ -35,29 +35,29 @@ impl Retries {
 
     /// A role of any kind has ended before this server served.
     pub(super) fn record_fruitless_role(&mut self, lasted_us: u64) {
-        if lasted_us >= self.whole_patience_us() {
+        if lasted_us >= self.full_timeout_us() {
             self.fruitless = self.fruitless.saturating_add(1);
         }
     }
 
     /// A learner's role has ended without a connection. The leader may be elected again at once.
-    pub(super) fn record_connect_failure(&mut self, leader: i64, now: Now) {
+    pub(super) fn record_connect_failure(&mut self, leader: ServerId, now: Now) {
         let before = self.unconnected.filter(|(id, _)| *id == leader);
         let had_us = before.map_or(0, |(_, us)| us) + now.mono_us.saturating_sub(self.asked_us);
         self.unconnected = Some((leader, had_us));
     }
 
     /// Time that a leader may keep this server waiting before another one is tried.
-    pub(super) fn patience_us(&self, leader: i64) -> u64 {
+    pub(super) fn takeover_timeout_us(&self, leader: ServerId) -> u64 {
         let had = self.unconnected.filter(|(id, _)| *id == leader);
         let left_us = self
-            .whole_patience_us()
+            .full_timeout_us()
             .saturating_sub(had.map_or(0, |(_, us)| us));
-        left_us.max(LEAST_PATIENCE_US)
+        left_us.max(MIN_TAKEOVER_TIMEOUT_US)
     }
 
-    fn whole_patience_us(&self) -> u64 {
-        PATIENCE_US << self.fruitless.min(10)
+    fn full_timeout_us(&self) -> u64 {
+        FIRST_TAKEOVER_TIMEOUT_US << self.fruitless.min(10)
     }
 
     pub(super) fn reset(&mut self) {

@@ -13,7 +13,7 @@ use proto_runtime::metrics::Summary;
 use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
-use crate::ids::LinkId;
+use crate::ids::{LinkId, Zxid};
 use crate::image::Image;
 
 /// Bytes waiting at which a server that does not read is given up.
@@ -51,7 +51,7 @@ pub struct LinkMetrics {
 
 #[derive(Debug)]
 struct Outbox {
-    figures: LinkMetrics,
+    metrics: LinkMetrics,
     /// packets that wait, and when the first of them came
     packets: u64,
     since: Option<Instant>,
@@ -66,7 +66,7 @@ struct Outbox {
     /// nothing more can be written
     broken: Option<String>,
     /// the zxid of the next snapshot, once it is requested
-    receive: Option<i64>,
+    receive: Option<Zxid>,
 }
 
 /// Next work of the link's task.
@@ -86,7 +86,7 @@ impl Link {
             id,
             write: OnceLock::new(),
             out: Mutex::new(Outbox {
-                figures: LinkMetrics::default(),
+                metrics: LinkMetrics::default(),
                 packets: 0,
                 since: None,
                 items: VecDeque::new(),
@@ -105,7 +105,7 @@ impl Link {
         self.out.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The connection stands: what was queued may leave.
+    /// The connection is open: what was queued may leave.
     pub fn open(&self, write: Wire) {
         if self.write.set(write).is_ok() {
             self.flush_more();
@@ -154,12 +154,12 @@ impl Link {
     }
 
     /// A snapshot as of `zxid` comes next on this link.
-    pub fn receive(&self, zxid: i64) {
+    pub fn receive(&self, zxid: Zxid) {
         self.out().receive = Some(zxid);
         self.wake.notify_one();
     }
 
-    pub fn take_snapshot_request(&self) -> Option<i64> {
+    pub fn take_snapshot_request(&self) -> Option<Zxid> {
         self.out().receive.take()
     }
 
@@ -181,7 +181,7 @@ impl Link {
     }
 
     pub fn metrics(&self) -> LinkMetrics {
-        self.out().figures.clone()
+        self.out().metrics.clone()
     }
 
     /// Bytes that wait to be written.
@@ -275,7 +275,7 @@ impl Link {
 
 impl Outbox {
     fn record_queued(&mut self) {
-        self.figures.waiting.record(self.packets);
+        self.metrics.waiting.record(self.packets);
         self.packets += 1;
         if self.since.is_none() {
             self.since = Some(Instant::now());
@@ -286,7 +286,7 @@ impl Outbox {
     fn record_drained(&mut self) {
         if let (true, Some(since)) = (self.items.is_empty(), self.since) {
             let ms = since.elapsed().as_millis();
-            self.figures
+            self.metrics
                 .ms
                 .record(u64::try_from(ms).unwrap_or(u64::MAX));
             (self.packets, self.since) = (0, None);

@@ -397,9 +397,10 @@ impl Election {
         // A server that is no voter yet has nothing committed that the voters lack. Without this rule one
         // that has logged its own joining would wait for its leader to have it, and the leader for its vote
         // (in Java both wait for ever).
-        let enough = self.is_candidate()
-            || !self.view.is_voter(self.me)
-            || ballot.vote.covers_history(&basis);
+        // A voter checks the history even if it is a candidate, because any vote beats one for a passed-over server.
+        let enough = !self.view.is_voter(self.me)
+            || ballot.vote.covers_history(&basis)
+            || mutants::is_active(Mutant::VoteById);
         let passed_over = |id| self.passed_over.contains(id);
         let better = enough
             && ballot

@@ -10,6 +10,7 @@
 //! # Invariants
 //!
 //! - A looking server's vote is of its present round. Looking servers' votes of an earlier round are not counted.
+//! - A voter adopts no vote for a shorter history than its own.
 //! - A server without a history (last zxid -1) never leads, and its vote is not counted. It may have lost what it had
 //!   acknowledged, so it only joins a leader that the others have elected.
 //! - While a configuration is proposed, a candidate needs a quorum of that one and of the active one.

@@ -592,6 +592,44 @@ fn server_that_passes_over_a_leader_yields_when_its_vote_is_needed() {
     assert_eq!(election.vote().leader, ServerId(3));
 }
 
+/// Server 3 yields twice, and then votes for a server that it has passed over: itself.
+#[test]
+fn vote_for_a_passed_over_server_does_not_yield_to_a_shorter_history() {
+    let basis = basis(1, 5);
+    let mut now = Now {
+        mono_us: 1_000_000,
+        wall_ms: 0,
+    };
+    let mut election = Election::new(ServerId(3), Settings::default(), voters(1..=5), basis);
+    let mut out = Vec::new();
+    election.start_round(basis, now, &mut out);
+    // sender, its candidate and that one's zxid; the wait in ms, and the vote after it
+    for (from, leader, zxid, wait_ms, vote) in [
+        (1, 2, 5, 400, 2),
+        (4, 5, 5, 0, 5),
+        (1, 3, 5, 400, 3),
+        (2, 1, 1, 0, 3),
+    ] {
+        let notification = Notification {
+            state: PeerState::Looking,
+            leader,
+            zxid,
+            round: 1,
+            peer_epoch: 1,
+            version: Notification::VERSION,
+            config: Bytes::new(),
+        };
+        election.on_notification(ServerId(from), &notification, now, &mut out);
+        now.mono_us += wait_ms * 1000;
+        election.tick(now, &mut out);
+        assert_eq!(
+            election.vote().leader,
+            ServerId(vote),
+            "after {from} voted for {leader}"
+        );
+    }
+}
+
 /// Server 3 is unreachable, and server 1 knows it: the other two elect a server with the same history.
 #[test]
 fn a_leader_that_could_not_be_reached_gives_way() {

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc::off_t;
-use nix::sys::statvfs::statvfs;
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::{AccessFlags, access};
+use proto_runtime::process::disk_space::Volume;
 
 use super::disk::{Access, DirEntry, Disk, DiskFile};
 
@@ -91,8 +91,7 @@ impl Disk for RealDisk {
     }
 
     fn free_space(&self, dir: &Path) -> io::Result<u64> {
-        let stat = statvfs(dir)?;
-        Ok((stat.blocks_available() as u64).saturating_mul(stat.fragment_size() as u64))
+        Ok(Volume::read(dir)?.free_bytes)
     }
 }
 

@@ -1,7 +1,8 @@
 //! The clocks of the process, as the core wants them.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
+use proto_runtime::process::clock::now_ms;
 use tokio::time::MissedTickBehavior;
 
 use crate::ids::Now;
@@ -25,7 +26,7 @@ impl Clock {
     pub fn now(&self) -> Now {
         Now {
             mono_us: self.mono_us(),
-            wall_ms: wall_ms(),
+            wall_ms: now_ms(),
         }
     }
 
@@ -82,14 +83,6 @@ pub(super) async fn log_clock_jumps(clock: Clock) {
             );
         }
     }
-}
-
-/// Milliseconds since 1970.
-pub fn wall_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    })
 }
 
 #[cfg(test)]

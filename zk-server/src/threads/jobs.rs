@@ -271,7 +271,8 @@ fn note_snapshot(written: &Written, begun: Instant, jobs: &Jobs) {
     {
         let mut figures = jobs.queue.metrics();
         figures.snapshot_ms.record(millis(begun.elapsed()));
-        figures.last_snapshot = Some((written.zxid, super::clock::wall_ms() / 1000));
+        figures.last_snapshot =
+            Some((written.zxid, proto_runtime::process::clock::now_ms() / 1000));
     }
     tracing::info!(
         "Snapshot {} taken in {} ms",

@@ -151,7 +151,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
     let access = &config.access;
     let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
     let seed = getrandom::u64().map_or_else(
-        |_| super::clock::wall_ms(),
+        |_| proto_runtime::process::clock::now_ms(),
         |seed| i64::from_ne_bytes(seed.to_ne_bytes()),
     );
     Settings {

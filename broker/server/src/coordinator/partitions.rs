@@ -98,9 +98,7 @@ impl<L: Default> Partitions<L> {
 
 /// Java's `Utils.abs(name.hashCode) % count`: all brokers and old clients rely on it.
 pub fn partition_for(name: &str, count: i32) -> i32 {
-    let hash = name.encode_utf16().fold(0i32, |hash, unit| {
-        hash.wrapping_mul(31).wrapping_add(i32::from(unit))
-    });
+    let hash = proto::java::text::hash_code(name);
     let positive = if hash == i32::MIN { 0 } else { hash.abs() };
     positive % count.max(1)
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -192,12 +192,9 @@ impl<M: Machine> Coordinator<M> {
 }
 
 fn now_since(started: Instant) -> Now {
-    let wall = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
     Now {
         mono_ms: started.elapsed().as_millis() as u64,
-        wall_ms: wall.as_millis() as i64,
+        wall_ms: proto_runtime::process::clock::now_ms(),
     }
 }
 

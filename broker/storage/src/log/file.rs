@@ -17,6 +17,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use nix::libc::off_t;
 use proto::records::V2_OVERHEAD;
+use proto_runtime::process::disk_space::Volume;
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
@@ -532,10 +533,8 @@ pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
 
 /// Bytes of the volume that a folder is on: all of them, and those that are free to this process.
 pub fn volume_space(dir: &Path) -> io::Result<(u64, u64)> {
-    let volume =
-        rustix::fs::statvfs(dir).map_err(|e| with_path_context(dir, "statvfs", e.into()))?;
-    let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
-    Ok((bytes(volume.f_blocks), bytes(volume.f_bavail)))
+    let volume = Volume::read(dir).map_err(|e| with_path_context(dir, "statvfs", e))?;
+    Ok((volume.total_bytes, volume.free_bytes))
 }
 
 /// Bytes in the data files of a partition's folder, from the one on that has this offset.

@@ -3,7 +3,6 @@
 #![allow(clippy::disallowed_methods, reason = "a duration counts from now")]
 
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
@@ -122,8 +121,7 @@ async fn plan_offsets(
         return offsets_at_time(admin, &scope, parse_date_time(text)?).await;
     }
     if let Some(text) = &options.by_duration {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX));
+        let now = proto_runtime::process::clock::now_ms();
         return offsets_at_time(admin, &scope, now.saturating_sub(duration_ms(text)?)).await;
     }
     let committed = admin.committed_offsets(group).await?;

@@ -8,6 +8,7 @@ mod scala;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use proto::java::text::hash_code;
 use proto::kafka::Str;
 use proto::kafka::internal::offsets::{
     GroupMetadataValue, MemberMetadata, OffsetCommitValue, OffsetsKey,
@@ -208,7 +209,7 @@ fn format_group(id: &Str, stored: &GroupMetadataValue) -> String {
             member.client_host,
             member.session_timeout,
         );
-        (scala::hash(id), text)
+        (hash_code(id), text)
     };
     let members = scala::in_table_order(stored.members.iter().map(member));
     let kind = stored.protocol_type.as_str();
@@ -253,7 +254,7 @@ fn partitions_of(stored: &TransactionLogValue) -> Vec<String> {
         let partitions = topic.partition_ids.iter();
         partitions.map(move |partition| {
             let hash = 31_i32.wrapping_add(*partition).wrapping_mul(31);
-            let hash = hash.wrapping_add(scala::hash(&topic.topic));
+            let hash = hash.wrapping_add(hash_code(&topic.topic));
             (hash, format!("{}-{partition}", topic.topic))
         })
     });

@@ -1,13 +1,6 @@
 //! The order in which Scala's mutable hash tables list what they hold: texts of Java's broker list members and
 //! partitions so.
 
-/// Java: `String.hashCode`.
-pub(super) fn hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0, |hash, unit| {
-        hash.wrapping_mul(31).wrapping_add(i32::from(unit))
-    })
-}
-
 /// Texts with their keys' hashes, bucket by bucket. A table begins with 16 buckets and doubles before it is filled
 /// to three quarters.
 pub(super) fn in_table_order(items: impl Iterator<Item = (i32, String)>) -> Vec<String> {

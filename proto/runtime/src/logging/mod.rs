@@ -13,7 +13,6 @@ use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto::escape;
 use tracing::field::{Field, Visit};
@@ -26,6 +25,7 @@ pub use tool::init_for_tool;
 
 use self::targets::published_name;
 use crate::format::local_time::LocalTime;
+use crate::process::clock::now_ms;
 
 /// Lines with this target go to the console too when it is to show only what matters at start.
 pub const STARTUP: &str = "startup";
@@ -191,11 +191,7 @@ fn write_line(
     metadata: &Metadata<'_>,
     event: &Event<'_>,
 ) -> fmt::Result {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let millis = now.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    });
-    let (time, level) = (LocalTime::from_millis(millis), metadata.level().as_str());
+    let (time, level) = (LocalTime::from_millis(now_ms()), metadata.level().as_str());
     match pattern {
         Pattern::ZooKeeper { myid, class } => {
             let thread = std::thread::current();

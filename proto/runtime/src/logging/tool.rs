@@ -6,7 +6,6 @@
 )]
 
 use std::io::Write as _;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -15,6 +14,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use super::targets::published_name;
 use super::{Fields, LogError};
 use crate::format::local_time::LocalTime;
+use crate::process::clock::now_ms;
 
 struct Warnings;
 
@@ -28,10 +28,12 @@ impl<S: Subscriber> Layer<S> for Warnings {
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let millis = now.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX));
         let metadata = event.metadata();
-        let mut line = format!("[{}] {} ", LocalTime::from_millis(millis), metadata.level());
+        let mut line = format!(
+            "[{}] {} ",
+            LocalTime::from_millis(now_ms()),
+            metadata.level()
+        );
         event.record(&mut Fields(&mut line));
         line.push_str(&format!(
             " ({})\n",

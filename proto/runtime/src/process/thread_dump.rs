@@ -10,12 +10,12 @@
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::sys::signal::{SigSet, Signal};
 
 use crate::format::local_time::LocalTime;
 use crate::metrics::process::{self, Thread};
+use crate::process::clock::now_ms;
 
 /// Writes whole lines, so that the earlier ones are visible if a lock is never released.
 type Parts = Box<dyn Fn(&mut dyn Write) -> io::Result<()> + Send + Sync>;
@@ -58,11 +58,9 @@ impl ThreadDump {
 
     /// Prints the dump. Write errors are ignored, since they could not be reported either.
     fn print(&self, program: &str) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.map_or(0, |now| i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
         let mut text = format!(
             "{}\nFull thread dump {program}:\n\n",
-            LocalTime::from_millis(now)
+            LocalTime::from_millis(now_ms())
         );
         for thread in process::threads() {
             write_thread(&thread, &mut text);

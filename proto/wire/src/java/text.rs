@@ -18,6 +18,13 @@ pub fn is_word(text: &str, word: &str) -> bool {
     text.chars().map(folded).eq(word.chars().map(folded))
 }
 
+/// `String.hashCode`
+pub fn hash_code(text: &str) -> i32 {
+    text.encode_utf16().fold(0, |hash, unit| {
+        hash.wrapping_mul(31).wrapping_add(i32::from(unit))
+    })
+}
+
 /// `Character.toUpperCase` and its like leave a letter alone that would become two.
 fn single_char_or_same(c: char, mut mapped: impl Iterator<Item = char>) -> char {
     match (mapped.next(), mapped.next()) {
@@ -155,6 +162,12 @@ mod tests {
         ] {
             assert_eq!(is_word(text, word), same, "{text} {word}");
         }
+    }
+
+    #[test]
+    fn hash_code_wraps_and_counts_utf16_units() {
+        let hashes = ["", "abc", "polygenelubricants", "😀"].map(hash_code);
+        assert_eq!(hashes, [0, 96_354, i32::MIN, 1_772_899]);
     }
 
     fn utf16(text: &str, mark: &[u8], bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {

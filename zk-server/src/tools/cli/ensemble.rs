@@ -63,9 +63,7 @@ fn java_buckets(keys: usize) -> u32 {
 
 /// The place of a key in that table: Java's users see the servers in this order.
 fn java_bucket(key: &str, buckets: u32) -> u32 {
-    let hash = key.encode_utf16().fold(0u32, |hash, unit| {
-        hash.wrapping_mul(31).wrapping_add(unit.into())
-    });
+    let hash = proto::java::text::hash_code(key) as u32;
     (hash ^ (hash >> 16)) & (buckets - 1)
 }
 

@@ -16,7 +16,6 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::store::RealDisk;
 use crate::tools::snapshot::compare::Comparison;
@@ -106,8 +105,7 @@ fn run_format(args: &[String]) -> Result<(), Failure> {
     let (tree, loaded) = load(file)?;
     let mut out = BufWriter::new(io::stdout().lock());
     if as_json {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        print_json(&tree, now.map_or(0, |d| d.as_millis() as i64), &mut out)?;
+        print_json(&tree, proto_runtime::process::clock::now_ms(), &mut out)?;
     } else {
         print_details(&tree, loaded, data, &mut out)?;
     }

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
+use proto::java::text::hash_code;
 use proto::zk::acl::Acl;
 use proto::zk::stat::StatPersisted;
 
@@ -41,7 +42,7 @@ impl Tree {
         for i in 0..tree.nodes.len() {
             let children = std::mem::take(&mut tree.nodes[i].children);
             tree.nodes[i].children =
-                sort_like_hash_map(children, 8, |child| string_hash(&tree.nodes[*child].name));
+                sort_like_hash_map(children, 8, |child| hash_code(&tree.nodes[*child].name));
         }
         tree.sessions = sort_like_hash_map(std::mem::take(&mut tree.sessions), 16, |(id, _)| {
             (id ^ ((*id as u64) >> 32) as i64) as i32
@@ -165,10 +166,4 @@ fn sort_like_hash_map<T>(mut items: Vec<T>, capacity: usize, hash: impl Fn(&T) -
         (h ^ (h >> 16)) as usize & (buckets - 1)
     });
     items
-}
-
-/// Java's `String.hashCode`.
-fn string_hash(text: &str) -> i32 {
-    text.encode_utf16()
-        .fold(0i32, |h, c| h.wrapping_mul(31).wrapping_add(i32::from(c)))
 }

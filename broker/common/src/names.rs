@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 /// Characters in a topic's name.
 pub const LONGEST_TOPIC: usize = 249;
 
@@ -60,14 +62,24 @@ pub fn is_internal(topic: &str) -> bool {
 
 /// Encodes the name of a user or a client as znodes have it (Java: `Sanitizer`).
 pub fn encode(name: &str) -> String {
-    let mut encoded = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => {
-                encoded.push(char::from(byte));
-            }
-            _ => encoded.push_str(&format!("%{byte:02X}")),
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+    utf8_percent_encode(name, ESCAPED).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn znode_name_keeps_only_the_characters_of_topics() {
+        for byte in 0..128_u8 {
+            let name = char::from(byte).to_string();
+            let expected = match is_legal_in_topics(byte) {
+                true => name.clone(),
+                false => format!("%{byte:02X}"),
+            };
+            assert_eq!(encode(&name), expected);
         }
+        assert_eq!(encode("zoë *"), "zo%C3%AB%20%2A");
     }
-    encoded
 }

@@ -1,6 +1,7 @@
 //! Times as the flags of `kafka-consumer-groups` write them (Java: `Utils.getDateTime`,
 //! `Duration.parse`), and shorter where that is clear: `7d`, `2026-12-20T10:00`.
 
+use jiff::civil::DateTime;
 use proto::java::config_lint::{Unit, intended_number};
 
 use crate::errors::Failure;
@@ -43,18 +44,8 @@ pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
     else {
         return Err(unparseable());
     };
-    let valid = (1..=12).contains(&month)
-        && (1..=days_in(year, month)).contains(&day)
-        && hour < 24
-        && minute < 60
-        && second < 60
-        && millis < 1000;
-    if !valid {
-        return Err(unparseable());
-    }
-    let seconds =
-        (days_since_epoch(year, month, day) * 24 + hour) * 3600 + minute * 60 + second - offset;
-    Ok(seconds * 1000 + millis)
+    let seconds = utc_seconds(year, [month, day, hour, minute, second]).filter(|_| millis < 1000);
+    Ok((seconds.ok_or_else(unparseable)? - offset) * 1000 + millis)
 }
 
 /// Seconds east of Greenwich.
@@ -79,27 +70,14 @@ fn zone_offset(zone: &str) -> Option<i64> {
     (hours < 24 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
 }
 
-fn is_leap(year: i64) -> bool {
-    year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        2 if is_leap(year) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Days since 1970-01-01, counted in years that begin in March.
-fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let of_era = year.rem_euclid(400);
-    let shifted = (month + 9) % 12;
-    let of_year = (153 * shifted + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
+/// Seconds since 1970 of a year, and of month, day, hour, minute and second. `None` if the calendar has no such time.
+fn utc_seconds(year: i64, parts: [i64; 5]) -> Option<i64> {
+    // Java's years continue after jiff's last one, and the calendar repeats after 400 years.
+    const CYCLE_SECONDS: i64 = 146_097 * 86_400;
+    const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+    let [month, day, hour, minute, second] = parts.map(|part| i8::try_from(part).unwrap_or(-1));
+    let time = DateTime::new((year % 400) as i16, month, day, hour, minute, second, 0).ok()?;
+    Some(time.duration_since(EPOCH).as_secs() + year / 400 * CYCLE_SECONDS)
 }
 
 /// Milliseconds of `PnDTnHnMn.nS`; each number may have a sign, and the whole too. Without the `P`: `7d`, `12h`.
@@ -180,6 +158,7 @@ mod tests {
         assert_eq!(at("2026-11-21T14:00:00.500+02:00"), Some(1_795_262_400_500));
         assert_eq!(at("2026-11-21T14:00:00.500-0130"), Some(1_795_275_000_500));
         assert_eq!(at("2024-02-29T00:00:00.000+01"), Some(1_709_161_200_000));
+        assert_eq!(at("10000-01-01T00:00"), Some(253_402_300_800_000));
         for shorter in [
             "2026-11-21T14:00:00Z",
             "2026-11-21T14:00",
@@ -193,6 +172,8 @@ mod tests {
             "2026-11-21T14:00.500",
             "2026-11-21T14",
             "2026-11-21T24:00:00.000",
+            "2026-11-21T23:59:60.000",
+            "2100-02-29T00:00",
             "T",
             "2026-11-21T14:00:00.500+é9",
         ] {

@@ -23,8 +23,8 @@ pub use authorizer::{Acls, Authorizer};
 pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};
 pub use mistakes::{acl_warning, super_user_warning};
 pub use peer_access::PeerAccess;
-pub use principal::{Principal, super_users};
-pub use refusals::{RefusalLog, grant_advice};
+pub use principal::{NotPrincipal, Principal, super_users};
+pub use refusals::{Bootstrap, RefusalLog, grant_advice};
 pub use scram_users::{ScramUsers, credential_from_text, credential_to_text};
 pub use ssl_rules::PrincipalRules;
 

@@ -42,6 +42,15 @@ impl RefusalLog {
     }
 }
 
+/// The listener that a command connects to.
+#[derive(Debug, Clone, Copy)]
+pub struct Bootstrap<'a> {
+    /// `host:port`; empty if it is not known
+    pub address: &'a str,
+    /// The listener has TLS or logins, or may have them.
+    pub needs_config: bool,
+}
+
 /// Tells an administrator how to allow a refused operation. Clients choose names: what a shell could misread is quoted, and a name
 /// that no command can have gets none.
 pub fn grant_advice(
@@ -49,10 +58,13 @@ pub fn grant_advice(
     (principal, host): (&Principal, &str),
     operation: Operation,
     (resource_type, name): (ResourceType, &str),
-    server: &str,
+    server: Bootstrap<'_>,
 ) -> String {
-    let server = name_or(server, "HOST:9092");
-    let tool = format!("kafka-acls.sh --bootstrap-server {server}");
+    let address = name_or(server.address, "HOST:PORT");
+    let mut tool = format!("kafka-acls.sh --bootstrap-server {address}");
+    if server.needs_config {
+        tool.push_str(" --command-config admin.properties");
+    }
     let is_odd = |text: &str| text.is_empty() || text.contains(is_unprintable);
     if is_odd(name) || is_odd(principal.as_str()) || name == Resource::WILDCARD {
         return "no ACL can be for this name alone".to_owned();
@@ -109,6 +121,30 @@ mod tests {
     use super::*;
     use crate::security::Permission;
 
+    const PLAIN_TEXT: Bootstrap<'_> = Bootstrap {
+        address: "b:9092",
+        needs_config: false,
+    };
+
+    #[test]
+    fn command_for_a_secured_listener_has_its_address_and_a_file_of_settings() {
+        for (address, shown) in [
+            ("b:9093", "b:9093"),
+            ("b;rm:9093", "HOST:PORT"),
+            ("", "HOST:PORT"),
+        ] {
+            let server = Bootstrap {
+                address,
+                needs_config: true,
+            };
+            let (user, topic) = ((&Principal::user("a"), "::1"), (ResourceType::Topic, "t"));
+            let advice = grant_advice(&Authorizer::default(), user, Operation::Read, topic, server);
+            let options =
+                format!("--bootstrap-server {shown} --command-config admin.properties --add");
+            assert!(advice.contains(&options), "{advice}");
+        }
+    }
+
     #[test]
     fn cause_is_logged_once_a_minute() {
         let mut log = RefusalLog::default();
@@ -133,7 +169,7 @@ mod tests {
                 user,
                 Operation::Read,
                 (resource_type, name),
-                "b:9092",
+                PLAIN_TEXT,
             )
         };
         let add = "to allow it: kafka-acls.sh --bootstrap-server b:9092 --add --allow-principal User:alice --operation Read";
@@ -161,7 +197,7 @@ mod tests {
             (&anonymous, "::1"),
             Operation::Read,
             group,
-            "b:1",
+            PLAIN_TEXT,
         );
         assert!(nameless.contains("--allow-principal User:ANONYMOUS --allow-host ::1 --operation"));
         let prefix = Resource::new(ResourceType::Topic, PatternType::Prefixed, "p");

@@ -3,7 +3,9 @@
 
 use std::collections::HashMap;
 
-use broker_common::security::{Operation, Operations, Resource, ResourceType, grant_advice};
+use broker_common::security::{
+    Bootstrap, Operation, Operations, Resource, ResourceType, grant_advice,
+};
 use proto::kafka::Str;
 use tracing::{Level, debug, enabled, info, warn};
 
@@ -220,14 +222,12 @@ impl Call {
         let image = self.broker.metadata.load();
         let own = image.nodes.get(&self.broker.id);
         let point = own.and_then(|node| node.end_point(&self.peer.listener));
-        let mut server = point.map_or_else(
-            || "HOST:PORT".to_owned(),
-            |point| format!("{}:{}", point.host, point.port),
-        );
-        if point.is_none_or(|point| point.security_protocol != PLAINTEXT) {
-            server.push_str(" --command-config admin.properties");
-        }
-        let remedy = grant_advice(&control.authorizer(), client, operation, resource, &server);
+        let address = point.map(|point| format!("{}:{}", point.host, point.port));
+        let server = Bootstrap {
+            address: address.as_deref().unwrap_or_default(),
+            needs_config: point.is_none_or(|point| point.security_protocol != PLAINTEXT),
+        };
+        let remedy = grant_advice(&control.authorizer(), client, operation, resource, server);
         match control.is_dry_run {
             true => warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}"),
             false => warn!("{} of {}: {remedy}", self.api_key, client.0),

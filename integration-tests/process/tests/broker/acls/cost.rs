@@ -4,8 +4,8 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use broker_common::security::{
-    AclEntry, Authorizer, Operation, PatternType, Permission, Principal, RefusalLog, Resource,
-    ResourceType, grant_advice,
+    AclEntry, Authorizer, Bootstrap, Operation, PatternType, Permission, Principal, RefusalLog,
+    Resource, ResourceType, grant_advice,
 };
 use nix::time::{ClockId, clock_gettime};
 
@@ -48,7 +48,10 @@ fn costs(count: usize) -> [(&'static str, Duration); 4] {
             (&stranger, HOST),
             Operation::Read,
             resource,
-            "b:1",
+            Bootstrap {
+                address: "b:1",
+                needs_config: false,
+            },
         ));
     });
     let may_write = |user: &Principal| all.may_somewhere(user, HOST, Operation::Write, TOPIC);

@@ -28,6 +28,7 @@ use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::folders::is_tmpfs;
 use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
+use proto_security::secrets;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -53,6 +54,7 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
     let text =
         std::fs::read(file).map_err(|e| StartError(format!("{name} cannot be read: {e}")))?;
     let properties = Properties::parse(&name, &text).map_err(to_start_error)?;
+    secrets::hide_in_logs(secrets::harmless_values(&properties));
     let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
     let settings = settings.expand_variables().map_err(to_start_error)?;
     let settings = settings.with_zookeeper_properties().map_err(StartError)?;

@@ -105,6 +105,30 @@ pub fn hide_embedded<'a>(message: &str, values: impl IntoIterator<Item = &'a str
     message
 }
 
+/// Keeps the secrets that are embedded in these values out of all later log lines.
+pub fn hide_in_logs<'a>(values: impl IntoIterator<Item = &'a str>) {
+    proto_runtime::logging::hide(values.into_iter().flat_map(replacements).collect());
+}
+
+/// The texts by which a line gives away the secret in a value, each with its replacement. They begin before the secret,
+/// because a password may also be a common word.
+fn replacements(value: &str) -> Vec<(String, String)> {
+    const CONTEXT_CHARS: usize = 4;
+    let Some(secret) = embedded_secret(value) else {
+        return Vec::new();
+    };
+    let before = &value[..secret.as_ptr().addr() - value.as_ptr().addr()];
+    let start = before.char_indices().nth_back(CONTEXT_CHARS - 1);
+    let context = &before[start.map_or(0, |(at, _)| at)..];
+    // A line may quote one element of a list.
+    let element = secret
+        .split_once(',')
+        .map(|(first, _)| first)
+        .filter(|first| !first.is_empty());
+    let replace = |part| (format!("{context}{part}"), format!("{context}{HIDDEN}"));
+    [secret].into_iter().chain(element).map(replace).collect()
+}
+
 /// Returns the values of a file's harmless keys, for [`hide_embedded`].
 pub fn harmless_values(file: &Properties) -> impl Iterator<Item = &str> {
     let harmless = file.iter().filter(|property| !is_secret(&property.key));
@@ -174,6 +198,16 @@ mod tests {
         ] {
             assert_eq!(shown_value("key", value), value);
         }
+    }
+
+    #[test]
+    fn log_lines_lose_a_joined_secret_and_keep_the_same_word_elsewhere() {
+        let pair = |secret: &str| (secret.to_owned(), "ord=[hidden]".to_owned());
+        assert_eq!(
+            replacements("/assl.key.password=kafka,2"),
+            [pair("ord=kafka,2"), pair("ord=kafka")]
+        );
+        assert!(replacements("/etc/secrets/a").is_empty());
     }
 
     #[test]

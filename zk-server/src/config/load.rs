@@ -30,6 +30,7 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
     let text = read(path)?;
     let cfg = parse(path, &text)?;
     let values: Vec<String> = secrets::harmless_values(&cfg).map(str::to_owned).collect();
+    secrets::hide_in_logs(secrets::harmless_values(&cfg));
     let hide = |message: &mut String| {
         *message = secrets::hide_embedded(message, values.iter().map(String::as_str));
     };

@@ -245,7 +245,7 @@ pub fn folder_warnings(config: &Config) -> Vec<String> {
         } else {
             continue;
         };
-        let folder = folder.display();
+        let folder = proto_security::secrets::shown_value(key, &folder.to_string_lossy());
         warnings.push(format!("{key}={folder} {why}: choose a folder that lasts"));
     }
     warnings

@@ -1,6 +1,8 @@
 //! Answers to DescribeConfigs about topics and brokers: value, source, synonyms. Pure. Mirrors
 //! kafka.server.ConfigHelper and the descriptions of DynamicBrokerConfig.
 
+use proto_security::secrets::shown_value;
+
 use super::broker::REPLICATION_RATES;
 use super::def::{Key, Kind, Update};
 use super::keys::{self, TopicKey};
@@ -94,7 +96,22 @@ pub fn describe_broker(settings: &Settings) -> Vec<DescribedKey> {
             described.push(describe_unknown(settings, name));
         }
     }
+    described.iter_mut().for_each(hide_embedded_secrets);
     described
+}
+
+/// Hides the secrets in values of the file. A backslash joins the next line to a value, and that line may have a password.
+fn hide_embedded_secrets(key: &mut DescribedKey) {
+    let own = [(key.source, &mut key.value)];
+    let synonyms = key
+        .synonyms
+        .iter_mut()
+        .map(|one| (one.source, &mut one.value));
+    for (source, value) in own.into_iter().chain(synonyms) {
+        if let (true, Some(value)) = (source == Source::Static.wire_code(), value) {
+            *value = shown_value(&key.name, value);
+        }
+    }
 }
 
 /// Describes the defaults of all brokers in ZooKeeper (the broker resource with an empty name).
@@ -286,6 +303,19 @@ mod tests {
         assert_eq!(entry("num.partitions").value.as_deref(), Some("4"));
         assert_eq!(entry("num.partitions").source, 4);
         assert!(all.iter().all(|entry| entry.name != "group.share.enable"));
+    }
+
+    #[test]
+    fn secret_that_a_backslash_joins_to_another_value_is_hidden() {
+        let lines = "broker.rack=r1\\\nssl.key.password=plum\n\
+                     listener.name.ssl.ssl.keystore.location=/k\\\n  ssl.keystore.password=plum";
+        let all = describe_broker(&settings(lines));
+        assert!(!format!("{all:?}").contains("plum"));
+        let rack = all.iter().find(|entry| entry.name == "broker.rack");
+        assert_eq!(
+            rack.unwrap().value.as_deref(),
+            Some("r1ssl.key.password=[hidden]")
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "writes log files")]
 
 mod config;
+mod hidden;
 mod rotate;
 mod targets;
 mod tool;
@@ -20,6 +21,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 pub use config::{ConfigError, Console, LogConfig};
+pub use hidden::{hide, without_hidden};
 use rotate::RotatingFile;
 pub use tool::init_for_tool;
 
@@ -234,6 +236,9 @@ impl Visit for Fields<'_> {
             "message" => write!(self.0, "{value:?}"),
             name => write!(self.0, " {name}={value:?}"),
         };
+        if let Cow::Owned(shown) = without_hidden(&self.0[start..]) {
+            self.0.replace_range(start.., &shown);
+        }
         if let Cow::Owned(escaped) = escape::line_except(&self.0[start..], &['\t']) {
             self.0.replace_range(start.., &escaped);
         }

@@ -299,7 +299,8 @@ fn print_value(arguments: &[String]) -> ExitCode {
 
 /// Prints to stderr; an error there is ignored.
 fn print_error(what: &dyn std::fmt::Display) {
-    let _ = writeln!(std::io::stderr(), "{what}");
+    let what = what.to_string();
+    let _ = writeln!(std::io::stderr(), "{}", logging::without_hidden(&what));
 }
 
 fn report_config_error(error: &ConfigError) -> ExitCode {

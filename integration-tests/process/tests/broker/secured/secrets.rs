@@ -292,6 +292,48 @@ fn running_servers_show_no_secret() {
 }
 
 #[test]
+fn secret_joined_to_a_path_is_in_no_log_and_no_description() {
+    let lab = Lab::new();
+    let dir = lab.dir.path();
+    let data = format!(
+        "dataDir={}/data\\\nssl.keyStore.password=HushZk",
+        dir.display()
+    );
+    let zookeeper = ZkConfig::new(&dir.join("zk")).line(&data).start_ours();
+    let config = BrokerConfig::new(&dir.join("b"), 1, &zookeeper.connect_string(), &[]);
+    let file = dir.join("b/server.properties");
+    append(
+        &file,
+        &format!(
+            "log.dirs={}/logs\\\nssl.key.password=HushDir",
+            dir.display()
+        ),
+    );
+    let broker = config.start();
+    let of_broker = "--describe --all --entity-type brokers --entity-name 1";
+    let described = lab.run(&format!(
+        "kafka/bin/kafka-configs.sh --bootstrap-server {} {of_broker}",
+        config.addr()
+    ));
+    for text in [described.success(), broker.log()] {
+        assert!(text.contains("/logsssl.key.password=[hidden]"), "{text}");
+    }
+    lab.note("the broker's log", broker.log());
+    lab.note("ZooKeeper's log", zookeeper.process.log());
+    append(
+        &file,
+        "listeners=PLAINTEXT://localhost:1,SSL://localhost:2\nssl.keystore.location=/k\\\nssl.keystore.password=HushStore",
+    );
+    let checked = lab.run("kafka/libs/broker --check b/server.properties");
+    assert!(
+        checked.stderr.contains("=[hidden] cannot be read"),
+        "{}",
+        checked.stderr
+    );
+    lab.assert_no_marker();
+}
+
+#[test]
 fn failing_starts_show_no_secret() {
     let lab = Lab::new();
     let dir = lab.dir.path().display().to_string();

@@ -57,7 +57,9 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
     secrets::hide_in_logs(secrets::harmless_values(&properties));
     let settings = Settings::new(properties, overrides).map_err(to_start_error)?;
     let settings = settings.expand_variables().map_err(to_start_error)?;
-    let settings = settings.with_zookeeper_properties().map_err(StartError)?;
+    let settings = settings
+        .with_zookeeper_properties()
+        .map_err(to_start_error)?;
     KafkaConfig::new(settings).map_err(to_start_error)
 }
 
@@ -66,9 +68,9 @@ pub fn read_config(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Sta
 pub fn check(file: &Path, overrides: &[String]) -> Result<Vec<String>, StartError> {
     let config = read_config(file, overrides)?;
     let protection =
-        check_protection(&config).map_err(|why| stored::explain_check(&config, why))?;
-    config.check_java_restrictions().map_err(StartError)?;
-    let zookeeper = client_config(&config).map_err(StartError)?;
+        check_protection(&config).map_err(|why| stored::explain_check(&config, &why))?;
+    config.check_java_restrictions().map_err(to_start_error)?;
+    let zookeeper = client_config(&config).map_err(to_start_error)?;
     let [others, of_folders] = warnings(&config);
     let all = others
         .into_iter()
@@ -346,7 +348,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         .next()
         .map(Path::to_owned)
         .unwrap_or_default();
-    let client_config = client_config(&config).map_err(StartError)?;
+    let client_config = client_config(&config).map_err(to_start_error)?;
     for warning in certificate_warnings(&client_config) {
         tracing::warn!(target: proto_runtime::logging::STARTUP, "{warning}");
     }

@@ -2,9 +2,9 @@
 //! would refuse a peer that the server admits ends the start. Mirrors `java.security.Security`, `SSLConfiguration` and
 //! `DisabledAlgorithmConstraints` of the JDK.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 
-use proto::java::properties::Properties;
+use proto::java::properties::{Properties, PropertiesError};
 use proto::java::text::{is_word, trim};
 use proto_runtime::process::java_options::{CHECK_REVOCATION, read_file};
 
@@ -39,6 +39,69 @@ pub struct Protection {
     pub keys: [&'static str; 2],
 }
 
+/// A Java option that ends the start. The text is a sentence without its full stop.
+#[derive(Debug, thiserror::Error)]
+pub enum RestrictionError {
+    #[error("{variable}: -D{name}={value}: {restriction}")]
+    SystemProperty {
+        variable: String,
+        name: &'static str,
+        value: String,
+        restriction: Restriction,
+    },
+    #[error("{path}, line {line} (-D{FILE} of {variable}): {name}: {restriction}")]
+    SecurityProperty {
+        path: String,
+        line: u32,
+        variable: String,
+        name: String,
+        restriction: Box<Restriction>,
+    },
+    #[error("{variable}: -D{FILE}: the file cannot be read: {error}")]
+    UnreadableFile { variable: String, error: io::Error },
+    #[error(transparent)]
+    MalformedFile(#[from] PropertiesError),
+}
+
+const REMOVE: &str = "remove it, or keep Apache's server";
+
+/// A restriction that is not in force. `key` is the server's own key for the same purpose.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Restriction {
+    #[error("this server does not apply the policy of a security manager: {REMOVE}")]
+    SecurityManager,
+    #[error(
+        "krb5.conf decides whose principals become users: write this realm there as default_realm"
+    )]
+    Realm,
+    #[error("this server would accept TLSv1.2: write the same list in {key}")]
+    Protocols { key: &'static str },
+    #[error("this server would accept other suites: write the same list in {key}")]
+    CipherSuites { key: &'static str },
+    #[error("this server does not ask for that in TLSv1.2: write only TLSv1.3 in {key}")]
+    LegacyHandshake { key: &'static str },
+    #[error("this server does not apply this limit of TLS: {REMOVE}")]
+    TlsLimit,
+    #[error("{}", Revocation::NO_OCSP)]
+    Ocsp,
+    #[error("this server also needs a list for each intermediate authority: {REMOVE}")]
+    LeafRevocationOnly,
+    #[error("this Java class cannot be loaded, and it may refuse peers: {REMOVE}")]
+    JavaClass,
+    #[error("this server reads no further file: write its lines here")]
+    Include,
+    #[error("this server would serve {0}: remove that mechanism from its configuration")]
+    Mechanism(&'static str),
+    #[error(
+        "this server does not read that JAAS file: name it by -Djava.security.auth.login.config instead"
+    )]
+    JaasUrl,
+    #[error("this server would accept {entry}: list the others in {key}")]
+    ServedAlgorithm { entry: String, key: &'static str },
+    #[error("this server does not apply the entry {entry}: {REMOVE}")]
+    UnknownAlgorithm { entry: String },
+}
+
 /// Returns the value of a system property, and the variable that has it.
 pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<(String, String)>;
 
@@ -51,13 +114,9 @@ fn has_item(list: &str, name: &str) -> bool {
     items(list).any(|item| item.eq_ignore_ascii_case(name))
 }
 
-fn remove(what: &str) -> String {
-    format!("{what}: remove it, or keep Apache's server")
-}
-
 impl Protection {
-    /// Refuses the first restriction that is not in force. The error is a sentence without its full stop.
-    pub fn check(&self, property: Lookup<'_>) -> Result<(), String> {
+    /// Refuses the first restriction that is not in force.
+    pub fn check(&self, property: Lookup<'_>) -> Result<(), RestrictionError> {
         for name in [
             "java.security.manager",
             "java.security.krb5.realm",
@@ -74,8 +133,13 @@ impl Protection {
             let Some((value, variable)) = property(name) else {
                 continue;
             };
-            if let Some(why) = self.judge_system_property(name, &value) {
-                return Err(format!("{variable}: -D{name}={value}: {why}"));
+            if let Some(restriction) = self.judge_system_property(name, &value) {
+                return Err(RestrictionError::SystemProperty {
+                    variable,
+                    name,
+                    value,
+                    restriction,
+                });
             }
         }
         self.check_file(property)
@@ -85,37 +149,48 @@ impl Protection {
         self.connects_with_tls || !self.ports.is_empty()
     }
 
-    fn judge_system_property(&self, name: &str, value: &str) -> Option<String> {
+    fn judge_system_property(&self, name: &str, value: &str) -> Option<Restriction> {
         let [protocols, suites] = self.keys;
         let is_below = |usual: u32| value.parse().is_ok_and(|limit: u32| limit < usual);
         let serves_tls12 = self.ports.iter().any(|port| port.tls12);
-        let unserved = || remove("this server does not apply this limit of TLS");
+
         match name {
-            "java.security.manager" => (!["allow", "disallow"].contains(&value))
-                .then(|| remove("this server does not apply the policy of a security manager")),
+            "java.security.manager" => {
+                (!["allow", "disallow"].contains(&value)).then_some(Restriction::SecurityManager)
+            }
             "java.security.krb5.realm" => (self.mechanisms.contains(&"GSSAPI")
                 && crate::kerberos::default_realm().as_deref() != Some(value))
-            .then(|| "krb5.conf decides whose principals become users: write this realm there as default_realm".into()),
+            .then_some(Restriction::Realm),
             _ if self.ports.is_empty() || value.is_empty() => None,
-            "jdk.tls.server.protocols" => (serves_tls12 && !self.sets_protocols && !has_item(value, "TLSv1.2"))
-                .then(|| format!("this server would accept TLSv1.2: write the same list in {protocols}")),
+            "jdk.tls.server.protocols" => {
+                (serves_tls12 && !self.sets_protocols && !has_item(value, "TLSv1.2"))
+                    .then_some(Restriction::Protocols { key: protocols })
+            }
             // The server's own list outranks it in Java too.
-            "jdk.tls.server.cipherSuites" => self.ports.iter().any(|port| port.ciphers.is_empty())
-                .then(|| format!("this server would accept other suites: write the same list in {suites}")),
-            "jdk.tls.namedGroups" => GROUPS.iter().any(|group| !has_item(value, group)).then(unserved),
-            "jdk.tls.maxCertificateChainLength" => is_below(10).then(unserved),
-            "jdk.tls.server.maxInboundCertificateChainLength" => is_below(8).then(unserved),
-            "jdk.tls.maxHandshakeMessageSize" => is_below(32_768).then(unserved),
+            "jdk.tls.server.cipherSuites" => self
+                .ports
+                .iter()
+                .any(|port| port.ciphers.is_empty())
+                .then_some(Restriction::CipherSuites { key: suites }),
+            "jdk.tls.namedGroups" => GROUPS
+                .iter()
+                .any(|group| !has_item(value, group))
+                .then_some(Restriction::TlsLimit),
+            "jdk.tls.maxCertificateChainLength" => is_below(10).then_some(Restriction::TlsLimit),
+            "jdk.tls.server.maxInboundCertificateChainLength" => {
+                is_below(8).then_some(Restriction::TlsLimit)
+            }
+            "jdk.tls.maxHandshakeMessageSize" => is_below(32_768).then_some(Restriction::TlsLimit),
             "jdk.tls.allowLegacyMasterSecret" | "sun.security.ssl.allowLegacyHelloMessages" => {
                 (serves_tls12 && is_word(value, "false"))
-                    .then(|| format!("this server does not ask for that in TLSv1.2: write only TLSv1.3 in {protocols}"))
+                    .then_some(Restriction::LegacyHandshake { key: protocols })
             }
-            _ => Some(unserved()),
+            _ => Some(Restriction::TlsLimit),
         }
     }
 
     /// Checks the file of security properties. Java ignores one that does not exist.
-    fn check_file(&self, property: Lookup<'_>) -> Result<(), String> {
+    fn check_file(&self, property: Lookup<'_>) -> Result<(), RestrictionError> {
         let Some((location, variable)) = property(FILE) else {
             return Ok(());
         };
@@ -128,13 +203,9 @@ impl Protection {
             Err(error) if error.kind() == ErrorKind::NotFound && !path.contains("://") => {
                 return Ok(());
             }
-            Err(error) => {
-                return Err(format!(
-                    "{variable}: -D{FILE}: the file cannot be read: {error}"
-                ));
-            }
+            Err(error) => return Err(RestrictionError::UnreadableFile { variable, error }),
         };
-        let file = Properties::parse(path, &text).map_err(|error| error.to_string())?;
+        let file = Properties::parse(path, &text)?;
         let is_on = |name: &str| property(name).is_some_and(|(value, _)| is_word(&value, "true"));
         let has_lists = |port: &Settings| port.revocation.uses_distribution_points;
         let checks_revocation =
@@ -142,18 +213,22 @@ impl Protection {
         for entry in file.iter() {
             let (name, value) = (entry.key.as_str(), trim(&entry.value));
             let why = match name {
-                "ocsp.enable" => (checks_revocation && is_word(value, "true"))
-                    .then(|| Revocation::NO_OCSP.to_owned()),
+                "ocsp.enable" => {
+                    (checks_revocation && is_word(value, "true")).then_some(Restriction::Ocsp)
+                }
                 "com.sun.security.onlyCheckRevocationOfEECert" => (checks_revocation
                     && is_word(value, "true"))
-                .then(|| remove("this server also needs a list for each intermediate authority")),
+                .then_some(Restriction::LeafRevocationOnly),
                 _ => self.judge_security_property(name, value, &file),
             };
-            if let Some(why) = why {
-                let line = entry.line;
-                return Err(format!(
-                    "{path}, line {line} (-D{FILE} of {variable}): {name}: {why}"
-                ));
+            if let Some(restriction) = why {
+                return Err(RestrictionError::SecurityProperty {
+                    path: path.to_owned(),
+                    line: entry.line,
+                    variable,
+                    name: name.to_owned(),
+                    restriction: Box::new(restriction),
+                });
             }
         }
         Ok(())
@@ -164,8 +239,7 @@ impl Protection {
         name: &str,
         value: &str,
         file: &Properties,
-    ) -> Option<String> {
-        let unloadable = || remove("this Java class cannot be loaded, and it may refuse peers");
+    ) -> Option<Restriction> {
         let is_of_jdk = |class: &str| {
             let packages = ["sun.", "com.sun.", "org.jcp."];
             packages.iter().any(|package| class.starts_with(package))
@@ -173,25 +247,27 @@ impl Protection {
         };
         match name {
             _ if value.is_empty() => None,
-            "include" => Some("this server reads no further file: write its lines here".to_owned()),
+            "include" => Some(Restriction::Include),
             "jdk.sasl.disabledMechanisms" => {
                 let served = self.mechanisms.iter().find(|one| has_item(value, one))?;
-                Some(format!("this server would serve {served}: remove that mechanism from its configuration"))
+                Some(Restriction::Mechanism(served))
             }
-            "login.configuration.provider" => (!is_of_jdk(value)).then(unloadable),
-            _ if name.starts_with("login.config.url.") => {
-                Some("this server does not read that JAAS file: name it by -Djava.security.auth.login.config instead".to_owned())
+            "login.configuration.provider" => (!is_of_jdk(value)).then_some(Restriction::JavaClass),
+            _ if name.starts_with("login.config.url.") => Some(Restriction::JaasUrl),
+            _ if name.starts_with("security.provider.") => {
+                (!is_of_jdk(value)).then_some(Restriction::JavaClass)
             }
-            _ if name.starts_with("security.provider.") => (!is_of_jdk(value)).then(unloadable),
             _ if !self.has_tls() => None,
-            "ssl.TrustManagerFactory.algorithm" => {
-                (!TRUST_MANAGERS.iter().any(|one| one.eq_ignore_ascii_case(value))).then(unloadable)
-            }
+            "ssl.TrustManagerFactory.algorithm" => (!TRUST_MANAGERS
+                .iter()
+                .any(|one| one.eq_ignore_ascii_case(value)))
+            .then_some(Restriction::JavaClass),
             "jdk.tls.disabledAlgorithms" | "jdk.certpath.disabledAlgorithms" => {
-                let mut entries = items(value).flat_map(|entry| match entry.strip_prefix("include ") {
-                    Some(other) => items(file.value(trim(other)).unwrap_or_default()).collect(),
-                    None => vec![entry],
-                });
+                let mut entries =
+                    items(value).flat_map(|entry| match entry.strip_prefix("include ") {
+                        Some(other) => items(file.value(trim(other)).unwrap_or_default()).collect(),
+                        None => vec![entry],
+                    });
                 entries.find_map(|entry| self.judge_disabled(entry))
             }
             _ => None,
@@ -199,12 +275,15 @@ impl Protection {
     }
 
     /// Judges one entry of a list of disabled algorithms. An unknown one may name something that is in use.
-    fn judge_disabled(&self, entry: &str) -> Option<String> {
+    fn judge_disabled(&self, entry: &str) -> Option<Restriction> {
         let [protocols, suites] = self.keys;
         let capitals = entry.to_ascii_uppercase();
         let words: Vec<&str> = capitals.split_whitespace().collect();
-        let is_served = |is_in: &dyn Fn(&Settings) -> bool, key: &str| {
-            let why = || format!("this server would accept {entry}: list the others in {key}");
+        let is_served = |is_in: &dyn Fn(&Settings) -> bool, key| {
+            let why = || Restriction::ServedAlgorithm {
+                entry: entry.to_owned(),
+                key,
+            };
             self.ports.iter().any(is_in).then(why)
         };
         let is_harmless = match words[..] {
@@ -239,7 +318,9 @@ impl Protection {
             }
             [] => true,
         };
-        (!is_harmless).then(|| remove(&format!("this server does not apply the entry {entry}")))
+        (!is_harmless).then(|| Restriction::UnknownAlgorithm {
+            entry: entry.to_owned(),
+        })
     }
 }
 

@@ -6,4 +6,8 @@ pub mod kerberos;
 pub mod oauth;
 pub mod password_encoder;
 pub mod secrets;
+mod shared_error;
 pub mod tls;
+mod url;
+
+pub use shared_error::SharedError;

@@ -5,7 +5,7 @@ use std::fmt;
 
 use proto::sasl::digest_md5::{DigestServer, Service};
 use proto::sasl::{SaslError, nonce};
-use proto_security::kerberos::{Account, Client, Principal, Rules};
+use proto_security::kerberos::{Account, Client, KerberosError, NameError, Principal, Rules};
 use sha2::{Digest, Sha256};
 
 use super::Identity;
@@ -84,7 +84,19 @@ pub enum LoginStep {
 pub struct LoginFailure {
     /// as the client claims
     pub user: Option<String>,
-    pub why: String,
+    pub why: LoginError,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LoginError {
+    #[error(transparent)]
+    Digest(Box<SaslError>),
+    #[error(transparent)]
+    Kerberos(Box<KerberosError>),
+    #[error("{}", NameError::MalformedPrincipal)]
+    MalformedPrincipal,
+    #[error("a connection has one login only")]
+    SecondLogin,
 }
 
 impl SaslLogins {
@@ -110,7 +122,7 @@ impl SaslLogins {
         user.map(|user| self.identities(&user))
             .ok_or_else(|| LoginFailure {
                 user: Some(client.principal.clone()),
-                why: "the principal is neither name@REALM nor name/host@REALM".to_owned(),
+                why: LoginError::MalformedPrincipal,
             })
     }
 
@@ -138,7 +150,7 @@ impl SaslLogins {
     ) -> Result<(Vec<Identity>, Vec<u8>), LoginFailure> {
         let failure = |user, why: SaslError| LoginFailure {
             user,
-            why: why.to_string(),
+            why: LoginError::Digest(Box::new(why)),
         };
         let login = self.start_exchange(conn).0.read(response);
         let login = login.map_err(|why| failure(None, why))?;

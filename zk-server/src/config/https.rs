@@ -8,10 +8,14 @@ use proto_security::tls::{Acceptor, ClientAuth, Settings as TlsSettings};
 use super::error::ConfigError;
 use super::resolve::Settings;
 use super::settings::read_port;
-use super::tls::read_tls_settings;
+use super::tls::{KeyPlaces, PortTlsError, read_tls_settings};
 
 /// Time that a client may be silent during its handshake. A browser asks its user for a certificate meanwhile.
 const HANDSHAKE_SILENCE: Duration = Duration::from_secs(30);
+
+/// Beginnings of the keys of the two ports.
+const ADMIN_PREFIX: &str = "ssl.quorum.";
+const METRICS_PREFIX: &str = "metricsProvider.ssl.";
 
 /// TLS on the AdminServer, with the stores of `ssl.quorum.*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +23,7 @@ pub struct AdminTls {
     /// plain text is served too
     pub is_unified: bool,
     settings: TlsSettings,
+    key_places: KeyPlaces,
     /// the line that asks for TLS, for messages
     place: String,
 }
@@ -31,41 +36,56 @@ pub struct MetricsPorts {
     /// `metricsProvider.httpsPort`
     pub secure: Option<u16>,
     pub(super) settings: TlsSettings,
+    key_places: KeyPlaces,
     place: String,
 }
 
 impl AdminTls {
-    /// Reads the stores. The error is a sentence without its full stop.
-    pub fn acceptor(&self) -> Result<Acceptor, String> {
-        acceptor("AdminServer", &self.settings, "ssl.quorum.")
-            .map_err(|why| format!("{}: {why}", self.place))
+    /// Reads the stores.
+    pub fn acceptor(&self) -> Result<Acceptor, PortTlsError> {
+        acceptor(
+            "AdminServer",
+            &self.settings,
+            ADMIN_PREFIX,
+            &self.key_places,
+            &self.place,
+        )
     }
 }
 
 impl MetricsPorts {
-    /// Reads the stores. The error is a sentence without its full stop.
-    pub fn acceptor(&self) -> Result<Acceptor, String> {
+    /// Reads the stores.
+    pub fn acceptor(&self) -> Result<Acceptor, PortTlsError> {
         acceptor(
             "metricsProvider.httpsPort",
             &self.settings,
-            "metricsProvider.ssl.",
+            METRICS_PREFIX,
+            &self.key_places,
+            &self.place,
         )
-        .map_err(|why| format!("{}: {why}", self.place))
     }
 }
 
-fn acceptor(name: &str, settings: &TlsSettings, prefix: &str) -> Result<Acceptor, String> {
+fn acceptor(
+    name: &str,
+    settings: &TlsSettings,
+    prefix: &'static str,
+    key_places: &KeyPlaces,
+    port_line: &str,
+) -> Result<Acceptor, PortTlsError> {
+    let place = port_line.to_owned();
     if settings.key_store.is_none() {
-        return Err(format!(
-            "HTTPS needs this server's private key and certificate: set {prefix}keyStore.location"
-        ));
+        return Err(PortTlsError::NoKeyStore { place, prefix });
     }
     if settings.client_auth == ClientAuth::Need && settings.trust_store.is_none() {
-        return Err(format!(
-            "clients must show a certificate, and no authority is trusted: set {prefix}trustStore.location"
-        ));
+        return Err(PortTlsError::NoTrustStore { place, prefix });
     }
-    Acceptor::new(name, settings.clone(), HANDSHAKE_SILENCE, None)
+    Acceptor::new(name, settings.clone(), HANDSHAKE_SILENCE, None).map_err(|error| {
+        PortTlsError::Https {
+            place: key_places.place_of(&error, port_line),
+            error: Box::new(error),
+        }
+    })
 }
 
 /// `quorum` has the settings of `ssl.quorum.*`.
@@ -91,6 +111,7 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
             client_auth,
             ..quorum.clone()
         },
+        key_places: KeyPlaces::read(set, ADMIN_PREFIX),
         place: set.describe_key(key),
     })
 }
@@ -107,7 +128,7 @@ pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, Con
         true => None,
         false => Some(read_port(set, PLAIN)?),
     };
-    let mut settings = read_tls_settings(set, "metricsProvider.ssl.", ClientAuth::Need)?;
+    let mut settings = read_tls_settings(set, METRICS_PREFIX, ClientAuth::Need)?;
     if !set.bool("metricsProvider.ssl.need.client.auth") {
         let is_wanted = set.bool("metricsProvider.ssl.want.client.auth");
         settings.client_auth = match is_wanted && settings.trust_store.is_some() {
@@ -119,6 +140,7 @@ pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, Con
         plain,
         secure,
         settings,
+        key_places: KeyPlaces::read(set, METRICS_PREFIX),
         place: set.describe_key(SECURE),
     })
 }

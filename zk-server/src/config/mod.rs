@@ -34,4 +34,4 @@ pub use quorum::{QuorumConfig, QuorumServer, Role, find_shared_addresses, is_wil
 pub use resolve::{Settings, Value};
 pub use sasl::{JaasText, PeerLogin, QuorumAuth};
 pub use settings::{Admin, ClientPort, Config, Core, Files, FourLetter, Limits, Metrics, Sources};
-pub use tls::{ClientTls, QuorumTls};
+pub use tls::{ClientTls, KeyPlaces, PortTlsError, QuorumTls};

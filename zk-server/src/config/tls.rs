@@ -5,13 +5,75 @@ use std::path::PathBuf;
 
 use proto::java::text::trim;
 use proto_security::tls::{
-    ClientAuth, HostRule, Password, Revocation, Settings as TlsSettings, StoreSettings,
-    WeakAlgorithms,
+    ClientAuth, HostRule, Password, Revocation, Setting, Settings as TlsSettings, StoreSettings,
+    TlsError, WeakAlgorithms,
 };
 
 use super::error::ConfigError;
 use super::resolve::Settings;
 use super::settings::{ClientPort, read_port};
+
+/// Reason for which a port has no TLS. `place` is the line to change.
+#[derive(Debug, thiserror::Error)]
+pub enum PortTlsError {
+    /// The start ends, so the text is a whole sentence.
+    #[error("{place}: {error}.")]
+    Required { place: String, error: Box<TlsError> },
+    #[error("{place}: {error}")]
+    Https { place: String, error: Box<TlsError> },
+    #[error(
+        "{place}: HTTPS needs this server's private key and certificate: set {prefix}keyStore.location"
+    )]
+    NoKeyStore { place: String, prefix: &'static str },
+    #[error(
+        "{place}: clients must show a certificate, and no authority is trusted: set {prefix}trustStore.location"
+    )]
+    NoTrustStore { place: String, prefix: &'static str },
+}
+
+/// Lines and names of the keys that give a port's stores, passwords, lists and cipher suites.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyPlaces(Vec<(Setting, String)>);
+
+impl KeyPlaces {
+    pub(super) fn read(set: &Settings, prefix: &str) -> Self {
+        // A file with the password outranks the password.
+        let keys = [
+            (Setting::KeyStore, "keyStore.location"),
+            (Setting::KeyStorePassword, "keyStore.passwordPath"),
+            (Setting::KeyStorePassword, "keyStore.password"),
+            (Setting::TrustStore, "trustStore.location"),
+            (Setting::TrustStorePassword, "trustStore.passwordPath"),
+            (Setting::TrustStorePassword, "trustStore.password"),
+            (Setting::CipherSuites, "ciphersuites"),
+        ];
+        let of_lists = has_lists(prefix).then_some((Setting::CrlFile, "crl.location"));
+        let places = keys
+            .into_iter()
+            .chain(of_lists)
+            .filter_map(|(setting, name)| {
+                let key = format!("{prefix}{name}");
+                let value = set.value(&key).filter(|value| !value.text.is_empty())?;
+                Some((setting, format!("{}: {key}", value.place)))
+            });
+        Self(places.collect())
+    }
+
+    /// The line of the key that has caused an error, or else `port_line`.
+    pub(super) fn place_of(&self, error: &TlsError, port_line: &str) -> String {
+        let find = |suspect: &Setting| self.0.iter().find(|(setting, _)| setting == suspect);
+        let found = error.suspects().iter().find_map(find);
+        found.map_or(port_line, |(_, place)| place).to_owned()
+    }
+
+    /// The error of a port without which the server does not start.
+    pub fn start_error(&self, error: TlsError, port_line: &str) -> PortTlsError {
+        PortTlsError::Required {
+            place: self.place_of(&error, port_line),
+            error: Box::new(error),
+        }
+    }
+}
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClientTls {
@@ -20,6 +82,7 @@ pub struct ClientTls {
     /// `client.portUnification`: clientPort takes TLS and plain text
     pub on_client_port: bool,
     pub settings: TlsSettings,
+    pub key_places: KeyPlaces,
     /// `ssl.clientHostnameVerification`: the certificate of a client must be for its host
     pub host_rule: Option<HostRule>,
     /// `ssl.handshakeDetectionTimeoutMillis`
@@ -52,6 +115,7 @@ pub struct QuorumTls {
     /// `portUnification`: others may come with TLS or without
     pub is_unified: bool,
     pub settings: TlsSettings,
+    pub key_places: KeyPlaces,
     /// counts for servers that are dialled if the settings check names
     pub host_rule: HostRule,
     /// for servers that connect; `None` with `ssl.quorum.clientHostnameVerification=false`
@@ -107,10 +171,15 @@ pub(super) fn read_tls_settings(
     })
 }
 
-/// The port for metrics has no keys for this. Java's options count on all ports with TLS.
+/// Whether a port has keys for lists of revoked certificates. That of the metrics has none.
+fn has_lists(prefix: &str) -> bool {
+    prefix.starts_with("ssl.")
+}
+
+/// Java's options apply to all ports with TLS.
 fn read_revocation(set: &Settings, prefix: &str, has_tls: bool) -> Result<Revocation, ConfigError> {
     let mut revocation = Revocation::default();
-    if prefix.starts_with("ssl.") {
+    if has_lists(prefix) {
         let file = set.text(&format!("{prefix}crl.location"));
         revocation.file = (!file.is_empty()).then(|| file.into());
         revocation.uses_distribution_points = set.bool(&format!("{prefix}crl"));
@@ -155,6 +224,7 @@ pub(super) fn read_quorum_tls(
             checks_names,
             ..tls_settings(set, "ssl.quorum.")?
         },
+        key_places: KeyPlaces::read(set, "ssl.quorum."),
         host_rule: HostRule {
             knows_script: rule.knows_script && !asks_for_check,
             ..rule
@@ -189,6 +259,7 @@ pub(super) fn read_client_tls(set: &mut Settings) -> Result<ClientTls, ConfigErr
         port: read_secure_port(set)?,
         on_client_port: set.bool("client.portUnification"),
         settings,
+        key_places: KeyPlaces::read(set, "ssl."),
         host_rule: checks_hosts.then(|| HostRule::apache(set.bool("ssl.allowReverseDnsLookup"))),
         silence_ms: silence_ms(set, "ssl.handshakeDetectionTimeoutMillis"),
         handshakes: usize::try_from(set.int("netty.server.outstandingHandshake.limit"))

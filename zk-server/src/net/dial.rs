@@ -37,7 +37,7 @@ pub(super) async fn connect(
                     Ok(duplex) => return Ok((duplex, resolved.ip())),
                     Err(why) => {
                         all_refused = false;
-                        why
+                        why.to_string()
                     }
                 }
             }

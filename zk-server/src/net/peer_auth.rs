@@ -1,15 +1,16 @@
 //! Logins of servers at each other by SASL with DIGEST-MD5 or Kerberos, on the election and quorum ports (Java:
 //! `SaslQuorumAuthLearner`, `SaslQuorumAuthServer`).
 
+use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use proto::quorum::{AuthPacket, AuthStatus, is_sasl};
+use proto::quorum::{AuthPacket, AuthPacketError, AuthStatus, is_sasl};
 use proto::sasl::digest_md5::{DigestClient, DigestServer, Service};
-use proto::sasl::nonce;
-use proto::zk::client::{Exchange, Login};
+use proto::sasl::{SaslError, nonce};
+use proto::zk::client::Login;
 use proto_security::kerberos::{
-    self, Account, Client, ClientExchange, Principal, ServerExchange, ServerStep,
+    self, Account, Client, ClientExchange, KerberosError, Principal, ServerExchange, ServerStep,
 };
 use proto_security::tls::Duplex;
 use tokio::time::timeout;
@@ -20,39 +21,83 @@ use crate::quorum::View;
 /// A server that logs in has begun by then.
 const SILENCE: Duration = Duration::from_secs(2);
 
-fn random_nonce() -> Result<String, String> {
+/// Characters of a claimed user that the log shows.
+const MAX_SHOWN_CHARS: usize = 100;
+
+/// Failure of a login, on either side. Each text continues a sentence that begins with the peer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PeerLoginError {
+    #[error("no random bytes: {0}")]
+    NoRandomness(getrandom::Error),
+    #[error("cannot write: {0}")]
+    Write(io::Error),
+    #[error("cannot read: {0}")]
+    Read(io::Error),
+    #[error("it closed the connection during the login")]
+    Closed,
+    #[error(transparent)]
+    Packet(#[from] AuthPacketError),
+    #[error(transparent)]
+    Digest(#[from] SaslError),
+    #[error(transparent)]
+    Kerberos(#[from] KerberosError),
+    #[error("no ticket from a KDC in {} ms", .0.as_millis())]
+    NoTicket(Duration),
+    #[error("it refuses DIGEST-MD5: its log has the reason")]
+    RefusesDigest,
+    #[error("it refuses the user {user} or its password")]
+    RefusesPassword { user: String },
+    #[error("it does not log in: set quorum.auth.learnerRequireSasl=true on that server")]
+    NoLogin,
+    #[error("it cannot log in as {user:?}: it wants the rights of another user")]
+    OtherAuthzid { user: String },
+    #[error("it cannot log in as {principal:?}: no server.N line has the host of this principal")]
+    NotMember { principal: String },
+    #[error("it cannot log in as {user:?}: {error}")]
+    WrongPassword { user: String, error: SaslError },
+}
+
+/// Failure of this server's login at another one.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum OwnLoginError {
+    #[error("login by SASL: {0}")]
+    Failed(PeerLoginError),
+    #[error("no answer to the login by SASL in {} ms: it needs quorum.auth.enableSasl=true", .0.as_millis())]
+    Timeout(Duration),
+}
+
+fn random_nonce() -> Result<String, PeerLoginError> {
     let mut random = [0; 24];
-    getrandom::fill(&mut random).map_err(|error| format!("no random bytes: {error}"))?;
+    getrandom::fill(&mut random).map_err(PeerLoginError::NoRandomness)?;
     Ok(nonce(&random))
 }
 
-async fn send(stream: &Duplex, status: AuthStatus, token: &[u8]) -> Result<(), String> {
+async fn send(stream: &Duplex, status: AuthStatus, token: &[u8]) -> Result<(), PeerLoginError> {
     let packet = AuthPacket::encode(status, token);
     let sent = stream.write_all(&packet).await;
-    sent.map_err(|error| format!("cannot write: {error}"))
+    sent.map_err(PeerLoginError::Write)
 }
 
-async fn receive(stream: &mut Duplex, buffer: &mut BytesMut) -> Result<AuthPacket, String> {
+async fn receive(stream: &mut Duplex, buffer: &mut BytesMut) -> Result<AuthPacket, PeerLoginError> {
     loop {
         if let Some(packet) = AuthPacket::decode(buffer)? {
             return Ok(packet);
         }
         match stream.read_buf(buffer).await {
-            Ok(0) => return Err("it closed the connection during the login".to_owned()),
+            Ok(0) => return Err(PeerLoginError::Closed),
             Ok(_) => {}
-            Err(error) => return Err(format!("cannot read: {error}")),
+            Err(error) => return Err(PeerLoginError::Read(error)),
         }
     }
 }
 
-/// Logs in at a server that was connected to, if servers do so. `host` is from its line in the configuration. The error
-/// is the end of a sentence.
+/// Logs in at a server that was connected to, if servers do so. `host` is from its line in the configuration.
 pub(super) async fn log_in(
     auth: Option<&QuorumAuth>,
     host: &str,
     stream: &mut Duplex,
     limit: Duration,
-) -> Result<(), String> {
+) -> Result<(), OwnLoginError> {
     let Some((auth, login)) = auth.and_then(|auth| Some((auth, auth.login.as_ref()?))) else {
         return Ok(());
     };
@@ -72,11 +117,8 @@ pub(super) async fn log_in(
                 Ok(Ok(exchange)) => {
                     timeout(limit, send_ticket(exchange, stream, &mut buffer)).await
                 }
-                Ok(Err(error)) => Ok(Err(error.why)),
-                Err(_) => Ok(Err(format!(
-                    "no ticket from a KDC in {} ms",
-                    limit.as_millis()
-                ))),
+                Ok(Err(error)) => Ok(Err(error.into())),
+                Err(_) => Ok(Err(PeerLoginError::NoTicket(limit))),
             }
         }
     };
@@ -86,11 +128,8 @@ pub(super) async fn log_in(
             stream.unread(&buffer);
             Ok(())
         }
-        Ok(Err(why)) => Err(format!("login by SASL: {why}")),
-        Err(_) => Err(format!(
-            "no answer to the login by SASL in {} ms: it needs quorum.auth.enableSasl=true",
-            limit.as_millis()
-        )),
+        Ok(Err(why)) => Err(OwnLoginError::Failed(why)),
+        Err(_) => Err(OwnLoginError::Timeout(limit)),
     }
 }
 
@@ -98,12 +137,12 @@ async fn send_password(
     login: &Login,
     stream: &mut Duplex,
     buffer: &mut BytesMut,
-) -> Result<(), String> {
+) -> Result<(), PeerLoginError> {
     send(stream, AuthStatus::InProgress, b"").await?;
     let challenge = receive(stream, buffer).await?;
     let (service, Login { user, password }) = (Service::QUORUM, login);
     if challenge.status == AuthStatus::Error {
-        return Err("it refuses DIGEST-MD5: its log has the reason".to_owned());
+        return Err(PeerLoginError::RefusesDigest);
     }
     let answer = DigestClient { service }.answer_challenge(
         &challenge.token,
@@ -111,43 +150,42 @@ async fn send_password(
         password,
         &random_nonce()?,
     );
-    let (proof, response) = answer.map_err(|why| why.to_string())?;
+    let (proof, response) = answer?;
     send(stream, AuthStatus::InProgress, &response).await?;
     let last = receive(stream, buffer).await?;
     if last.status != AuthStatus::Success {
-        return Err(format!("it refuses the user {user} or its password"));
+        return Err(PeerLoginError::RefusesPassword { user: user.clone() });
     }
-    proof.check(&last.token).map_err(|why| why.to_string())
+    Ok(proof.check(&last.token)?)
 }
 
 async fn send_ticket(
     mut exchange: ClientExchange,
     stream: &mut Duplex,
     buffer: &mut BytesMut,
-) -> Result<(), String> {
+) -> Result<(), PeerLoginError> {
     let mut challenge = Bytes::new();
-    while let Some(token) = exchange.respond(&challenge)? {
+    while let Some(token) = exchange.step(&challenge)? {
         send(stream, AuthStatus::InProgress, &token).await?;
         let answer = receive(stream, buffer).await?;
         match (answer.status, exchange.is_complete()) {
             (AuthStatus::InProgress, false) | (AuthStatus::Success, true) => {
                 challenge = answer.token
             }
-            _ => return Err(exchange.refusal()),
+            _ => return Err(exchange.refusal_error().into()),
         }
     }
     Ok(())
 }
 
 /// Lets a server log in that has connected. `buffer` has what it has sent, and keeps what comes behind the login. The
-/// error is the end of a sentence that begins with its address. The caller limits the time. A Kerberos principal must
-/// have one of `hosts`.
+/// caller limits the time. A Kerberos principal must have one of `hosts`.
 pub(super) async fn accept_login(
     auth: Option<&QuorumAuth>,
     hosts: Vec<String>,
     stream: &mut Duplex,
     buffer: &mut BytesMut,
-) -> Result<(), String> {
+) -> Result<(), PeerLoginError> {
     let Some(auth) = auth else {
         return Ok(());
     };
@@ -155,15 +193,12 @@ pub(super) async fn accept_login(
         match timeout(SILENCE, stream.read_buf(buffer)).await {
             Ok(Ok(0)) | Err(_) => break,
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => return Err(format!("cannot read: {error}")),
+            Ok(Err(error)) => return Err(PeerLoginError::Read(error)),
         }
     }
     if !is_sasl(buffer) {
         return match auth.is_required {
-            true => Err(
-                "it does not log in: set quorum.auth.learnerRequireSasl=true on that server"
-                    .to_owned(),
-            ),
+            true => Err(PeerLoginError::NoLogin),
             false => Ok(()),
         };
     }
@@ -187,11 +222,11 @@ async fn check_ticket(
     hosts: Vec<String>,
     stream: &mut Duplex,
     buffer: &mut BytesMut,
-) -> Result<(), String> {
+) -> Result<(), PeerLoginError> {
     let ticket = receive(stream, buffer).await?.token.to_vec();
     let mut step = ServerExchange::begin(account.clone(), ticket).await;
     let client = loop {
-        match step.map_err(|error| error.why)? {
+        match step? {
             ServerStep::Challenge(exchange, token) => {
                 send(stream, AuthStatus::InProgress, &token).await?;
                 step = exchange.step(&receive(stream, buffer).await?.token);
@@ -199,12 +234,16 @@ async fn check_ticket(
             ServerStep::Complete(client) => break client,
         }
     };
-    let failed = |why| format!("it cannot log in as {:?}: {why}", client.principal);
+
     if !client.authzid.is_empty() && client.authzid != client.principal {
-        return Err(failed("it wants the rights of another user"));
+        return Err(PeerLoginError::OtherAuthzid {
+            user: client.principal,
+        });
     }
     if !has_host(&client, hosts, auth.canonicalizes_hosts).await {
-        return Err(failed("no server.N line has the host of this principal"));
+        return Err(PeerLoginError::NotMember {
+            principal: client.principal,
+        });
     }
     send(stream, AuthStatus::Success, b"").await
 }
@@ -237,24 +276,24 @@ async fn check_password(
     auth: &QuorumAuth,
     stream: &mut Duplex,
     buffer: &mut BytesMut,
-) -> Result<(), String> {
+) -> Result<(), PeerLoginError> {
     receive(stream, buffer).await?;
     let (server, challenge) = DigestServer::new(Service::QUORUM, &random_nonce()?);
     send(stream, AuthStatus::InProgress, &challenge).await?;
     let response = receive(stream, buffer).await?;
-    let login = server
-        .read(&response.token)
-        .map_err(|why| why.to_string())?;
+    let login = server.read(&response.token)?;
     let user = login.user().to_owned();
-    let failed = |why: &dyn std::fmt::Display| {
-        let user: String = user.chars().take(100).collect();
-        format!("it cannot log in as {user:?}: {why}")
-    };
+    let shown = || user.chars().take(MAX_SHOWN_CHARS).collect();
     if login.authzid() != user {
-        return Err(failed(&"it wants the rights of another user"));
+        return Err(PeerLoginError::OtherAuthzid { user: shown() });
     }
     let password = auth.users.get(&user).map(String::as_str);
-    let last = login.check(password).map_err(|why| failed(&why))?;
+    let last = login
+        .check(password)
+        .map_err(|error| PeerLoginError::WrongPassword {
+            user: shown(),
+            error,
+        })?;
     send(stream, AuthStatus::Success, &last).await
 }
 

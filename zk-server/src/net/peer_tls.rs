@@ -1,15 +1,31 @@
 //! TLS between servers, on the election and quorum ports (Java: `QuorumX509Util`, `UnifiedServerSocket`).
 
+use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use proto_runtime::net::resolver;
 use proto_security::tls::{
-    Acceptor, Connector, Duplex, HostRule, Refusal, Remote, Summary, is_tls,
+    Acceptor, Connector, Duplex, HostError, HostRule, Refusal, Remote, Summary, is_tls,
 };
 use tokio::net::TcpStream;
 
-use crate::config::{Config, QuorumTls};
+use crate::config::{Config, PortTlsError, QuorumTls};
+
+/// Reason for which a connection is refused. Each text continues a sentence that begins with its address.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PeerRefusal {
+    #[error("cannot read: {0}")]
+    Read(io::Error),
+    #[error(
+        "it speaks without TLS: set sslQuorum=true on that server, or portUnification=true here"
+    )]
+    PlainText,
+    #[error(transparent)]
+    Handshake(Refusal),
+    #[error("{0} (ssl.quorum.hostnameVerification)")]
+    Host(HostError),
+}
 
 #[derive(Debug)]
 pub struct PeerTls {
@@ -24,12 +40,13 @@ pub struct PeerTls {
 }
 
 impl PeerTls {
-    /// Reads the stores that the configuration names, if its ensemble has TLS; the error is a sentence.
-    pub fn new(config: &Config) -> Result<Option<Self>, String> {
+    /// Reads the stores that the configuration names, if its ensemble has TLS.
+    pub fn new(config: &Config) -> Result<Option<Self>, PortTlsError> {
         let QuorumTls {
             is_dialled,
             is_unified,
             settings,
+            key_places,
             host_rule,
             incoming_rule,
             silence_ms,
@@ -38,7 +55,7 @@ impl PeerTls {
         if !config.members.distributed || !(*is_dialled || *is_unified) {
             return Ok(None);
         }
-        let failed = |why| format!("{place}: {why}.");
+        let failed = |error| key_places.start_error(error, place);
         let silence = Duration::from_millis(*silence_ms);
         let name = "TLS between servers";
         Ok(Some(Self {
@@ -111,27 +128,26 @@ async fn address_for_others(host: &str) -> Option<IpAddr> {
     (!is_local_alias && !address.is_unspecified()).then_some(address)
 }
 
-/// Makes a connection to a server of what was dialled. The error is the end of a sentence.
+/// Makes a connection to a server of what was dialled.
 pub(super) async fn secure_outgoing(
     tls: Option<&PeerTls>,
     host: &str,
     stream: TcpStream,
     limit: Duration,
-) -> Result<Duplex, String> {
+) -> io::Result<Duplex> {
     let Some(tls) = tls.filter(|tls| tls.dials_with_tls) else {
         return Ok(Duplex::plain(stream));
     };
-    let connected = tls.connector.connect_member(host, stream, limit).await;
-    connected.map_err(|error| error.to_string())
+    tls.connector.connect_member(host, stream, limit).await
 }
 
-/// Makes a connection of what was accepted. None when it ends without a byte. The error is the end of a sentence that
-/// begins with its address. `members`: the hosts of the lines `server.N`. The caller limits the time.
+/// Makes a connection of what was accepted. None when it ends without a byte.
+/// `members`: the hosts of the lines `server.N`. The caller limits the time.
 pub(super) async fn secure_incoming(
     tls: Option<&PeerTls>,
     members: &[String],
     stream: TcpStream,
-) -> Result<Option<Duplex>, String> {
+) -> Result<Option<Duplex>, PeerRefusal> {
     let Some(tls) = tls else {
         return Ok(Some(Duplex::plain(stream)));
     };
@@ -139,15 +155,12 @@ pub(super) async fn secure_incoming(
     match stream.peek(&mut first).await {
         Ok(1) => {}
         Ok(_) => return Ok(None),
-        Err(error) => return Err(format!("cannot read: {error}")),
+        Err(error) => return Err(PeerRefusal::Read(error)),
     }
     if !is_tls(first[0]) {
         return match tls.accepts_plain_text {
             true => Ok(Some(Duplex::plain(stream))),
-            false => Err(
-                "it speaks without TLS: set sslQuorum=true on that server, or portUnification=true here"
-                    .to_owned(),
-            ),
+            false => Err(PeerRefusal::PlainText),
         };
     }
     match tls.acceptor.accept(&stream).await {
@@ -155,12 +168,12 @@ pub(super) async fn secure_incoming(
             if let (Some(rule), Some(certificate)) = (tls.host_rule, accepted.certificate()) {
                 let peer = stream.peer_addr();
                 let remote = Remote {
-                    address: peer.map_err(|error| format!("cannot read: {error}"))?.ip(),
+                    address: peer.map_err(PeerRefusal::Read)?.ip(),
                     dialled: None,
                     members,
                 };
                 let verified = rule.verify(certificate, remote).await;
-                verified.map_err(|why| format!("{why} (ssl.quorum.hostnameVerification)"))?;
+                verified.map_err(PeerRefusal::Host)?;
             }
             let first = accepted.first_bytes;
             Ok(Some(
@@ -168,10 +181,11 @@ pub(super) async fn secure_incoming(
             ))
         }
         Err(Refusal::Silent) => Ok(None),
-        Err(Refusal::Crowded) => Err("too many TLS handshakes are under way".to_owned()),
-        Err(Refusal::Failed(why)) => {
-            proto_security::tls::finish(&stream).await;
-            Err(why)
+        Err(refusal) => {
+            if let Refusal::Failed(_) = refusal {
+                proto_security::tls::finish(&stream).await;
+            }
+            Err(PeerRefusal::Handshake(refusal))
         }
     }
 }

@@ -8,14 +8,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use proto_runtime::metrics::Counter;
 use proto_security::tls::{
-    Accepted, Acceptor, Connector, HostRule, Password, Refusal, Remote, Settings, Source,
-    StoreSettings, Summary, Usage, finish, is_tls,
+    Accepted, Acceptor, Connector, HostError, HostRule, Password, Refusal, Remote, Settings,
+    Source, StoreSettings, Summary, TlsError, Usage, finish, is_tls,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{Net, connection};
-use crate::config::Config;
+use crate::config::{Config, PortTlsError};
 
 /// Protocols of a client port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +24,34 @@ pub enum PortProtocols {
     Tls,
     /// whichever the client's first byte is of (`client.portUnification`)
     Both,
+}
+
+/// Reason for which a client is turned away. Each text continues a sentence that begins with its address.
+#[derive(Debug, thiserror::Error)]
+enum ClientRefusal {
+    #[error("{0}; it may come again (netty.server.outstandingHandshake.limit)")]
+    Crowded(Refusal),
+    #[error(transparent)]
+    Handshake(Refusal),
+    #[error("{0} (ssl.clientHostnameVerification)")]
+    Host(HostError),
+}
+
+/// Reason for which a four-letter word gets no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum SecureWordError {
+    #[error("secureClientPort is not set")]
+    NoPort,
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error("{host}:{port}: {error}")]
+    Exchange {
+        host: String,
+        port: u16,
+        error: std::io::Error,
+    },
+    #[error("{host}:{port} does not answer")]
+    Timeout { host: String, port: u16 },
 }
 
 #[derive(Debug)]
@@ -36,8 +64,8 @@ pub struct Secure {
 }
 
 impl Secure {
-    /// Reads the stores that the configuration names, if it asks for TLS; the error is a sentence.
-    pub fn new(config: &Config) -> Result<Option<Self>, String> {
+    /// Reads the stores that the configuration names, if it asks for TLS.
+    pub fn new(config: &Config) -> Result<Option<Self>, PortTlsError> {
         let tls = &config.tls;
         if !tls.is_served() {
             return Ok(None);
@@ -48,7 +76,7 @@ impl Secure {
         };
         let silence = Duration::from_millis(tls.silence_ms);
         let acceptor = Acceptor::new(name, tls.settings.clone(), silence, tls.handshakes)
-            .map_err(|why| format!("{}: {why}.", tls.config_line()))?;
+            .map_err(|error| tls.key_places.start_error(error, &tls.config_line()))?;
         Ok(Some(Self {
             acceptor,
             host_rule: tls.host_rule,
@@ -117,16 +145,27 @@ impl Secure {
     }
 
     /// Does the handshake, and verifies the client's host if the configuration asks for that.
-    async fn accept(&self, stream: &TcpStream, peer: SocketAddr) -> Result<Accepted, Refusal> {
-        let accepted = self.acceptor.accept(stream).await?;
+    async fn accept(
+        &self,
+        stream: &TcpStream,
+        peer: SocketAddr,
+    ) -> Result<Accepted, ClientRefusal> {
+        let accepted = self
+            .acceptor
+            .accept(stream)
+            .await
+            .map_err(|refusal| match refusal {
+                Refusal::Crowded => ClientRefusal::Crowded(refusal),
+                _ => ClientRefusal::Handshake(refusal),
+            })?;
         if let (Some(rule), Some(certificate)) = (self.host_rule, accepted.certificate()) {
             let remote = Remote {
                 address: peer.ip(),
                 dialled: None,
                 members: &[],
             };
-            let refused = |why| Refusal::Failed(format!("{why} (ssl.clientHostnameVerification)"));
-            rule.verify(certificate, remote).await.map_err(refused)?;
+            let verified = rule.verify(certificate, remote).await;
+            verified.map_err(ClientRefusal::Host)?;
         }
         Ok(accepted)
     }
@@ -139,13 +178,14 @@ impl Secure {
 
 /// The answer of the server with this configuration to a four-letter word, through its port for TLS. It is asked with
 /// its own certificate, and no other one is trusted.
-pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String, String> {
+pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String, SecureWordError> {
     let tls = &config.tls;
     let (Some(port), Some(own)) = (&tls.port, &tls.settings.key_store) else {
-        return Err("secureClientPort is not set".to_owned());
+        return Err(SecureWordError::NoPort);
     };
     let mut pem = String::new();
-    for certificate in own.read()?.keys.iter().flat_map(|entry| &entry.chain) {
+    let store = own.read().map_err(TlsError::KeyStore)?;
+    for certificate in store.keys.iter().flat_map(|entry| &entry.chain) {
         let text = STANDARD.encode(certificate);
         pem.push_str(&format!(
             "-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"
@@ -177,9 +217,11 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
         stream.read_to_string(&mut answer).await?;
         std::io::Result::Ok(answer)
     };
-    match tokio::time::timeout(Duration::from_secs(5), exchange).await {
-        Ok(answer) => answer.map_err(|error| format!("{host}:{}: {error}", port.port)),
-        Err(_) => Err(format!("{host}:{} does not answer", port.port)),
+    let answer = tokio::time::timeout(Duration::from_secs(5), exchange).await;
+    let (host, port) = (host.to_owned(), port.port);
+    match answer {
+        Ok(answer) => answer.map_err(|error| SecureWordError::Exchange { host, port, error }),
+        Err(_) => Err(SecureWordError::Timeout { host, port }),
     }
 }
 
@@ -207,7 +249,7 @@ pub(super) async fn serve(
     // On the heap, and gone after the handshake: the connection may last for months.
     match Box::pin(secure.accept(&stream, peer)).await {
         Ok(accepted) => connection::serve(stream, Some(Box::new(accepted)), peer, net).await,
-        Err(Refusal::Silent) => {}
+        Err(ClientRefusal::Handshake(Refusal::Silent)) => {}
         Err(refusal) => {
             record_refusal(secure, peer, &refusal);
             finish(&stream).await;
@@ -215,19 +257,13 @@ pub(super) async fn serve(
     }
 }
 
-fn record_refusal(secure: &Secure, peer: SocketAddr, refusal: &Refusal) {
-    let why = match refusal {
-        Refusal::Failed(why) => {
-            secure.failed.add(1);
-            why.as_str()
-        }
-        _ => {
-            secure.exceeded.add(1);
-            "too many TLS handshakes are under way; it may come again \
-             (netty.server.outstandingHandshake.limit)"
-        }
-    };
-    if secure.acceptor.may_complain(peer, why) {
+fn record_refusal(secure: &Secure, peer: SocketAddr, refusal: &ClientRefusal) {
+    match refusal {
+        ClientRefusal::Crowded(_) => secure.exceeded.add(1),
+        _ => secure.failed.add(1),
+    }
+    let why = refusal.to_string();
+    if secure.acceptor.may_complain(peer, &why) {
         tracing::warn!("Closing the connection of {peer}: {why}");
     }
 }

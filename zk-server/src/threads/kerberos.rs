@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use proto_security::kerberos::ServerExchange;
+use proto_security::kerberos::{KerberosError, ServerExchange};
 use tokio::sync::mpsc;
 
 use super::core::Core;
@@ -13,8 +13,8 @@ use crate::core::io::{Input, Ticket};
 /// Tickets that wait for their check. The connection of a further one is closed, and its client connects again.
 const MAX_WAITING_TICKETS: usize = 1024;
 
-/// Checks the library and all keytabs that the configuration names. The error is a sentence.
-pub fn check_keytabs(config: &Config) -> Result<(), String> {
+/// Checks the library and all keytabs that the configuration names.
+pub fn check_keytabs(config: &Config) -> Result<(), KerberosError> {
     let quorum = config.quorum_auth.as_deref();
     let learner = match quorum.and_then(|auth| auth.login.as_ref()) {
         Some(PeerLogin::Kerberos { account, .. }) => Some(account),

@@ -291,9 +291,9 @@ fn advice_for(kind: ErrorKind) -> &'static str {
     }
 }
 
-pub(super) fn unexpected_error(message: String) -> StartError {
+pub(super) fn unexpected_error(error: impl ToString) -> StartError {
     StartError {
-        message,
+        message: error.to_string(),
         exit_code: 1,
     }
 }

@@ -83,12 +83,7 @@ impl AccessRules {
         };
         let super_users = match super_users(text(SUPER_USERS)) {
             Ok(users) => Arc::new(users),
-            Err(part) => {
-                let why = format!(
-                    "{part:?} is not a principal: write User:NAME, with a semicolon between several"
-                );
-                return invalid(SUPER_USERS, why);
-            }
+            Err(error) => return invalid(SUPER_USERS, error.to_string()),
         };
         Ok(Some(Self {
             super_users,

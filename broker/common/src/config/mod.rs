@@ -5,7 +5,7 @@
 //! folders and ZooKeeper, `topic` what topics set themselves, `describe` what DescribeConfigs answers about all that, `jvm`
 //! notes for operators who set Java's options, `providers` values from other files or from the environment, `stored`
 //! the keys of TLS and SASL in ZooKeeper, `restrictions` the Java options that end a start, `zookeeper_properties` those
-//! that stand in for keys.
+//! that stand in for keys, `security_error` the faults in the keys of TLS and SASL.
 
 mod authorizer;
 mod broker;
@@ -18,6 +18,7 @@ mod locations;
 pub mod providers;
 mod restrictions;
 mod sasl;
+mod security_error;
 mod settings;
 pub mod stored;
 mod tls;
@@ -28,5 +29,6 @@ pub use authorizer::AccessRules;
 pub use broker::{KafkaConfig, REPLICATION_RATES};
 pub use listeners::{EndPoint, SecurityProtocol, default_protocol_map, parse_end_point};
 pub use sasl::SaslSettings;
+pub use security_error::{SaslProblem, SecurityError, TlsKeyError};
 pub use settings::{ConfigError, Settings, Source, strip_listener_prefix};
 pub use topic::{TopicConfig, TopicOverrides, TopicRefusal};

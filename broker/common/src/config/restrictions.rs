@@ -1,14 +1,14 @@
 //! Restrictions of Apache's broker that the Java options ask for and that this broker does not apply. Each ends the start.
 
 use proto_runtime::process::java_options::kafka_property;
-use proto_security::java_security::Protection;
+use proto_security::java_security::{Protection, RestrictionError};
 
 use super::broker::KafkaConfig;
 use super::sasl::mechanisms;
 
 impl KafkaConfig {
     /// Refuses Java options that would keep out a peer that this configuration admits.
-    pub fn check_java_restrictions(&self) -> Result<(), String> {
+    pub fn check_java_restrictions(&self) -> Result<(), RestrictionError> {
         let mut protection = Protection {
             ports: Vec::new(),
             connects_with_tls: self.zookeeper_ssl_client_enable,

@@ -13,21 +13,22 @@ use proto_client::kafka_client::{Login, LoginError, Security};
 use proto_runtime::process::java_options::kafka_property;
 use proto_security::kafka::jaas;
 use proto_security::kerberos::{Account, Rules};
-use proto_security::oauth::{Handler, Validator};
+use proto_security::oauth::{Handler, InvalidKey, Validator};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
+use super::security_error::{SaslProblem, SecurityError};
 use super::settings::{ConfigError, Settings, Source};
 use crate::security::TokenRules;
 
-const MECHANISMS: &str = "sasl.enabled.mechanisms";
-const BETWEEN_BROKERS: &str = "sasl.mechanism.inter.broker.protocol";
+pub(super) const MECHANISMS: &str = "sasl.enabled.mechanisms";
+pub(super) const BETWEEN_BROKERS: &str = "sasl.mechanism.inter.broker.protocol";
 const JAAS: &str = "sasl.jaas.config";
 const MAX_SESSION: &str = "connections.max.reauth.ms";
 const SERVER_HANDLER: &str = "sasl.server.callback.handler.class";
 const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
 const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
-const DISALLOWED_MODULES: &str = "org.apache.kafka.disallowed.login.modules";
+pub(super) const DISALLOWED_MODULES: &str = "org.apache.kafka.disallowed.login.modules";
 /// The only login module whose options are users of a server.
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
@@ -209,14 +210,12 @@ impl KafkaConfig {
         &self,
         listener: &str,
         mechanism: Mechanism,
-    ) -> Result<Vec<LoginModule>, String> {
+    ) -> Result<Vec<LoginModule>, SecurityError> {
         let key = key_of_mechanism(listener, mechanism, JAAS);
         if let Some(text) = self.settings.protection_text(&key) {
             let module = parse_value(&key, text).map_err(|error| {
-                let invalid = self
-                    .settings
-                    .invalid_value_error(&key, error.cause.to_string());
-                invalid.to_string()
+                self.settings
+                    .invalid_value_error(&key, error.cause.to_string())
             });
             return Ok(vec![module?]);
         }
@@ -226,9 +225,9 @@ impl KafkaConfig {
     }
 
     /// SASL of a listener. Reads the JAAS file.
-    pub fn read_sasl_settings(&self, listener: &EndPoint) -> Result<SaslSettings, String> {
+    pub fn read_sasl_settings(&self, listener: &EndPoint) -> Result<SaslSettings, SecurityError> {
         let name = &listener.name;
-        let mechanisms = mechanisms(&self.settings, name).map_err(|error| error.to_string())?;
+        let mechanisms = mechanisms(&self.settings, name)?;
         let mut users = BTreeMap::new();
         if mechanisms.contains(&Mechanism::Plain) {
             let modules = self.login_modules(name, Mechanism::Plain)?;
@@ -258,8 +257,7 @@ impl KafkaConfig {
             let modules = self.login_modules(name, mechanism)?;
             let of_quotes = modules.iter().find_map(LoginModule::curly_quote_warning);
             warnings.extend(of_quotes.map(str::to_owned));
-            let limit = max_session(&self.settings, name, mechanism);
-            let limit = limit.map_err(|error| error.to_string())?;
+            let limit = max_session(&self.settings, name, mechanism)?;
             max_sessions.extend(limit.map(|limit| (mechanism, limit)));
             let class = lookup(&self.settings, name, mechanism, LOGIN_HANDLER);
             let is_unknown =
@@ -282,7 +280,11 @@ impl KafkaConfig {
     }
 
     /// Refuses a login module that is forbidden, or that may install its own server for a mechanism.
-    fn refuse_foreign_module(&self, listener: &str, mechanism: Mechanism) -> Result<(), String> {
+    fn refuse_foreign_module(
+        &self,
+        listener: &str,
+        mechanism: Mechanism,
+    ) -> Result<(), SecurityError> {
         const PACKAGES: [&str; 4] = [
             "org.apache.kafka.",
             "org.apache.zookeeper.",
@@ -295,44 +297,36 @@ impl KafkaConfig {
             let is_listed =
                 |module: &&LoginModule| list.split(',').any(|class| class == module.class);
             if let Some(module) = modules.iter().find(is_listed) {
-                let why = format!(
-                    "-D{DISALLOWED_MODULES} of {variable} forbids {}",
-                    module.class
-                );
-                return Err(self.sasl_error(listener, mechanism, JAAS, &why));
+                let class = module.class.clone();
+                let problem = SaslProblem::ForbiddenModule { variable, class };
+                return Err(self.sasl_error(listener, mechanism, JAAS, problem));
             }
         }
-        let (own, _) = Login::jaas_template(mechanism);
+
         if modules.iter().all(|module| is_known(&module.class)) {
             return Ok(());
         }
-        // without the class: a word that has slipped there may be a password
-        let why = format!(
-            "a login module of this listener is a Java class that cannot be loaded, and it may decide who logs in: write {own}"
-        );
-        Err(self.sasl_error(listener, mechanism, JAAS, &why))
+        let problem = SaslProblem::ForeignModule(mechanism);
+        Err(self.sasl_error(listener, mechanism, JAAS, problem))
     }
 
-    fn read_kerberos(&self, listener: &str) -> Result<(Account, Rules), String> {
+    fn read_kerberos(&self, listener: &str) -> Result<(Account, Rules), SecurityError> {
         let rules = self.kerberos_rules(listener)?;
         let modules = self.login_modules(listener, Mechanism::Gssapi)?;
         let module = modules.iter().find(|module| Account::is_module(module));
         let Some(Ok(account)) = module.map(Account::for_server) else {
-            let key = key_of_mechanism(listener, Mechanism::Gssapi, JAAS);
-            let (class, options) = Login::jaas_template(Mechanism::Gssapi);
-            return Err(format!(
-                "{}: GSSAPI of listener {listener} needs a keytab: write {key}={class} required {options}; or give that \
-                 to the section KafkaServer of the JAAS file in KAFKA_OPTS. Without Kerberos write {MECHANISMS}= and \
-                 the mechanisms that clients use",
-                self.settings.location_of(MECHANISMS)
-            ));
+            return Err(SecurityError::NoKeytab {
+                place: self.settings.location_of(MECHANISMS),
+                listener: listener.to_owned(),
+                key: key_of_mechanism(listener, Mechanism::Gssapi, JAAS),
+            });
         };
         account.check()?;
         Ok((account, rules))
     }
 
     /// The rules that make user names of the Kerberos principals of a listener.
-    pub(super) fn kerberos_rules(&self, listener: &str) -> Result<Rules, String> {
+    pub(super) fn kerberos_rules(&self, listener: &str) -> Result<Rules, ConfigError> {
         let Some((key, text)) = lookup(&self.settings, listener, Mechanism::Gssapi, KERBEROS_RULES)
         else {
             return Ok(Rules::default());
@@ -340,29 +334,42 @@ impl KafkaConfig {
         let items = text.split(',').map(trim).filter(|item| !item.is_empty());
         let items: Vec<String> = items.map(str::to_owned).collect();
         Rules::parse_kafka(&items)
-            .map_err(|why| self.settings.invalid_value_error(&key, why).to_string())
+            .map_err(|why| self.settings.invalid_value_error(&key, why.to_string()))
     }
 
-    fn oauth_validator(&self, listener: &str) -> Result<Validator, String> {
+    fn oauth_validator(&self, listener: &str) -> Result<Validator, SecurityError> {
         let mechanism = Mechanism::OauthBearer;
         let modules = self.login_modules(listener, mechanism)?;
         let mut get = |key: &str| self.sasl_text(listener, mechanism, key);
-        Validator::new(Login::oauth_module(&modules), &mut get)
-            .map_err(|(key, why)| self.sasl_error(listener, mechanism, key, &why))
+        Validator::new(Login::oauth_module(&modules), &mut get).map_err(
+            |InvalidKey { key, problem }| {
+                self.sasl_error(listener, mechanism, key, SaslProblem::Validator(problem))
+            },
+        )
     }
 
     fn sasl_text(&self, listener: &str, mechanism: Mechanism, key: &str) -> Option<String> {
         lookup(&self.settings, listener, mechanism, key).map(|(_, text)| text.to_owned())
     }
 
-    /// A sentence without the key's value: a URL may have a secret.
-    fn sasl_error(&self, listener: &str, mechanism: Mechanism, key: &str, why: &str) -> String {
+    /// Names the form of a key that is written, or else the most specific one.
+    fn sasl_error(
+        &self,
+        listener: &str,
+        mechanism: Mechanism,
+        key: &str,
+        problem: SaslProblem,
+    ) -> SecurityError {
         let written = lookup(&self.settings, listener, mechanism, key);
         let key = written.map_or_else(
             || key_of_mechanism(listener, mechanism, key),
             |(key, _)| key,
         );
-        format!("{}: {key}: {why}", self.settings.location_of(&key))
+        SecurityError::SaslKey {
+            place: self.settings.location_of(&key),
+            key,
+            problem: Box::new(problem),
+        }
     }
 
     /// The rules of delegation tokens. `None`: there is no secret, and so there are no tokens.
@@ -388,18 +395,21 @@ impl KafkaConfig {
         format!("{key}={PLAIN_MODULE} required user_NAME=\"PASSWORD\";")
     }
 
-    fn peer_login(&self, listener: &EndPoint) -> Result<Login, String> {
+    fn peer_login(&self, listener: &EndPoint) -> Result<Login, SecurityError> {
         let name = &listener.name;
-        let mechanism = inter_broker_mechanism(&self.settings)
-            .ok_or_else(|| format!("{BETWEEN_BROKERS} is missing: listener {name} needs it"))?;
+        let mechanism = inter_broker_mechanism(&self.settings).ok_or_else(|| {
+            SecurityError::NoPeerMechanism {
+                listener: name.clone(),
+            }
+        })?;
         let modules = self.login_modules(name, mechanism)?;
         let mut get = |key: &str| self.sasl_text(name, mechanism, key);
         Login::new(mechanism, &modules, &mut get).map_err(|error| {
             match error {
-                LoginError::Invalid(key, why) => {
-                    return self.sasl_error(name, mechanism, key, &why);
+                LoginError::Invalid(why) => {
+                    return self.sasl_error(name, mechanism, why.key(), SaslProblem::Login(why));
                 }
-                LoginError::Unusable(why) => return why,
+                LoginError::Unusable(why) => return why.into(),
                 LoginError::NoUser => {}
             }
             let (module, options) = Login::jaas_template(mechanism);
@@ -411,14 +421,14 @@ impl KafkaConfig {
             );
             if self.settings.is_set(&key) {
                 let why = format!("it needs {options}");
-                return self.settings.invalid_value_error(&key, why).to_string();
+                return self.settings.invalid_value_error(&key, why).into();
             }
-            self.settings.missing_key_error(&key, why).to_string()
+            self.settings.missing_key_error(&key, why).into()
         })
     }
 
     /// Reads key stores and the user for connections to other brokers.
-    pub fn read_peer_security(&self) -> Result<Security, String> {
+    pub fn read_peer_security(&self) -> Result<Security, SecurityError> {
         let name = &self.inter_broker_listener;
         let Some(point) = self.listeners.iter().find(|point| point.name == *name) else {
             return Ok(Security::default());
@@ -520,7 +530,11 @@ mod tests {
             "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
              {jaas}=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"me\";"
         );
-        let error = config(&lines).unwrap().read_peer_security().unwrap_err();
+        let error = config(&lines)
+            .unwrap()
+            .read_peer_security()
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("it needs username"), "{error}");
         assert!(!error.contains("is missing"), "{error}");
     }
@@ -533,7 +547,7 @@ mod tests {
             "{lines}\n{jaas}=X required password=\"hush\" hush hush;"
         ))
         .unwrap();
-        let error = config.read_peer_security().unwrap_err();
+        let error = config.read_peer_security().unwrap_err().to_string();
         assert!(
             error.starts_with(&format!("f, line 6: {jaas}=[hidden]: ")),
             "{error}"

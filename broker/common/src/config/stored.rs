@@ -26,6 +26,43 @@ pub(super) const LISTENER_KEYS: [&str; 3] = [
     "listener.security.protocol.map",
 ];
 
+/// Reason for which a password cannot be stored. `name` is its key.
+#[derive(Debug, thiserror::Error)]
+pub enum EncryptError {
+    #[error("{SECRET} must be specified to update {name}")]
+    NoSecret { name: String },
+    #[error("{0} is not a number")]
+    NotNumber(&'static str),
+    #[error("{name} cannot be encrypted: {error}")]
+    Encoder {
+        name: String,
+        error: password_encoder::Error,
+    },
+}
+
+#[derive(Debug, thiserror::Error)]
+enum DecryptError {
+    #[error("it is encrypted, and {0} is not set")]
+    NoSecret(&'static str),
+    #[error(transparent)]
+    Encoder(#[from] password_encoder::Error),
+}
+
+/// A change of a key of TLS or SASL that a running broker cannot put in force.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{name} cannot be changed while this broker runs: {}{}",
+    if *.is_stored { CHANGE_STORED } else { CHANGE_IN_FILE },
+    if .name.contains("ssl.") { ". Changed key stores are read without that" } else { "" }
+)]
+pub struct NeedsRestart {
+    name: String,
+    is_stored: bool,
+}
+
+const CHANGE_STORED: &str = "stop the broker, and change it with kafka-configs.sh --zookeeper";
+const CHANGE_IN_FILE: &str = "write it to server.properties and start the broker again";
+
 /// Whether a stored key counts only with a listener in front (SslConfigs.RECONFIGURABLE_CONFIGS).
 pub fn needs_listener(name: &str) -> bool {
     let of_stores = ["ssl.keystore.", "ssl.truststore.", "ssl.key.password"];
@@ -54,17 +91,18 @@ pub fn is_protection(name: &str) -> bool {
     key.is_some_and(protects) && !is_ignored(name)
 }
 
-/// Encrypts a password. `get` gives the keys `password.encoder.*`. The error is a sentence about the key `name`.
+/// Encrypts a password. `get` gives the keys `password.encoder.*`.
 pub fn encrypt<'a>(
     name: &str,
     password: &str,
     get: impl Fn(&str) -> Option<&'a str>,
-) -> Result<String, String> {
+) -> Result<String, EncryptError> {
     let text = |key: &str| get(key).map(trim).filter(|text| !text.is_empty());
-    let secret =
-        text(SECRET).ok_or_else(|| format!("{SECRET} must be specified to update {name}"))?;
-    let number = |key: &str, default: u32| match text(key) {
-        Some(text) => text.parse().map_err(|_| format!("{key} is not a number")),
+    let secret = text(SECRET).ok_or_else(|| EncryptError::NoSecret {
+        name: name.to_owned(),
+    })?;
+    let number = |key: &'static str, default: u32| match text(key) {
+        Some(text) => text.parse().map_err(|_| EncryptError::NotNumber(key)),
         None => Ok(default),
     };
     let default = Parameters::default();
@@ -74,8 +112,10 @@ pub fn encrypt<'a>(
         key_bits: number("password.encoder.key.length", default.key_bits)?,
         iterations: number("password.encoder.iterations", default.iterations)?,
     };
-    password_encoder::encode(password, secret, &parameters)
-        .map_err(|why| format!("{name} cannot be encrypted: {why}"))
+    password_encoder::encode(password, secret, &parameters).map_err(|error| EncryptError::Encoder {
+        name: name.to_owned(),
+        error,
+    })
 }
 
 /// The name of a key, then its less specific forms: without the mechanism, and without the listener.
@@ -105,18 +145,18 @@ impl Settings {
     }
 
     /// Encrypts a password with the secret of this broker.
-    pub fn encrypt(&self, name: &str, password: &str) -> Result<String, String> {
+    pub fn encrypt(&self, name: &str, password: &str) -> Result<String, EncryptError> {
         encrypt(name, password, |key| self.text_in(Source::Static, key))
     }
 
-    fn decrypt(&self, encoded: &str, secret: &str) -> Result<String, String> {
+    fn decrypt(&self, encoded: &str, secret: &'static str) -> Result<String, DecryptError> {
         let text = self.text_in(Source::Static, secret);
-        let text = text.ok_or_else(|| format!("it is encrypted, and {secret} is not set"))?;
-        password_encoder::decode(encoded, trim(text)).map_err(|why| why.to_string())
+        let text = text.ok_or(DecryptError::NoSecret(secret))?;
+        Ok(password_encoder::decode(encoded, trim(text))?)
     }
 
     /// Encrypts those passwords with the current secret that have the old one. Returns whether there were any.
-    pub fn replace_old_secret(&self, configs: &mut Configs) -> Result<bool, String> {
+    pub fn replace_old_secret(&self, configs: &mut Configs) -> Result<bool, EncryptError> {
         let mut is_changed = false;
         for (name, text) in configs.iter_mut().filter(|(name, _)| is_password(name)) {
             if let Ok(password) = self.decrypt(text, OLD_SECRET) {
@@ -144,7 +184,11 @@ impl Settings {
 
     /// Refuses to store (`Some`) or to delete (`None`) a key of TLS or SASL if the listeners would have to change. The
     /// request would report a protection that is not in force.
-    pub fn check_protection_change(&self, name: &str, value: Option<&str>) -> Result<(), String> {
+    pub fn check_protection_change(
+        &self,
+        name: &str,
+        value: Option<&str>,
+    ) -> Result<(), NeedsRestart> {
         let forms = forms_of(name);
         let general = forms[1..]
             .iter()
@@ -157,17 +201,10 @@ impl Settings {
         if now.map_or("", trim) == next.map_or("", trim) {
             return Ok(());
         }
-        let remedy = match self.stored.contains_key(name) {
-            true => "stop the broker, and change it with kafka-configs.sh --zookeeper",
-            false => "write it to server.properties and start the broker again",
-        };
-        let stores = match name.contains("ssl.") {
-            true => ". Changed key stores are read without that",
-            false => "",
-        };
-        Err(format!(
-            "{name} cannot be changed while this broker runs: {remedy}{stores}"
-        ))
+        Err(NeedsRestart {
+            name: name.to_owned(),
+            is_stored: self.stored.contains_key(name),
+        })
     }
 }
 
@@ -212,11 +249,13 @@ impl KafkaConfig {
                 continue;
             }
             let text = match is_password(name) {
-                true => settings.decrypt(text, SECRET),
-                false => Ok(text.clone()),
+                true => settings
+                    .decrypt(text, SECRET)
+                    .map_err(|why| refuse(name, &why.to_string()))?,
+                false => text.clone(),
             };
-            let text = text.and_then(|text| Ok(providers.expand(&text)?.unwrap_or(text)));
-            stored.insert(name.clone(), text.map_err(|why| refuse(name, &why))?);
+            let expanded = providers.expand(&text).map_err(|why| refuse(name, &why))?;
+            stored.insert(name.clone(), expanded.unwrap_or(text));
         }
         for name in authorizer::STORED_KEYS {
             if let Some(text) = configs.get(name).or(default.get(name)) {

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use proto::java::text::{is_word, trim};
 use proto_security::java_security::TRUST_MANAGERS;
 use proto_security::kafka::ssl;
-use proto_security::tls::{ClientAuth, Connector, Settings as TlsSettings};
+use proto_security::tls::{ClientAuth, Connector, Settings as TlsSettings, TlsError};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
+use super::security_error::{SecurityError, TlsKeyError};
 use super::settings::{ConfigError, Settings};
 use crate::security::PrincipalRules;
 
@@ -51,13 +52,13 @@ fn read(
     let invalid = |key: &str, why: String| {
         settings.invalid_value_error(&effective_key_name(settings, &listener.name, key), why)
     };
-    let mut tls = ssl::settings(text).map_err(|(key, why)| invalid(key, why))?;
+    let mut tls = ssl::settings(text).map_err(|why| invalid(why.key(), why.to_string()))?;
     // In Apache's broker the client of ZooKeeper turns the check on for the whole Java machine.
     let is_on = |key| (settings.text(key)).is_some_and(|(text, _)| is_word(trim(text), "true"));
     tls.revocation.uses_distribution_points |=
         is_on("zookeeper.ssl.client.enable") && is_on("zookeeper.ssl.crl.enable");
     let rules = text(RULES).unwrap_or_else(|| "DEFAULT".to_owned());
-    let rules = PrincipalRules::parse(&rules).map_err(|why| invalid(RULES, why))?;
+    let rules = PrincipalRules::parse(&rules).map_err(|why| invalid(RULES, why.to_string()))?;
     Ok((tls, rules))
 }
 
@@ -131,17 +132,47 @@ impl KafkaConfig {
         read(&self.settings, listener)
     }
 
+    fn find_tls_key(
+        &self,
+        listener: &EndPoint,
+        error: TlsError,
+    ) -> Result<TlsKeyError, Box<TlsError>> {
+        TlsKeyError::find(&self.settings, error, |key| {
+            let name = effective_key_name(&self.settings, &listener.name, key);
+            let text = self.settings.protection_text(&name)?;
+            (!trim(text).is_empty()).then_some(name)
+        })
+    }
+
+    /// Adds the line to change to an error in the TLS of a listener.
+    pub fn listener_tls_error(&self, listener: &EndPoint, error: TlsError) -> SecurityError {
+        match self.find_tls_key(listener, error) {
+            Ok(of_key) => of_key.into(),
+            Err(error) => SecurityError::ListenerTls {
+                place: self.settings.location_of("listeners"),
+                end_point: listener.to_string(),
+                error,
+            },
+        }
+    }
+
     /// Reads the key stores for connections to other brokers. `None`: these are without TLS.
-    pub fn peer_connector(&self, listener: &EndPoint) -> Result<Option<Arc<Connector>>, String> {
+    pub fn peer_connector(
+        &self,
+        listener: &EndPoint,
+    ) -> Result<Option<Arc<Connector>>, SecurityError> {
         if !listener.protocol.has_tls() {
             return Ok(None);
         }
-        let name = &listener.name;
-        let (settings, _) = self
-            .read_tls_settings(listener)
-            .map_err(|e| e.to_string())?;
-        let connector = Connector::new("connections to other brokers", settings)
-            .map_err(|why| format!("listener {name}, for connections to other brokers: {why}"))?;
+        let (settings, _) = self.read_tls_settings(listener)?;
+        let connector = Connector::new("connections to other brokers", settings);
+        let connector = connector.map_err(|error| match self.find_tls_key(listener, error) {
+            Ok(of_key) => of_key.into(),
+            Err(error) => SecurityError::PeerTls {
+                listener: listener.name.clone(),
+                error,
+            },
+        })?;
         Ok(Some(Arc::new(connector)))
     }
 }

@@ -4,12 +4,14 @@
 use proto::java::properties::Properties;
 use proto::java::text::{decode, is_word, trim};
 use proto_runtime::process::java_options::{
-    kafka_property, kafka_variables, read_file, refuse_unreadable_files,
+    UnreadableOptions, kafka_property, kafka_variables, read_file, refuse_unreadable_files,
 };
 
 use super::settings::Settings;
 
 const ENABLE: &str = "zookeeper.ssl.client.enable";
+const SWITCH: &str = "zookeeper.client.secure";
+const SUPPLIER: &str = "zookeeper.ssl.context.supplier.class";
 
 /// Properties and their keys, both without `zookeeper.ssl.`.
 const KEYS: [(&str, &str); 12] = [
@@ -27,9 +29,30 @@ const KEYS: [(&str, &str); 12] = [
     ("trustStore.passwordPath", "truststore.password"),
 ];
 
+/// Java options that give no TLS to ZooKeeper. `variable` has the option.
+#[derive(Debug, thiserror::Error)]
+pub enum PropertyError {
+    #[error(transparent)]
+    OptionsFile(#[from] UnreadableOptions),
+    #[error("{variable}: -D{SWITCH}=true contradicts {ENABLE}=false: remove one of the two")]
+    Contradiction { variable: &'static str },
+    #[error(
+        "{variable}: -D{SUPPLIER}: this Java class cannot be loaded: name the stores with \
+         zookeeper.ssl.keystore.location and zookeeper.ssl.truststore.location"
+    )]
+    Supplier { variable: &'static str },
+    #[error("{variable}: -D{property}: {path} cannot be read: {error}")]
+    PasswordFile {
+        variable: &'static str,
+        property: String,
+        path: String,
+        error: std::io::Error,
+    },
+}
+
 /// The keys that the Java options set, each in a layer that names its property. A later layer outranks an earlier one.
 /// `is_enabled` is the value of the key that turns TLS on, if a file has it.
-pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, String> {
+pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, PropertyError> {
     // Such a file may be the one that asks for TLS.
     refuse_unreadable_files(&kafka_variables())?;
     let layer = |property: &str, variable: &str, key: String, value: String| {
@@ -38,23 +61,16 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, String> 
         layer
     };
     let mut layers = Vec::new();
-    let switch = "zookeeper.client.secure";
-    match kafka_property(switch).filter(|(value, _)| is_word(value, "true")) {
+    match kafka_property(SWITCH).filter(|(value, _)| is_word(value, "true")) {
         Some((_, variable)) if is_enabled == Some(false) => {
-            return Err(format!(
-                "{variable}: -D{switch}=true contradicts {ENABLE}=false: remove one of the two"
-            ));
+            return Err(PropertyError::Contradiction { variable });
         }
-        Some((_, variable)) => layers.push(layer(switch, variable, ENABLE.into(), "true".into())),
+        Some((_, variable)) => layers.push(layer(SWITCH, variable, ENABLE.into(), "true".into())),
         None if is_enabled == Some(true) => {}
         None => return Ok(layers),
     }
-    let supplier = "zookeeper.ssl.context.supplier.class";
-    if let Some((_, variable)) = kafka_property(supplier) {
-        return Err(format!(
-            "{variable}: -D{supplier}: this Java class cannot be loaded: name the stores with \
-             zookeeper.ssl.keystore.location and zookeeper.ssl.truststore.location"
-        ));
+    if let Some((_, variable)) = kafka_property(SUPPLIER) {
+        return Err(PropertyError::Supplier { variable });
     }
     for (name, key) in KEYS {
         let property = format!("zookeeper.ssl.{name}");
@@ -66,8 +82,11 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, String> 
             "hostnameVerification" if is_word(&value, "true") => "HTTPS".to_owned(),
             "hostnameVerification" => String::new(),
             _ if name.ends_with("Path") => {
-                let text = read_file(&value).map_err(|error| {
-                    format!("{variable}: -D{property}: {value} cannot be read: {error}")
+                let text = read_file(&value).map_err(|error| PropertyError::PasswordFile {
+                    variable,
+                    property: property.clone(),
+                    path: value,
+                    error,
                 })?;
                 decode(&text).lines().next().unwrap_or_default().to_owned()
             }
@@ -85,7 +104,7 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, String> 
 
 impl Settings {
     /// Adds the keys that Java properties set. The file outranks them.
-    pub fn with_zookeeper_properties(mut self) -> Result<Self, String> {
+    pub fn with_zookeeper_properties(mut self) -> Result<Self, PropertyError> {
         let is_enabled = self
             .text(ENABLE)
             .map(|(text, _)| is_word(trim(text), "true"));

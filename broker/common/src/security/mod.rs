@@ -26,7 +26,7 @@ pub use peer_access::PeerAccess;
 pub use principal::{NotPrincipal, Principal, super_users};
 pub use refusals::{Bootstrap, RefusalLog, grant_advice};
 pub use scram_users::{ScramUsers, credential_from_text, credential_to_text};
-pub use ssl_rules::PrincipalRules;
+pub use ssl_rules::{MappingRuleError, PrincipalRules};
 
 #[cfg(test)]
 mod tests;

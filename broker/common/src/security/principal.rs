@@ -50,9 +50,15 @@ impl fmt::Display for Principal {
     }
 }
 
-/// The value of `super.users`: principals with `;` between them, since names of certificates have commas. The error is the
-/// first part that is not a principal.
-pub fn super_users(value: &str) -> Result<HashSet<Principal>, String> {
+/// A part of `super.users` that is not a principal.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{part:?} is not a principal: write User:NAME, with a semicolon between several")]
+pub struct NotPrincipal {
+    pub part: String,
+}
+
+/// The value of `super.users`: principals with `;` between them, since names of certificates have commas.
+pub fn super_users(value: &str) -> Result<HashSet<Principal>, NotPrincipal> {
     // Java's `split` leaves out what is empty at the end, and nothing else
     let value = value.trim_end_matches(';');
     if value.is_empty() {
@@ -60,7 +66,9 @@ pub fn super_users(value: &str) -> Result<HashSet<Principal>, String> {
     }
     let principal = |part: &str| {
         let part = proto::java::text::trim(part);
-        Principal::parse(part).ok_or_else(|| part.to_owned())
+        Principal::parse(part).ok_or_else(|| NotPrincipal {
+            part: part.to_owned(),
+        })
     };
     value.split(';').map(principal).collect()
 }

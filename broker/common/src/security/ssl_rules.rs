@@ -30,9 +30,23 @@ enum Case {
     Upper,
 }
 
+/// A rule that cannot be read. `reason` is from the library of regular expressions.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MappingRuleError {
+    #[error(
+        "Invalid rule: `{rule}` is neither DEFAULT nor RULE:PATTERN/REPLACEMENT/ with L or U behind it"
+    )]
+    Syntax { rule: String },
+    #[error("Invalid rule, unmatched substring: `{rest}`")]
+    TrailingText { rest: String },
+    #[error("Invalid rule: the pattern `{pattern}`: {reason}")]
+    Pattern { pattern: String, reason: String },
+    #[error("Invalid rule: the replacement `{replacement}`: {reason}")]
+    Replacement { replacement: String, reason: String },
+}
+
 impl PrincipalRules {
-    /// The error names the invalid rule and the reason.
-    pub fn parse(value: &str) -> Result<Self, String> {
+    pub fn parse(value: &str) -> Result<Self, MappingRuleError> {
         let mut rules = Vec::new();
         let mut rest = value.trim_start();
         while !rest.is_empty() {
@@ -42,7 +56,11 @@ impl PrincipalRules {
             rest = match after.strip_prefix(',') {
                 Some(next) => next.trim_start(),
                 None if after.is_empty() => after,
-                None => return Err(format!("Invalid rule, unmatched substring: `{after}`")),
+                None => {
+                    return Err(MappingRuleError::TrailingText {
+                        rest: after.to_owned(),
+                    });
+                }
             };
         }
         Ok(Self(rules))
@@ -57,7 +75,7 @@ impl PrincipalRules {
 }
 
 /// The rule in front, `None` for an empty one, and what stands behind it.
-fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
+fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), MappingRuleError> {
     if text.starts_with(',') {
         return Ok((None, text));
     }
@@ -70,26 +88,30 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
         Some((pattern, replacement, rest))
     });
     let Some((pattern, replacement, after)) = parts else {
-        return Err(format!(
-            "Invalid rule: `{text}` is neither DEFAULT nor RULE:PATTERN/REPLACEMENT/ with L or U behind it"
-        ));
+        return Err(MappingRuleError::Syntax {
+            rule: text.to_owned(),
+        });
     };
     let (case, after) = match after.as_bytes().first() {
         Some(b'L') => (Case::Lower, &after[1..]),
         Some(b'U') => (Case::Upper, &after[1..]),
         _ => (Case::Kept, after),
     };
-    let regex = |made: Result<JavaRegex, String>| {
-        made.map_err(|error| format!("Invalid rule: the pattern `{pattern}`: {error}"))
+    let bad_pattern = |reason| MappingRuleError::Pattern {
+        pattern: pattern.to_owned(),
+        reason,
     };
     let rule = Replacement {
-        whole: regex(JavaRegex::anchored(pattern))?,
-        pattern: regex(JavaRegex::new(pattern))?,
+        whole: JavaRegex::anchored(pattern).map_err(bad_pattern)?,
+        pattern: JavaRegex::new(pattern).map_err(bad_pattern)?,
         replacement: replacement.to_owned(),
         case,
     };
     let checked = rule.pattern.check_replacement(replacement);
-    checked.map_err(|why| format!("Invalid rule: the replacement `{replacement}`: {why}"))?;
+    checked.map_err(|reason| MappingRuleError::Replacement {
+        replacement: replacement.to_owned(),
+        reason,
+    })?;
     Ok((Some(Rule::Replace(Box::new(rule))), after))
 }
 

@@ -74,7 +74,7 @@ fn super_users_need_no_acl_and_the_first_acl_shuts_others_out() {
     assert_eq!(may("CN=b,OU=c", "t"), Operations::EVERY);
     assert_eq!(may("x", "other"), Operations::EVERY);
     assert_eq!(may("x", "t"), Operations::default());
-    assert_eq!(super_users("User:a;b"), Err("b".to_owned()));
+    assert_eq!(super_users("User:a;b").unwrap_err().part, "b");
     assert!(super_users("").unwrap().is_empty());
 }
 

@@ -4,15 +4,16 @@
 use std::sync::Arc;
 
 use proto::escape::shell_word;
-use proto::java::properties::Properties;
+use proto::java::properties::{Properties, PropertiesError};
 use proto::java::text::{is_word, trim};
 use proto::zk::acl::perms;
-use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
-use proto_security::kafka::ssl;
-use proto_security::tls::{Connector, HostRule, Revocation, Settings, Usage};
+use proto_client::zk_client::{ClientConfig, JaasLoginError, LoginProperties, OwnedAcl, ZkClient};
+use proto_security::kafka::ssl::{self, SslError};
+use proto_security::tls::{Connector, HostRule, Revocation, Settings, TlsError, Usage};
 
 use super::paths;
-use crate::config::{KafkaConfig, zookeeper_properties};
+use crate::config::zookeeper_properties::{self, PropertyError};
+use crate::config::{ConfigError, KafkaConfig, TlsKeyError};
 
 /// Only the broker reads what is below them (ZkData.SensitiveRootPaths).
 const SECRETS: [&str; 3] = [
@@ -20,6 +21,8 @@ const SECRETS: [&str; 3] = [
     "/config/brokers",
     "/delegation_token/tokens",
 ];
+
+const OCSP: &str = "zookeeper.ssl.ocsp.enable";
 
 /// Keys of TLS. Behind `zookeeper.` they are those of listeners.
 const OF_TLS: [&str; 9] = [
@@ -34,8 +37,61 @@ const OF_TLS: [&str; 9] = [
     "zookeeper.ssl.truststore.password",
 ];
 
-/// Settings of sessions with ZooKeeper. Reads the key stores and the JAAS file; the error is a sentence.
-pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
+/// Reason for which a session with ZooKeeper cannot have its TLS or its login.
+#[derive(Debug, thiserror::Error)]
+pub enum ProtectionError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Login(#[from] JaasLoginError),
+    #[error(transparent)]
+    JavaOptions(#[from] PropertyError),
+    #[error(transparent)]
+    TlsKey(#[from] TlsKeyError),
+    /// No single key of the broker is at fault.
+    #[error("{place}: {error}")]
+    BrokerTls { place: String, error: Box<TlsError> },
+    #[error(transparent)]
+    ToolTls(#[from] TlsError),
+    #[error("{file}: {error}")]
+    UnreadableFile { file: String, error: std::io::Error },
+    #[error(transparent)]
+    MalformedFile(#[from] PropertiesError),
+    #[error("{file}: {}: {error}", .error.key())]
+    KeyInFile { file: String, error: KeyError },
+    #[error(
+        "{file}: zookeeper.ssl.truststore.location is missing: ZooKeeper's certificates are checked with it"
+    )]
+    NoTrustStore { file: String },
+}
+
+/// A value that cannot be used. The text continues a sentence that begins with its key.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    #[error("{}", Revocation::NO_OCSP)]
+    Ocsp,
+    #[error(transparent)]
+    Ssl(#[from] SslError),
+}
+
+impl KeyError {
+    fn key(&self) -> &'static str {
+        match self {
+            Self::Ocsp => OCSP,
+            Self::Ssl(error) => own_name(error.key()).unwrap_or(error.key()),
+        }
+    }
+}
+
+/// The name for connections to ZooKeeper of a listener's key.
+fn own_name(key: &str) -> Option<&'static str> {
+    OF_TLS
+        .into_iter()
+        .find(|name| name.trim_start_matches("zookeeper.") == key)
+}
+
+/// Settings of sessions with ZooKeeper. Reads the key stores and the JAAS file.
+pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, ProtectionError> {
     let mut client = ClientConfig::new(
         &config.zookeeper_connect,
         config.zookeeper_session_timeout(),
@@ -57,7 +113,7 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, String> {
             );
             return Err(settings
                 .invalid_value_error("zookeeper.set.acl", why)
-                .to_string());
+                .into());
         }
         client.acls = Some(acl_for_path);
     }
@@ -73,7 +129,7 @@ pub fn certificate_warnings(client: &ClientConfig) -> Vec<String> {
 }
 
 /// Gives a client the login that the Java options name.
-fn log_in(client: &mut ClientConfig) -> Result<(), String> {
+fn log_in(client: &mut ClientConfig) -> Result<(), JaasLoginError> {
     let options = proto_runtime::process::java_options::kafka_options();
     LoginProperties::from_options(&options).apply(client)
 }
@@ -83,7 +139,7 @@ fn log_in(client: &mut ClientConfig) -> Result<(), String> {
 pub fn apply_login_and_tls(
     client: &mut ClientConfig,
     tls_file: Option<&str>,
-) -> Result<(), String> {
+) -> Result<(), ProtectionError> {
     log_in(client)?;
     let mut has_certificate = false;
     if let Some(settings) = read_tool_tls(tls_file)? {
@@ -102,11 +158,14 @@ pub fn apply_login_and_tls(
     clippy::disallowed_methods,
     reason = "reads the file that the user names"
 )]
-fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, String> {
+fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, ProtectionError> {
     let mut layers = zookeeper_properties::read_layers(file.map(|_| true))?;
     if let Some(file) = file {
-        let text = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
-        layers.push(Properties::parse(file, &text).map_err(|error| error.to_string())?);
+        let text = std::fs::read(file).map_err(|error| ProtectionError::UnreadableFile {
+            file: file.to_owned(),
+            error,
+        })?;
+        layers.push(Properties::parse(file, &text)?);
     }
     if layers.is_empty() {
         return Ok(None);
@@ -116,12 +175,15 @@ fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, String> {
         let mut values = layers.iter().rev().filter_map(|layer| layer.value(key));
         values.next().map(str::to_owned)
     });
-    let settings = settings.map_err(|(key, why)| format!("{file}: {key}: {why}"))?;
+    let settings = settings.map_err(|error| ProtectionError::KeyInFile {
+        file: file.to_owned(),
+        error,
+    })?;
     match settings.trust_store {
         Some(_) => Ok(Some(settings)),
-        None => Err(format!(
-            "{file}: zookeeper.ssl.truststore.location is missing: ZooKeeper's certificates are checked with it"
-        )),
+        None => Err(ProtectionError::NoTrustStore {
+            file: file.to_owned(),
+        }),
     }
 }
 
@@ -149,48 +211,51 @@ pub async fn open_secrets(config: &KafkaConfig, client: &ZkClient) -> Option<Str
     })
 }
 
-/// Reads the keys of TLS to ZooKeeper. An error has the key and the reason.
-fn read_tls(get: impl Fn(&'static str) -> Option<String>) -> Result<Settings, (String, String)> {
+/// Reads the keys of TLS to ZooKeeper.
+fn read_tls(get: impl Fn(&'static str) -> Option<String>) -> Result<Settings, KeyError> {
     let is_on = |key| get(key).is_some_and(|text| is_word(trim(&text), "true"));
-    let ocsp = "zookeeper.ssl.ocsp.enable";
-    if is_on(ocsp) {
-        return Err((ocsp.to_owned(), Revocation::NO_OCSP.to_owned()));
+    if is_on(OCSP) {
+        return Err(KeyError::Ocsp);
     }
-    let own_name = |key: &str| {
-        let mut names = OF_TLS.into_iter();
-        names.find(|name| name.trim_start_matches("zookeeper.") == key)
-    };
     let text = |key: &str| {
         let protocol = get("zookeeper.ssl.protocol");
         let only =
             protocol.filter(|text| key == "ssl.enabled.protocols" && trim(text) == "TLSv1.3");
         get(own_name(key)?).or(only)
     };
-    let settings = ssl::settings_without_java_options(text);
-    let mut settings = settings.map_err(|(key, why)| (own_name(key).unwrap_or(key).into(), why))?;
+    let mut settings = ssl::settings_without_java_options(text)?;
     settings.revocation.uses_distribution_points = is_on("zookeeper.ssl.crl.enable");
     Ok(settings)
 }
 
-fn tls_connector(config: &KafkaConfig) -> Result<Option<Connector>, String> {
+fn tls_connector(config: &KafkaConfig) -> Result<Option<Connector>, ProtectionError> {
     if !config.zookeeper_ssl_client_enable {
         return Ok(None);
     }
     let settings = &config.settings;
     let tls = read_tls(|key| settings.text(key).map(|(text, _)| text.to_owned()))
-        .map_err(|(key, why)| settings.invalid_value_error(&key, why).to_string())?;
+        .map_err(|why| settings.invalid_value_error(why.key(), why.to_string()))?;
     if tls.trust_store.is_none() {
         let why = "ZooKeeper's certificates are checked with it";
         let missing = settings.missing_key_error("zookeeper.ssl.truststore.location", why);
-        return Err(missing.to_string());
+        return Err(missing.into());
     }
-    let place = settings.location_of("zookeeper.ssl.client.enable");
-    let connector = new_connector(tls);
-    connector.map(Some).map_err(|why| format!("{place}: {why}"))
+    let written = |key: &str| {
+        let name = own_name(key)?;
+        (!trim(settings.text(name)?.0).is_empty()).then(|| name.to_owned())
+    };
+    let connector = new_connector(tls).map(Some);
+    connector.map_err(|error| match TlsKeyError::find(settings, error, written) {
+        Ok(of_key) => of_key.into(),
+        Err(error) => ProtectionError::BrokerTls {
+            place: settings.location_of("zookeeper.ssl.client.enable"),
+            error,
+        },
+    })
 }
 
 /// The client in Apache's Kafka always allows reverse lookups.
-fn new_connector(settings: Settings) -> Result<Connector, String> {
+fn new_connector(settings: Settings) -> Result<Connector, TlsError> {
     Connector::for_zookeeper("connections to ZooKeeper", settings, HostRule::apache(true))
 }
 
@@ -215,7 +280,7 @@ mod tests {
         let text = format!("zookeeper.connect=localhost:2181\n{lines}");
         let file = Properties::parse("f", text.as_bytes()).unwrap();
         let config = KafkaConfig::new(Texts::new(file, &[]).unwrap()).unwrap();
-        client_config(&config).unwrap_err()
+        client_config(&config).unwrap_err().to_string()
     }
 
     #[test]
@@ -237,7 +302,7 @@ mod tests {
             ),
             (
                 format!("{tls}zookeeper.ssl.truststore.location=/no/such"),
-                "/no/such",
+                "f, line 3: zookeeper.ssl.truststore.location: /no/such cannot be read",
             ),
         ] {
             let why = refusal(&lines);

@@ -254,7 +254,7 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<(String, 
     for step in change.steps.iter().filter(|s| stored::is_password(s.name)) {
         if let Some(text) = configs.get_mut(step.name) {
             let encrypted = config.settings.encrypt(step.name, text);
-            *text = encrypted.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+            *text = encrypted.map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
         }
     }
     Ok((entity, configs))
@@ -271,6 +271,7 @@ async fn reload_stores(call: &Call, change: &Change<'_>) -> Result<(), Refused> 
     for listener in listeners.collect::<BTreeSet<String>>() {
         let broker = call.broker.clone();
         let read = tokio::task::spawn_blocking(move || broker.reload_stores(&listener)).await;
+        let read = read.map(|read| read.map_err(|error| error.to_string()));
         read.unwrap_or_else(|error| Err(error.to_string())).map_err(|why| {
             invalid_request(format!(
                 "Invalid config value for resource ConfigResource(type=BROKER, name='{}'): {why}",
@@ -519,7 +520,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
     for name in in_force.filter(|name| !default && before.contains_key(*name)) {
         if !configs.contains_key(name) {
             let deleted = settings.check_protection_change(name, None);
-            deleted.map_err(invalid_request)?;
+            deleted.map_err(|why| invalid_request(why.to_string()))?;
         }
     }
     for (name, value) in configs {
@@ -533,7 +534,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
         {
             // Java reads changed files when it gets the values that it has
             let changed = settings.check_protection_change(name, Some(value));
-            changed.map_err(invalid_request)?;
+            changed.map_err(|why| invalid_request(why.to_string()))?;
         }
         let Some(key) = key else {
             continue;

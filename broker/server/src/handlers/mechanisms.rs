@@ -4,16 +4,14 @@
 use broker_common::clock::now_ms;
 use broker_common::config::SaslSettings;
 use broker_common::security::Principal;
-use proto::sasl::oauthbearer::{Bearer, TokenRefusal};
+use proto::sasl::oauthbearer::Bearer;
 use proto::sasl::scram::{self, ClientFirst, ScramCredential, ScramServer};
-use proto::sasl::{Mechanism, SaslError, nonce, plain};
+use proto::sasl::{Mechanism, SaslError, TokenRefusal, nonce, plain};
 use proto_security::kerberos::{KerberosError, ServerExchange, ServerStep};
 use proto_security::oauth::Rejection;
 
+use super::LoginError;
 use crate::service::Broker;
-
-const NO_ZOOKEEPER: &str =
-    "user or password is unknown, and may be new: there is no connection to ZooKeeper";
 
 /// The user that a client has proved to be.
 #[derive(Debug)]
@@ -52,23 +50,36 @@ pub(super) enum Progress {
 
 /// Failure of a message, with the reason for the log.
 pub(super) enum Failure {
-    Refused(SaslError, String),
+    /// with the error of the exchange, if the client may read its text
+    Refused(Option<Box<SaslError>>, LoginError),
     /// the client has to try again
-    Unready(String),
+    Unready(LoginError),
+}
+
+impl Failure {
+    pub(super) fn of_exchange(error: SaslError, why: LoginError) -> Self {
+        Self::Refused(error.is_public().then(|| Box::new(error)), why)
+    }
+}
+
+/// A refusal whose reason the client does not learn.
+impl From<LoginError> for Failure {
+    fn from(why: LoginError) -> Self {
+        Self::Refused(None, why)
+    }
 }
 
 impl From<SaslError> for Failure {
     fn from(error: SaslError) -> Self {
-        let why = error.to_string();
-        Self::Refused(error, why)
+        Self::of_exchange(error.clone(), LoginError::Exchange(error))
     }
 }
 
 impl From<KerberosError> for Failure {
     fn from(error: KerberosError) -> Self {
-        match error.is_transient {
-            true => Self::Unready(error.why),
-            false => Self::Refused(invalid_credential(), error.why),
+        match error.is_transient() {
+            true => Self::Unready(LoginError::Kerberos(error)),
+            false => LoginError::Kerberos(error).into(),
         }
     }
 }
@@ -95,34 +106,32 @@ impl Verifier<'_> {
                     .settings
                     .kerberos
                     .as_ref()
-                    .ok_or_else(invalid_credential)?;
+                    .ok_or(LoginError::NoVerifier)?;
                 let step = ServerExchange::begin(account.clone(), message.to_vec()).await?;
                 self.continue_kerberos(step)
             }
             Expected::KerberosResponse(exchange) => self.continue_kerberos(exchange.step(message)?),
             Expected::ScramProof(server, identity) => match server.finish(message) {
                 Ok(answer) => Ok((answer, Progress::Done(identity))),
-                Err(error) if identity.is_delegated => {
-                    let why = "wrong HMAC, or brokers differ in delegation.token.secret.key";
-                    Err(Failure::Refused(error, why.to_owned()))
-                }
-                Err(error) => Err(self.refuse_unless_new(error, "wrong password")),
+                Err(_) if identity.is_delegated => Err(LoginError::WrongHmac.into()),
+                Err(_) => Err(self.refuse_unless_new(LoginError::WrongPassword)),
             },
             Expected::Confirmation(refusal) => {
-                let why = refusal.reason.clone();
+                let why = LoginError::Bearer(refusal.clone());
                 // a second token gets no second check: refusals are delayed
-                let error = refusal.handle_reply(message).err();
-                let error = error.unwrap_or(SaslError::Private("a second token".into()));
-                Err(Failure::Refused(error, why))
+                Err(match refusal.handle_reply(message) {
+                    Err(error) => Failure::of_exchange(error, why),
+                    Ok(_) => why.into(),
+                })
             }
         }
     }
 
     /// Refuses a credential that ZooKeeper has, unless it may have changed without a notification.
-    fn refuse_unless_new(&self, error: SaslError, why: &str) -> Failure {
+    fn refuse_unless_new(&self, why: LoginError) -> Failure {
         match self.broker.zk.is_connected() {
-            true => Failure::Refused(error, why.to_owned()),
-            false => Failure::Unready(NO_ZOOKEEPER.to_owned()),
+            true => why.into(),
+            false => Failure::Unready(LoginError::NoZooKeeper),
         }
     }
 
@@ -132,7 +141,7 @@ impl Verifier<'_> {
         *self.user = Some(login.user().to_owned());
         let user = login.check(known).map_err(|error| match known {
             Some(_) => Failure::from(error),
-            None => Failure::Refused(error, "sasl.jaas.config has no such user".to_owned()),
+            None => Failure::of_exchange(error, LoginError::UnknownUser),
         })?;
         Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
     }
@@ -145,20 +154,13 @@ impl Verifier<'_> {
             self.look_up_token(user, mechanism).await?
         } else {
             let credential = self.broker.scram_credential(user, mechanism);
-            let credential = credential.ok_or_else(|| {
-                let why = format!(
-                    "ZooKeeper has no {} credential of this user",
-                    mechanism.name()
-                );
-                self.refuse_unless_new(invalid_credential(), &why)
-            })?;
+            let credential = credential
+                .ok_or_else(|| self.refuse_unless_new(LoginError::NoCredential(mechanism)))?;
             (credential, Identity::from_user(user))
         };
         let mut random = [0; 24];
         if getrandom::fill(&mut random).is_err() {
-            return Err(Failure::Unready(
-                "the system has no random numbers".to_owned(),
-            ));
+            return Err(Failure::Unready(LoginError::NoRandomness));
         }
         let (server, answer) = first.answer(mechanism, Some(credential), &nonce(&random))?;
         Ok((
@@ -174,14 +176,13 @@ impl Verifier<'_> {
         mechanism: scram::Mechanism,
     ) -> Result<(ScramCredential, Identity), Failure> {
         let Some(store) = &self.broker.tokens else {
-            let why = "delegation tokens need delegation.token.secret.key";
-            return Err(Failure::Refused(invalid_credential(), why.to_owned()));
+            return Err(LoginError::NoTokenSecret.into());
         };
-        let refuse = |why: &str| self.refuse_unless_new(invalid_credential(), why);
+
         let stored = store.get(id);
-        let stored = stored.ok_or_else(|| refuse("there is no such delegation token"))?;
+        let stored = stored.ok_or_else(|| self.refuse_unless_new(LoginError::UnknownToken))?;
         if stored.token.is_expired(now_ms()) {
-            return Err(refuse("the delegation token has expired"));
+            return Err(self.refuse_unless_new(LoginError::ExpiredToken));
         }
         let identity = Identity {
             principal: Principal::user(stored.token.owner.name()),
@@ -190,7 +191,7 @@ impl Verifier<'_> {
         };
         match store.credential(&stored, mechanism).await {
             Some(credential) => Ok((credential, identity)),
-            None => Err(Failure::Unready("the broker is stopping".to_owned())),
+            None => Err(Failure::Unready(LoginError::Stopping)),
         }
     }
 
@@ -210,24 +211,20 @@ impl Verifier<'_> {
             .settings
             .kerberos
             .as_ref()
-            .ok_or_else(invalid_credential)?;
-        let user = rules.user_of(&client).map_err(|why| {
-            let why = format!("{why}: see sasl.kerberos.principal.to.local.rules");
-            Failure::Refused(invalid_credential(), why)
-        })?;
+            .ok_or(LoginError::NoVerifier)?;
+        let user = rules.user_of(&client).map_err(LoginError::KerberosName)?;
         Ok((Vec::new(), Progress::Done(Identity::from_user(&user))))
     }
 
     async fn check_bearer(&mut self, message: &[u8]) -> Reply {
         let bearer = Bearer::read(message)?;
         let Some(validator) = &self.settings.oauth else {
-            return Err(invalid_credential().into());
+            return Err(LoginError::NoVerifier.into());
         };
         let valid = match validator.check(&bearer.token).await {
             Ok(valid) => valid,
             Err(Rejection::Unready(why)) => {
-                let why = format!("the key of its token is unknown, and may be new: {why}");
-                return Err(Failure::Unready(why));
+                return Err(Failure::Unready(LoginError::NoSigningKeys(why)));
             }
             Err(Rejection::Refused(refusal)) => {
                 let answer = refusal.message();
@@ -242,8 +239,4 @@ impl Verifier<'_> {
         };
         Ok((Vec::new(), Progress::Done(identity)))
     }
-}
-
-fn invalid_credential() -> SaslError {
-    SaslError::Private("invalid credentials".into())
 }

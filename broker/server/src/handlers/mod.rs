@@ -36,6 +36,7 @@ mod leave_group;
 mod list_groups;
 mod list_offsets;
 mod log_dirs;
+mod login_error;
 mod mechanisms;
 mod metadata;
 mod offload;
@@ -70,6 +71,7 @@ use proto::kafka::header::{HeaderError, RequestHeader};
 use proto::kafka::{ApiKey, FrameOut, Message, Request, Str, VersionRange, frame};
 use tracing::{debug, warn};
 
+pub(crate) use login_error::LoginError;
 pub use peer::Peer;
 use refusals::Refusable;
 pub(crate) use sasl::{Granted, Login, Refusal, Step};

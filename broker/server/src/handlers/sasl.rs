@@ -16,7 +16,9 @@ use proto::kafka::messages::sasl_authenticate::{
 use proto::kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use proto::kafka::{ApiKey, ErrorCode, Message, Request, Str, frame};
 use proto::sasl::{Mechanism, SaslError};
+use proto_security::SharedError;
 
+use super::login_error::{LoginError, quote_for_log};
 use super::mechanisms::{Expected, Failure, Identity, Progress, Verifier};
 use super::{Call, Handled, Peer, dispatch};
 use crate::service::Broker;
@@ -84,20 +86,11 @@ pub(crate) struct Refusal {
     /// Java's clients do not try again after it. Without one they do.
     pub(crate) answer: Option<Bytes>,
     /// for the log
-    pub(crate) why: String,
+    pub(crate) why: LoginError,
 }
 
-fn silent_refusal(why: impl Into<String>) -> Refusal {
-    Refusal {
-        answer: None,
-        why: why.into(),
-    }
-}
-
-/// A stranger's text for the log.
-fn quote_for_log(text: &str) -> String {
-    const MAX_CHARS: usize = 100;
-    format!("{:?}", text.chars().take(MAX_CHARS).collect::<String>())
+fn silent_refusal(why: LoginError) -> Refusal {
+    Refusal { answer: None, why }
 }
 
 fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
@@ -110,9 +103,15 @@ fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
 fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R, Refusal> {
     let (key, version) = (header.api_key, header.api_version);
     if !key.versions().contains(version) {
-        return Err(silent_refusal(format!("{key} v{version} is not served")));
+        return Err(silent_refusal(LoginError::Version { key, version }));
     }
-    R::decode(body, version).map_err(|error| silent_refusal(format!("{key} v{version}: {error}")))
+    R::decode(body, version).map_err(|error| {
+        silent_refusal(LoginError::MalformedRequest {
+            key,
+            version,
+            error,
+        })
+    })
 }
 
 impl Login {
@@ -154,7 +153,9 @@ impl Login {
             return None;
         };
         match &**expected {
-            Expected::Confirmation(refusal) => Some(silent_refusal(&refusal.reason)),
+            Expected::Confirmation(refusal) => {
+                Some(silent_refusal(LoginError::Bearer(refusal.clone())))
+            }
             _ => None,
         }
     }
@@ -198,13 +199,10 @@ impl Login {
             return Ok(next_step(answer, granted));
         }
         let mut decoder = Decoder::new(&message);
-        let header =
-            RequestHeader::read(&mut decoder).map_err(|e| silent_refusal(e.to_string()))?;
+        let header = RequestHeader::read(&mut decoder)
+            .map_err(|error| silent_refusal(LoginError::Framing(SharedError::new(error))))?;
         if header.api_key != ApiKey::SaslAuthenticate {
-            let key = header.api_key;
-            return Err(silent_refusal(format!(
-                "it sent {key} before its login was done"
-            )));
+            return Err(silent_refusal(LoginError::EarlyRequest(header.api_key)));
         }
         let request: SaslAuthenticateRequest = read(&header, &mut decoder)?;
         match self
@@ -220,14 +218,15 @@ impl Login {
                     auth_bytes: answer.into(),
                     ..SaslAuthenticateResponse::default()
                 };
-                let answer = response(&header, &body).ok_or_else(|| silent_refusal("no answer"))?;
+                let answer = response(&header, &body)
+                    .ok_or_else(|| silent_refusal(LoginError::UnencodableAnswer))?;
                 Ok(next_step(answer, granted))
             }
             Err(Failure::Unready(why)) => Err(silent_refusal(why)),
             Err(Failure::Refused(error, why)) => {
                 let message = match error {
-                    SaslError::Public(text) => text.into_owned(),
-                    SaslError::Private(_) => format!(
+                    Some(public) => public.to_string(),
+                    None => format!(
                         "Authentication failed during {} due to invalid credentials with SASL mechanism {}",
                         self.auth_kind_name(),
                         mechanism.name()
@@ -252,12 +251,11 @@ impl Login {
         stage: &Stage,
     ) -> Result<Step, Refusal> {
         let mut decoder = Decoder::new(&message);
-        let header = RequestHeader::read(&mut decoder).map_err(|_| {
-            silent_refusal("its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)")
-        })?;
+        let header = RequestHeader::read(&mut decoder)
+            .map_err(|_| silent_refusal(LoginError::NotRequest))?;
         match (header.api_key, stage) {
             (ApiKey::ApiVersions, Stage::Start) => {
-                let unserved = || silent_refusal("a request of ApiVersions that only brokers send");
+                let unserved = || silent_refusal(LoginError::RequestOfBroker);
                 let Handled::Ready(answer, _) = dispatch(broker, peer, message.clone()) else {
                     return Err(unserved());
                 };
@@ -271,9 +269,7 @@ impl Login {
                 Ok(Step::Continue(answer))
             }
             (ApiKey::SaslHandshake, _) => self.handle_handshake(&header, &mut decoder),
-            (other, _) => Err(silent_refusal(format!(
-                "it sent {other} without a login: set security.protocol, sasl.mechanism and sasl.jaas.config in the client"
-            ))),
+            (other, _) => Err(silent_refusal(LoginError::NoLogin(other))),
         }
     }
 
@@ -291,11 +287,11 @@ impl Login {
         let names: Vec<Str> = names.collect();
         let wanted = Mechanism::by_name(&request.mechanism).filter(|one| served.contains(one));
         let Some(mechanism) = wanted else {
-            let why = format!(
-                "it wants {}, and {holder} has {}: set sasl.mechanism in the client",
-                quote_for_log(&request.mechanism),
-                names.join(", ")
-            );
+            let why = LoginError::Mechanism {
+                wanted: request.mechanism,
+                holder,
+                served: names.clone(),
+            };
             let body = SaslHandshakeResponse {
                 error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
                 mechanisms: names,
@@ -311,7 +307,8 @@ impl Login {
             mechanisms: names,
             ..SaslHandshakeResponse::default()
         };
-        let answer = response(header, &body).ok_or_else(|| silent_refusal("no answer"))?;
+        let answer =
+            response(header, &body).ok_or_else(|| silent_refusal(LoginError::UnencodableAnswer))?;
         Ok(Step::Continue(answer))
     }
 
@@ -342,11 +339,12 @@ impl Login {
     fn grant(&self, mechanism: Mechanism, identity: Identity) -> Result<Granted, Failure> {
         let new = &identity.principal;
         if let Some((_, old)) = self.previous.as_ref().filter(|(_, old)| old != new) {
-            let why = format!("its session is that of {}", quote_for_log(old.as_str()));
+            let why = LoginError::OtherPrincipal(old.clone());
             let [old, new] = [old, new].map(|one| format!("{}.{}", one.kind(), one.name()));
-            let message =
-                format!("Cannot change principals during re-authentication from {old}: {new}");
-            return Err(Failure::Refused(SaslError::Public(message.into()), why));
+            return Err(Failure::of_exchange(
+                SaslError::OtherPrincipal { old, new },
+                why,
+            ));
         }
         let left = identity
             .expires_ms

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker_common::config::{EndPoint, KafkaConfig};
+use broker_common::config::{EndPoint, KafkaConfig, SecurityError};
 use broker_common::security::Principal;
 use broker_storage::metrics::ListenerMeters;
 use proto::sasl::Mechanism;
@@ -38,11 +38,9 @@ pub(super) struct AdmittedClient {
     pub(super) session: Option<Box<Session>>,
 }
 
-/// Reads key stores and users. The error is a sentence that names the file.
-pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, String> {
-    config
-        .check_listeners()
-        .map_err(|error| error.to_string())?;
+/// Reads key stores and users.
+pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, SecurityError> {
+    config.check_listeners()?;
     let points = config.listeners.iter();
     let guarded = points.filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
     let entrance = |point: &EndPoint| {
@@ -68,8 +66,8 @@ pub struct Protection {
     pub users: Vec<String>,
 }
 
-/// The error is about a file that cannot be used.
-pub fn check_protection(config: &KafkaConfig) -> Result<Protection, String> {
+/// Reads key stores and users as a start does.
+pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityError> {
     let mut found = Protection::default();
     let entrances = load_entrances(config)?;
     // without any secured listener the line has no news

@@ -59,8 +59,8 @@ pub enum BindError {
         error: io::Error,
     },
     /// about key stores or users
-    #[error("{0}")]
-    Entrance(String),
+    #[error(transparent)]
+    Entrance(broker_common::config::SecurityError),
     #[error("threads for connections cannot be started: {0}")]
     Threads(io::Error),
 }

@@ -5,10 +5,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::config::{EndPoint, KafkaConfig, SaslSettings};
+use broker_common::config::{EndPoint, KafkaConfig, SaslSettings, SecurityError};
 use bytes::Bytes;
 use proto::sasl::Mechanism;
 use proto_runtime::net::complaints::Complaints;
+use proto_security::SharedError;
 use proto_security::tls::finish;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -18,7 +19,7 @@ use tracing::{debug, warn};
 use super::buffers::ReadBuffer;
 use super::frames::{self, FrameError, Next};
 use super::tls::Tls;
-use crate::handlers::{Granted, Login, Peer, Refusal, Step};
+use crate::handlers::{Granted, Login, LoginError, Peer, Refusal, Step};
 use crate::service::Broker;
 
 /// Time that a client has for each message of its login.
@@ -60,16 +61,13 @@ impl From<io::Error> for End {
     }
 }
 
-fn refusal_end(why: impl Into<String>) -> End {
-    End::Refused(Refusal {
-        answer: None,
-        why: why.into(),
-    })
+fn refusal_end(why: LoginError) -> End {
+    End::Refused(Refusal { answer: None, why })
 }
 
 impl Logins {
     /// Reads the listener's users.
-    pub(super) fn new(config: &KafkaConfig, listener: &EndPoint) -> Result<Self, String> {
+    pub(super) fn new(config: &KafkaConfig, listener: &EndPoint) -> Result<Self, SecurityError> {
         let delay = config.connection_failed_authentication_delay_ms;
         Ok(Self {
             settings: Arc::new(config.read_sasl_settings(listener)?),
@@ -157,12 +155,8 @@ impl Logins {
     ) -> Result<Granted, End> {
         loop {
             let message = timeout(MESSAGE_TIMEOUT, wire.receive(self.max_message)).await;
-            let message = message.map_err(|_| {
-                let seconds = MESSAGE_TIMEOUT.as_secs();
-                refusal_end(format!(
-                    "it did not send its next message within {seconds} s"
-                ))
-            })??;
+            let message =
+                message.map_err(|_| refusal_end(LoginError::Timeout(MESSAGE_TIMEOUT)))??;
             let step = login.receive(broker, stranger, message).await;
             let (answer, granted) = match step.map_err(End::Refused)? {
                 Step::Continue(answer) => (answer, None),
@@ -170,7 +164,7 @@ impl Logins {
             };
             if !answer.is_empty() {
                 let sent = timeout(MESSAGE_TIMEOUT, wire.send(&answer)).await;
-                sent.map_err(|_| refusal_end("it reads no answers"))??;
+                sent.map_err(|_| refusal_end(LoginError::NotReading))??;
             }
             if let Some(granted) = granted {
                 return Ok(granted);
@@ -181,14 +175,9 @@ impl Logins {
 
 fn frame_refusal(error: FrameError, has_tls: bool) -> End {
     refusal_end(match error {
-        FrameError::TooLarge { size, max } => {
-            format!("a message of {size} bytes, more than sasl.server.max.receive.size={max}")
-        }
-        FrameError::Tls if !has_tls => {
-            "a TLS hello: this listener has no TLS (set security.protocol=SASL_PLAINTEXT in the client)"
-                .to_owned()
-        }
-        error => error.to_string(),
+        FrameError::TooLarge { size, max } => LoginError::LongMessage { size, max },
+        FrameError::Tls if !has_tls => LoginError::TlsHello,
+        error => LoginError::Framing(SharedError::new(error)),
     })
 }
 

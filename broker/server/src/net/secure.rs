@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
+use broker_common::config::{EndPoint, KafkaConfig, SecurityError, SecurityProtocol};
 use broker_common::security::{Principal, PrincipalRules};
 use broker_storage::metrics::ListenerMeters;
 use proto_runtime::net::names::canonical_host_name;
@@ -36,13 +36,12 @@ pub(super) fn open_listener(name: &str) -> String {
 }
 
 impl Secure {
-    /// Reads the key stores. The error is a sentence that names the file.
-    pub(super) fn new(config: &KafkaConfig, point: &EndPoint) -> Result<Self, String> {
-        let place = config.settings.location_of("listeners");
-        let failed = |why: String| format!("{place}: listeners={point}: {why}");
-        let (settings, rules) = config.read_tls_settings(point).map_err(|e| e.to_string())?;
+    /// Reads the key stores.
+    pub(super) fn new(config: &KafkaConfig, point: &EndPoint) -> Result<Self, SecurityError> {
+        let (settings, rules) = config.read_tls_settings(point)?;
         let name = format!("listener {}", point.name);
-        let acceptor = Acceptor::new(name, settings, HANDSHAKE_SILENCE, None).map_err(failed)?;
+        let acceptor = Acceptor::new(name, settings, HANDSHAKE_SILENCE, None)
+            .map_err(|error| config.listener_tls_error(point, error))?;
         Ok(Self {
             listener: point.name.clone(),
             protocol: point.protocol,
@@ -77,8 +76,7 @@ impl Secure {
                 format!("no rule of ssl.principal.mapping.rules matches its certificate {name}")
             }
             Err(Refusal::Silent) => return None,
-            Err(Refusal::Crowded) => "too many TLS handshakes are under way".to_owned(),
-            Err(Refusal::Failed(why)) => why,
+            Err(refusal) => refusal.to_string(),
         };
         if self.acceptor.may_complain(client, &why) {
             warn!(

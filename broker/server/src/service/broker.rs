@@ -189,7 +189,10 @@ impl Broker {
     }
 
     /// Reads the key store and the trust store of a listener again. Blocks on the files.
-    pub(crate) fn reload_stores(&self, listener: &str) -> Result<(), String> {
+    pub(crate) fn reload_stores(
+        &self,
+        listener: &str,
+    ) -> Result<(), proto_security::tls::TlsError> {
         let acceptors = self
             .acceptors
             .lock()

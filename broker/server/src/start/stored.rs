@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker_common::config::{KafkaConfig, stored};
+use broker_common::config::{KafkaConfig, SecurityError, stored};
 use broker_common::zk::ZkAccess;
 use proto_client::zk_client::ZkClient;
 use tracing::{info, warn};
@@ -23,7 +23,7 @@ pub(super) async fn load(
     let layers = configs::load_broker(client, id).await;
     let [default, mut own] = layers.map_err(to_start_error)?;
     let is_changed = config.settings.replace_old_secret(&mut own);
-    if is_changed.map_err(StartError)? {
+    if is_changed.map_err(to_start_error)? {
         let access = ZkAccess::default();
         access.set(Some(client.clone()));
         let written = access.set_config(&format!("brokers/{id}"), &own).await;
@@ -42,8 +42,8 @@ pub(super) async fn load(
         info!("/config/brokers/{id} outranks server.properties in {names}");
     }
     config.check_listeners().map_err(to_start_error)?;
-    config.check_java_restrictions().map_err(StartError)?;
-    config.peer_security = config.read_peer_security().map_err(StartError)?;
+    config.check_java_restrictions().map_err(to_start_error)?;
+    config.peer_security = config.read_peer_security().map_err(to_start_error)?;
     if let Some(tls) = &config.peer_security.tls {
         tls.live().spawn_reloader();
     }
@@ -55,19 +55,22 @@ pub(super) async fn load(
 pub(super) async fn mistake_in_file(config: &KafkaConfig) -> StartError {
     tokio::time::sleep(ZOOKEEPER_WAIT).await;
     if !config.settings.is_set(stored::SECRET) {
-        if let Err(why) = check_protection(config).and_then(|_| config.check_java_restrictions()) {
-            return StartError(why);
+        if let Err(why) = check_protection(config) {
+            return to_start_error(why);
+        }
+        if let Err(why) = config.check_java_restrictions() {
+            return to_start_error(why);
         }
     }
     std::future::pending().await
 }
 
 /// Adds to an error of `--check` that a start may find the missing setting in ZooKeeper.
-pub(super) fn explain_check(config: &KafkaConfig, why: String) -> StartError {
+pub(super) fn explain_check(config: &KafkaConfig, why: &SecurityError) -> StartError {
     StartError(match config.settings.is_set(stored::SECRET) {
         true => {
             format!("{why}. A start also reads the settings in ZooKeeper, and this check does not")
         }
-        false => why,
+        false => why.to_string(),
     })
 }

@@ -128,7 +128,8 @@ fn to_stored(
             ));
         }
         if stored::is_password(key) {
-            *value = stored::encrypt(key, value, |name| encoder.get(name).map(String::as_str))?;
+            *value = stored::encrypt(key, value, |name| encoder.get(name).map(String::as_str))
+                .map_err(|error| error.to_string())?;
         }
     }
     Ok(configs)

@@ -214,7 +214,7 @@ pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties)
     });
     let connector = match connector.transpose() {
         Ok(connector) => connector,
-        Err(why) => return refused(why),
+        Err(why) => return refused(why.to_string()),
     };
     let tls = connector.as_deref();
     let targets = client_ports(file, tls.is_some());
@@ -253,7 +253,7 @@ async fn open_session(
     mut config: ClientConfig,
     tls_file: Option<&str>,
 ) -> Result<Option<ZkClient>, String> {
-    apply_login_and_tls(&mut config, tls_file)?;
+    apply_login_and_tls(&mut config, tls_file).map_err(|error| error.to_string())?;
     let (client, _) = ZkClient::connect(config).map_err(|error| error.to_string())?;
     match client.wait_connected(ANSWER_TIMEOUT).await {
         Ok(()) => Ok(Some(client)),

@@ -217,16 +217,17 @@ impl Settings {
                 vec![parse_value(KEY, text).map_err(|error| Failure(error.to_string()))?]
             }
             None => jaas::read_login_modules(&["KafkaClient"])
-                .map_err(Failure)?
+                .map_err(|error| Failure(error.to_string()))?
                 .unwrap_or_default(),
         };
         let mut get = |key: &str| self.get(key).map(str::to_owned);
         let login = Login::new(mechanism, &modules, &mut get);
         login.map(Arc::new).map_err(|error| match error {
-            LoginError::Invalid(key, why) => {
+            LoginError::Invalid(why) => {
+let key = why.key();
                 Failure(format!("Invalid value for configuration {key}: {why}"))
             }
-            LoginError::Unusable(why) => Failure(why),
+            LoginError::Unusable(why) => Failure(why.to_string()),
             LoginError::NoUser if is_default => Failure(format!(
                 "sasl.mechanism is not set, and its default GSSAPI has no user: set it to one of {}, and write {KEY}",
                 Mechanism::ALL.map(Mechanism::name).join(", ")
@@ -247,7 +248,8 @@ impl Settings {
             self.get(key);
         }
         let settings = ssl::settings(|key| self.get(key).map(str::to_owned));
-        let settings = settings.map_err(|(key, why)| {
+        let settings = settings.map_err(|why| {
+            let key = why.key();
             Failure(format!("Invalid value for configuration {key}: {why}"))
         })?;
         if settings.trust_store.is_none() {
@@ -256,7 +258,9 @@ impl Settings {
             ));
         }
         let connector = Connector::new("security.protocol=SSL", settings);
-        connector.map(Arc::new).map_err(Failure)
+        connector
+            .map(Arc::new)
+            .map_err(|error| Failure(error.to_string()))
     }
 }
 

@@ -45,7 +45,7 @@ pub async fn connect_with(
     refusal: &str,
 ) -> Result<(ZkClient, ZkEvents), Failure> {
     let mut config = ClientConfig::new(hosts, session_timeout);
-    apply_login_and_tls(&mut config, tls_file).map_err(Failure)?;
+    apply_login_and_tls(&mut config, tls_file).map_err(|error| Failure(error.to_string()))?;
     let (client, events) =
         ZkClient::connect(config).map_err(|error| Failure::new(error.to_string()))?;
     let mut waited = client.wait_connected(WARN_AFTER).await;

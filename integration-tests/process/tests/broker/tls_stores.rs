@@ -45,7 +45,7 @@ fn server(key_store: StoreSettings) -> Result<Acceptor, String> {
         client_auth: ClientAuth::None,
         ..Settings::default()
     };
-    Acceptor::new("test", settings, Duration::from_secs(5), None)
+    Acceptor::new("test", settings, Duration::from_secs(5), None).map_err(|error| error.to_string())
 }
 
 #[track_caller]
@@ -205,7 +205,7 @@ fn stores_get_the_verdicts_of_java() {
 fn store_past_the_limit_is_refused() {
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(400 << 20).unwrap();
-    let refused = store(file.path(), PASSWORD).read().unwrap_err();
+    let refused = store(file.path(), PASSWORD).read().unwrap_err().to_string();
     assert!(refused.contains("is too long"), "{refused}");
 }
 
@@ -488,7 +488,7 @@ fn broken_stores_are_refused() {
         (b"-----BEGIN CERTIFICATE-----\nAAAA\n", "is damaged"),
     ] {
         std::fs::write(&broken, content).unwrap();
-        let refused = store(&broken, PASSWORD).read().unwrap_err();
+        let refused = store(&broken, PASSWORD).read().unwrap_err().to_string();
         assert!(refused.contains(part), "{refused}");
     }
 }

@@ -21,6 +21,7 @@ use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::{ApiKey, ErrorCode, Request, Segment, Str, ThrottleTime, VersionRange};
 use proto_runtime::net::resolver;
 use proto_runtime::net::silence::SilenceWatch;
+use proto_security::SharedError;
 use proto_security::tls::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -145,9 +146,14 @@ impl CallError {
     }
 }
 
-struct Call {
+struct Encoded {
+    api: ApiKey,
     correlation_id: i32,
     frame: Vec<Segment>,
+}
+
+struct Call {
+    request: Encoded,
     /// `None` for a request that has no answer (produce with acks=0)
     answer: Option<oneshot::Sender<Bytes>>,
     /// notifies the caller when the request is written
@@ -165,7 +171,7 @@ pub struct Connection {
     hold: Arc<ThrottleDelay>,
     was_closed_in_order: Arc<AtomicBool>,
     /// why the other side has refused this one after the TLS handshake
-    refusal: Arc<OnceLock<String>>,
+    refusal: Arc<OnceLock<SharedError>>,
     task: AbortHandle,
 }
 
@@ -197,7 +203,7 @@ impl Connection {
             replica_id: -1,
             ..ListOffsetsRequest::default()
         };
-        connection.exchange(0, &known).await?;
+        connection.exchange(connection.encode(0, &known)?).await?;
         match connection.with_versions().await {
             Err(CallError::Closed(_)) => {
                 connection = Self::open(host, port, options).await?;
@@ -325,12 +331,12 @@ impl Connection {
         version: i16,
         request: &ApiVersionsRequest,
     ) -> Result<ApiVersionsResponse, CallError> {
-        let (_, frame) = self.exchange(version, request).await?;
+        let frame = self.exchange(self.encode(version, request)?).await?;
         let read = frame::read_response::<ApiVersionsRequest>(&frame, version)
             // A broker that does not know the version answers in version 0.
             .or_else(|_| frame::read_response::<ApiVersionsRequest>(&frame, 0));
         read.map(|(_, body)| body)
-            .map_err(|error| self.decode_error::<ApiVersionsRequest>(error))
+            .map_err(|error| self.decode_error(ApiKey::ApiVersions, error))
     }
 
     /// `host:port` as it was dialled.
@@ -400,24 +406,25 @@ impl Connection {
         version: i16,
         request: &R,
     ) -> Result<R::Response, CallError> {
-        let (id, frame) = self.exchange(version, request).await?;
+        let request = self.encode(version, request)?;
+        let id = request.correlation_id;
+        let frame = self.exchange(request).await?;
         let (got, throttled, body) = frame::read_response_throttled::<R>(&frame, version)
-            .map_err(|error| self.decode_error::<R>(error))?;
+            .map_err(|error| self.decode_error(R::KEY, error))?;
         self.apply_throttle(throttled);
         if got != id {
-            return Err(self.decode_error::<R>(ReadError::Invalid("correlation id")));
+            return Err(self.decode_error(R::KEY, ReadError::Invalid("correlation id")));
         }
         Ok(body)
     }
 
     /// Sends a request that has no answer, and waits until the system has it: what ends then loses nothing.
     pub async fn send<R: Request>(&self, version: i16, request: &R) -> Result<(), CallError> {
-        let (correlation_id, frame) = self.encode(version, request)?;
+        let request = self.encode(version, request)?;
         self.hold.wait_until_over().await;
         let (written, receiver) = oneshot::channel();
         let call = Call {
-            correlation_id,
-            frame,
+            request,
             answer: None,
             written: Some(written),
         };
@@ -428,17 +435,13 @@ impl Connection {
         receiver.await.map_err(|_| self.closed_error())
     }
 
-    async fn exchange<R: Request>(
-        &self,
-        version: i16,
-        request: &R,
-    ) -> Result<(i32, Bytes), CallError> {
-        let (correlation_id, frame) = self.encode(version, request)?;
+    /// Returns the frame of the answer. It takes bytes, so that it is compiled once and not for each type of request.
+    async fn exchange(&self, request: Encoded) -> Result<Bytes, CallError> {
+        let api = request.api;
         let (sender, receiver) = oneshot::channel();
         let work = async {
             let call = Call {
-                correlation_id,
-                frame,
+                request,
                 answer: Some(sender),
                 written: None,
             };
@@ -459,61 +462,58 @@ impl Connection {
                     self.calls.closed().await;
                     Err(CallError::Timeout {
                         address: self.address.to_string(),
-                        api: R::KEY,
+                        api,
                         after,
                     })
                 }
             }
         };
-        let answer = match R::KEY {
+        match api {
             // how long these take is the caller's wish, or that of others
-            ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup => limited.await?,
-            api => {
+            ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup => limited.await,
+            _ => {
                 let (address, ms) = (&self.address, after.as_millis());
                 let waiting =
                     || format!("{address} has not answered {api:?} yet, which may take {ms} ms");
-                self.options.reporter.wait(waiting, limited).await?
+                self.options.reporter.wait(waiting, limited).await
             }
-        };
-        Ok((correlation_id, answer))
+        }
     }
 
-    fn encode<R: Request>(
-        &self,
-        version: i16,
-        request: &R,
-    ) -> Result<(i32, Vec<Segment>), CallError> {
+    fn encode<R: Request>(&self, version: i16, request: &R) -> Result<Encoded, CallError> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let client_id = Some(self.options.client_id.clone());
         let frame = frame::encode_request(version, id, client_id, request)
             .map_err(|error| CallError::Encode { api: R::KEY, error })?;
-        Ok((id, frame.into_segments()))
+        Ok(Encoded {
+            api: R::KEY,
+            correlation_id: id,
+            frame: frame.into_segments(),
+        })
     }
 
     /// The error of a connection that ended after its TLS handshake. With TLS 1.3 a server looks at the client's
     /// certificate only then.
     fn refusal_error(&self) -> CallError {
-        let (kind, why) = match self.refusal.get() {
-            Some(why) => (io::ErrorKind::InvalidData, why.as_str()),
-            None => (
+        let error = match self.refusal.get() {
+            Some(why) => io::Error::new(io::ErrorKind::InvalidData, why.clone()),
+            None => io::Error::new(
                 io::ErrorKind::ConnectionAborted,
                 "the broker closed the connection after the TLS handshake: its log has the reason",
             ),
         };
-        CallError::Connect {
-            address: self.address.to_string(),
-            error: io::Error::new(kind, why.to_owned()),
-        }
+        let address = self.address.to_string();
+        CallError::Connect { address, error }
     }
 
     fn closed_error(&self) -> CallError {
         CallError::Closed(self.address.to_string())
     }
 
-    fn decode_error<R: Request>(&self, error: ReadError) -> CallError {
+    fn decode_error(&self, api: ApiKey, error: ReadError) -> CallError {
         CallError::Read {
             address: self.address.to_string(),
-            api: R::KEY,
+            api,
             error,
         }
     }
@@ -547,7 +547,7 @@ pub(super) fn lock(waiting: &Waiting) -> MutexGuard<'_, VecDeque<(i32, oneshot::
 #[derive(Debug, Clone, Default)]
 struct ConnectionEnd {
     was_closed_in_order: Arc<AtomicBool>,
-    refusal: Arc<OnceLock<String>>,
+    refusal: Arc<OnceLock<SharedError>>,
 }
 
 /// Writes requests and reads answers until one of the two ends. All callers are notified then.
@@ -573,10 +573,11 @@ async fn exchange_frames(
         () = silence => Ok(()),
     };
     if let Err(error) = ended {
-        if error.kind() == io::ErrorKind::InvalidData {
-            let _ = end.refusal.set(error.to_string());
+        let kind = error.kind();
+        if kind == io::ErrorKind::InvalidData {
+            let _ = end.refusal.set(SharedError::new(error));
         }
-        let is_orderly = error.kind() == io::ErrorKind::UnexpectedEof;
+        let is_orderly = kind == io::ErrorKind::UnexpectedEof;
         end.was_closed_in_order.store(is_orderly, Ordering::Release);
     }
 }
@@ -593,9 +594,9 @@ async fn write_calls(
             Box::pin(session.renew(&mut writer, waiting)).await?;
         }
         if let Some(answer) = call.answer {
-            lock(waiting).push_back((call.correlation_id, answer));
+            lock(waiting).push_back((call.request.correlation_id, answer));
         }
-        for segment in call.frame {
+        for segment in call.request.frame {
             // What we send never lies in a file.
             let Segment::Bytes(bytes) = segment else {
                 return Ok(());

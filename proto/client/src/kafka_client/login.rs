@@ -15,9 +15,8 @@ use proto::kafka::messages::sasl_handshake::SaslHandshakeRequest;
 use proto::kafka::{ApiKey, ErrorCode, Request, Str, frame};
 use proto::sasl::scram::{self, ScramClient, ScramProof};
 use proto::sasl::{Mechanism, SaslError, nonce, plain};
-use proto::zk::client::Exchange as _;
-use proto_security::kerberos::{Account, ClientExchange, Service};
-use proto_security::oauth::TokenSource;
+use proto_security::kerberos::{Account, ClientExchange, KerberosError, Service};
+use proto_security::oauth::{InvalidKey, TokenSource};
 use proto_security::tls::{Connector, Stream};
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -78,10 +77,67 @@ struct Password {
 pub enum LoginError {
     /// No login module has the options of [`Login::jaas_template`].
     NoUser,
-    /// a key, and what is wrong with its value
-    Invalid(&'static str, String),
-    /// a sentence about a file or a library that the login needs
-    Unusable(String),
+    Invalid(InvalidLogin),
+    /// A file or the library of Kerberos is missing.
+    Unusable(KerberosError),
+}
+
+/// A value that gives no login. The text continues a sentence that begins with [`Self::key`].
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidLogin {
+    #[error("it differs from serviceName of the login module: remove one of them")]
+    TwoServiceNames,
+    #[error("GSSAPI needs the first part of the brokers' principals in it, like kafka")]
+    NoServiceName,
+    #[error("{}", .0.problem)]
+    Oauth(InvalidKey),
+}
+
+impl InvalidLogin {
+    /// The key that has the value.
+    pub fn key(&self) -> &'static str {
+        match self {
+            Self::TwoServiceNames | Self::NoServiceName => SERVICE_NAME,
+            Self::Oauth(invalid) => invalid.key,
+        }
+    }
+}
+
+/// Failure of a login on a connection. Callers get it inside an [`io::Error`].
+#[derive(Debug, thiserror::Error)]
+enum LoginFailure {
+    #[error("this listener has no {}: set sasl.mechanism to one of {}", .wanted.name(), .served.join(", "))]
+    Mechanism { wanted: Mechanism, served: Vec<Str> },
+    #[error("this listener has no SASL: use its other port, or security.protocol=PLAINTEXT or SSL")]
+    NoSasl,
+    #[error("the broker refused the login: {0:?}")]
+    Handshake(ErrorCode),
+    /// `message` is the broker's.
+    #[error("{}", .message.as_deref().unwrap_or("Authentication failed"))]
+    Refused { message: Option<Str> },
+    #[error("the broker refused the token, and its log has the reason: {}", String::from_utf8_lossy(.status))]
+    Token { status: Bytes },
+    #[error(transparent)]
+    Scram(SaslError),
+    #[error(transparent)]
+    Kerberos(KerberosError),
+    #[error("the broker closed the connection during the login: its log has the reason")]
+    Closed,
+    #[error("the system has no random numbers")]
+    NoRandomness,
+}
+
+/// The kind `InvalidData` means that another try has the same result.
+impl From<LoginFailure> for io::Error {
+    fn from(failure: LoginFailure) -> Self {
+        let kind = match &failure {
+            LoginFailure::Closed => io::ErrorKind::ConnectionAborted,
+            LoginFailure::NoRandomness => io::ErrorKind::Other,
+            LoginFailure::Kerberos(error) if error.is_transient() => io::ErrorKind::Other,
+            _ => io::ErrorKind::InvalidData,
+        };
+        Self::new(kind, failure)
+    }
 }
 
 impl fmt::Debug for Login {
@@ -114,11 +170,6 @@ impl fmt::Display for Login {
     }
 }
 
-/// The end of a login that gets no further by a second try.
-fn refusal_error(why: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why.into())
-}
-
 impl Password {
     fn from_module(module: &LoginModule) -> Option<Self> {
         let is_token = module.option("tokenauth");
@@ -139,14 +190,10 @@ fn kerberos_credential(
     let account = Account::for_client(module).map_err(|_| LoginError::NoUser)?;
     let service = match (service.as_deref(), module.option("serviceName")) {
         (Some(one), Some(other)) if one != other => {
-            let why = "it differs from serviceName of the login module: remove one of them";
-            return Err(LoginError::Invalid(SERVICE_NAME, why.to_owned()));
+            return Err(LoginError::Invalid(InvalidLogin::TwoServiceNames));
         }
         (Some(name), _) | (None, Some(name)) if !name.is_empty() => name.to_owned(),
-        _ => {
-            let why = "GSSAPI needs the first part of the brokers' principals in it, like kafka";
-            return Err(LoginError::Invalid(SERVICE_NAME, why.to_owned()));
-        }
+        _ => return Err(LoginError::Invalid(InvalidLogin::NoServiceName)),
     };
     account.check().map_err(LoginError::Unusable)?;
     Ok(Credential::Kerberos(account, service))
@@ -166,7 +213,7 @@ impl Login {
             Mechanism::OauthBearer => {
                 let module = Self::oauth_module(modules).ok_or(LoginError::NoUser)?;
                 let tokens = TokenSource::new(module, get);
-                let tokens = tokens.map_err(|(key, why)| LoginError::Invalid(key, why))?;
+                let tokens = tokens.map_err(|key| LoginError::Invalid(InvalidLogin::Oauth(key)))?;
                 tokens.map(Credential::Bearer)
             }
             Mechanism::Gssapi => Some(kerberos_credential(modules, get(SERVICE_NAME))?),
@@ -269,16 +316,14 @@ impl Login {
             Credential::Scram(mechanism, own) => {
                 let mut random = [0; 24];
                 let filled = SystemRandom::new().fill(&mut random);
-                filled.map_err(|_| io::Error::other("the system has no random numbers"))?;
+                filled.map_err(|_| LoginFailure::NoRandomness)?;
                 let (user, password, nonce) = (&own.user, &own.password, nonce(&random));
                 let (client, first) =
                     ScramClient::new(*mechanism, user, password, own.is_token, &nonce);
                 let answer = exchange.send(first).await?;
                 let (proof, last) = compute_proof(client, answer).await?;
                 let answer = exchange.send(last).await?;
-                proof
-                    .check(&answer)
-                    .map_err(|why| refusal_error(why.to_string()))
+                Ok(proof.check(&answer).map_err(LoginFailure::Scram)?)
             }
             Credential::Bearer(tokens) => {
                 let (client, first) = tokens.begin_login().await?;
@@ -289,10 +334,7 @@ impl Login {
                 tokens.discard_token().await;
                 // the answer to it repeats the refusal
                 let _ = exchange.send(confirmation).await;
-                let status = String::from_utf8_lossy(&answer);
-                Err(refusal_error(format!(
-                    "the broker refused the token, and its log has the reason: {status}"
-                )))
+                Err(LoginFailure::Token { status: answer }.into())
             }
             Credential::Kerberos(account, name) => {
                 let service = Service {
@@ -347,7 +389,7 @@ impl Session {
 async fn compute_proof(client: ScramClient, answer: Bytes) -> io::Result<(ScramProof, Vec<u8>)> {
     let proving = tokio::task::spawn_blocking(move || client.prove(&answer));
     let proved: Result<_, SaslError> = proving.await.map_err(io::Error::other)?;
-    proved.map_err(|why| refusal_error(why.to_string()))
+    Ok(proved.map_err(LoginFailure::Scram)?)
 }
 
 fn with_length(token: &[u8]) -> io::Result<Vec<u8>> {
@@ -410,30 +452,23 @@ impl<'a> Exchange<'a> {
             ..SaslHandshakeRequest::default()
         };
         let answer = self.call(self.versions.handshake, &request).await?;
-        match answer.error_code {
-            ErrorCode::NONE => Ok(()),
-            ErrorCode::UNSUPPORTED_SASL_MECHANISM => Err(refusal_error(format!(
-                "this listener has no {}: set sasl.mechanism to one of {}",
-                mechanism.name(),
-                answer.mechanisms.join(", ")
-            ))),
-            ErrorCode::ILLEGAL_SASL_STATE => Err(refusal_error(
-                "this listener has no SASL: use its other port, or security.protocol=PLAINTEXT or SSL",
-            )),
-            other => Err(refusal_error(format!(
-                "the broker refused the login: {other:?}"
-            ))),
-        }
+        let failure = match answer.error_code {
+            ErrorCode::NONE => return Ok(()),
+            ErrorCode::UNSUPPORTED_SASL_MECHANISM => LoginFailure::Mechanism {
+                wanted: mechanism,
+                served: answer.mechanisms,
+            },
+            ErrorCode::ILLEGAL_SASL_STATE => LoginFailure::NoSasl,
+            other => LoginFailure::Handshake(other),
+        };
+        Err(failure.into())
     }
 
     async fn send_ticket(&mut self, account: Account, service: Service) -> io::Result<()> {
         let begun = ClientExchange::begin(account, service).await;
-        let mut client = begun.map_err(|error| match error.is_transient {
-            true => io::Error::other(error),
-            false => refusal_error(error.why),
-        })?;
+        let mut client = begun.map_err(LoginFailure::Kerberos)?;
         let mut challenge = Bytes::new();
-        while let Some(token) = client.respond(&challenge).map_err(refusal_error)? {
+        while let Some(token) = client.step(&challenge).map_err(LoginFailure::Kerberos)? {
             // Without headers the last token gets no answer.
             let is_unanswered = client.is_complete() && self.versions.handshake == 0;
             if let (true, Channel::New(stream)) = (is_unanswered, &mut self.channel) {
@@ -457,8 +492,8 @@ impl<'a> Exchange<'a> {
         let sent = Instant::now();
         let answer = self.call(self.versions.authenticate, &request).await?;
         if answer.error_code.is_some() {
-            let why = answer.error_message.as_deref();
-            return Err(refusal_error(why.unwrap_or("Authentication failed")));
+            let message = answer.error_message;
+            return Err(LoginFailure::Refused { message }.into());
         }
         let lifetime = u64::try_from(answer.session_lifetime_ms)
             .ok()
@@ -479,10 +514,7 @@ impl<'a> Exchange<'a> {
     }
 
     async fn exchange(&mut self, frame: &[u8]) -> io::Result<Bytes> {
-        let closed = || {
-            let why = "the broker closed the connection during the login: its log has the reason";
-            io::Error::new(io::ErrorKind::ConnectionAborted, why)
-        };
+        let closed = || io::Error::from(LoginFailure::Closed);
         let stream = match &mut self.channel {
             Channel::New(stream) => stream,
             Channel::InUse(writer, waiting) => {

@@ -43,4 +43,4 @@ pub mod transactions;
 
 pub use cluster::Cluster;
 pub use connection::{CallError, Connection, Options};
-pub use login::{Login, LoginError, Security};
+pub use login::{InvalidLogin, Login, LoginError, Security};

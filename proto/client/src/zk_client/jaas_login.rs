@@ -3,13 +3,34 @@
 
 use std::path::Path;
 
-use proto::java::jaas::{self, JaasFile};
+use proto::java::jaas::{self, JaasError, JaasFile, ModuleError};
 use proto::java::text::{decode, is_word};
 use proto::zk::client::Login;
-use proto_security::kerberos::Account;
+use proto_security::kerberos::{Account, KerberosError};
 
 use super::handle::ClientConfig;
 use super::kerberos_login::{KerberosLogin, ServerPrincipal};
+
+/// A JAAS file that gives no login. No text has a password.
+#[derive(Debug, thiserror::Error)]
+pub enum JaasLoginError {
+    #[error("{path} (java.security.auth.login.config): {error}")]
+    Unreadable { path: String, error: std::io::Error },
+    #[error(transparent)]
+    Malformed(#[from] JaasError),
+    #[error("{path}: the section {section} {error}")]
+    Incomplete {
+        path: String,
+        section: String,
+        error: ModuleError,
+    },
+    #[error(transparent)]
+    Kerberos(#[from] KerberosError),
+    #[error(
+        "zookeeper.fips-mode=true forbids the login by DIGEST-MD5 that {path} asks for: take one of them out"
+    )]
+    ForbiddenByFips { path: String },
+}
 
 /// Properties that decide whether a client logs in, and how.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -61,24 +82,29 @@ impl LoginProperties {
         self.section.as_deref().unwrap_or("Client")
     }
 
-    /// Gives a client the login of the JAAS file, if one is wanted and the file has it. The error is a sentence without
-    /// a password.
-    pub fn apply(&self, client: &mut ClientConfig) -> Result<(), String> {
+    /// Gives a client the login of the JAAS file, if one is wanted and the file has it.
+    pub fn apply(&self, client: &mut ClientConfig) -> Result<(), JaasLoginError> {
         let Some(location) = self.file.as_ref().filter(|_| !self.is_off) else {
             return Ok(());
         };
         let path = jaas::path_of(location);
-        let bytes = std::fs::read(Path::new(path))
-            .map_err(|error| format!("{path} (java.security.auth.login.config): {error}"))?;
+        let bytes = std::fs::read(Path::new(path)).map_err(|error| JaasLoginError::Unreadable {
+            path: path.to_owned(),
+            error,
+        })?;
         let home = |name: &str| {
             proto_runtime::process::console::env_var("HOME").filter(|_| name == "user.home")
         };
-        let file = JaasFile::parse(path, &decode(&bytes), home).map_err(|e| e.to_string())?;
+        let file = JaasFile::parse(path, &decode(&bytes), home)?;
         let section = self.section();
         let Some([module, ..]) = file.section(section) else {
             return Ok(());
         };
-        let invalid = |why: &str| format!("{path}: the section {section} {why}");
+        let invalid = |error| JaasLoginError::Incomplete {
+            path: path.to_owned(),
+            section: section.to_owned(),
+            error,
+        };
         if Account::is_module(module) {
             let account = Account::for_client(module).map_err(invalid)?;
             account.check()?;
@@ -88,9 +114,9 @@ impl LoginProperties {
         }
         let login = Login::from_module(module).map_err(invalid)?;
         if self.is_fips {
-            return Err(format!(
-                "zookeeper.fips-mode=true forbids the login by DIGEST-MD5 that {path} asks for: take one of them out"
-            ));
+            return Err(JaasLoginError::ForbiddenByFips {
+                path: path.to_owned(),
+            });
         }
         client.login = Some(login);
         Ok(())
@@ -125,7 +151,9 @@ mod tests {
                 format!("-Xmx1g \"-Djava.security.auth.login.config=file:{file} {options}\"");
             let mut client = ClientConfig::new("localhost", std::time::Duration::ZERO);
             let applied = LoginProperties::from_options(&options).apply(&mut client);
-            applied.map(|()| client.login)
+            applied
+                .map(|()| client.login)
+                .map_err(|error| error.to_string())
         };
         let bob = login("").unwrap().unwrap();
         assert_eq!((&*bob.user, &*bob.password), ("bob", "secret"));

@@ -25,7 +25,7 @@ mod task;
 
 pub use by_hand::ByHand;
 pub use handle::{ClientConfig, ZkClient};
-pub use jaas_login::LoginProperties;
+pub use jaas_login::{JaasLoginError, LoginProperties};
 pub use kerberos_login::{KerberosLogin, ServerPrincipal};
 pub use proto::zk::client::{
     Credentials, Error, Login, Op, OpResult, OwnedAcl, SessionState, States, WatchedEvent,

@@ -386,13 +386,13 @@ impl Task {
                 self.open(stream);
                 self.session.on_connected_with(now, Some(exchange));
             }
-            Step::Ticket(Err(error)) if error.is_transient => {
+            Step::Ticket(Err(error)) if error.is_transient() => {
                 self.on_connection_failed(error);
                 self.drop_connection(now);
             }
             Step::Ticket(Err(error)) => {
                 self.connection = Connection::None;
-                self.session.fail_login(&error.why);
+                self.session.fail_login(&error);
             }
             Step::Read(Ok(n)) if n > 0 => {
                 if let Connection::Open(open) = &mut self.connection {

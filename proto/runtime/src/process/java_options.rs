@@ -50,14 +50,13 @@ pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
 }
 
 /// Replaces `@FILE` and `-XX:VMOptionsFile=FILE` by the options in the file.
-fn expand_files(options: &str) -> Result<String, String> {
+fn expand_files(options: &str) -> std::io::Result<String> {
     let expand = |options: &str, prefix: &str| {
         let words = options.split_whitespace().map(|word| {
             let Some(path) = word.trim_matches(QUOTES).strip_prefix(prefix) else {
                 return Ok(word.to_owned());
             };
-            let bytes = read_file(path)
-                .map_err(|error| format!("a file with options cannot be read: {error}"))?;
+            let bytes = read_file(path)?;
             let text = proto::java::text::decode(&bytes);
             let words = text.lines().flat_map(|line| {
                 line.split_whitespace()
@@ -65,10 +64,18 @@ fn expand_files(options: &str) -> Result<String, String> {
             });
             Ok(words.collect::<Vec<_>>().join(" "))
         });
-        Ok::<_, String>(words.collect::<Result<Vec<String>, String>>()?.join(" "))
+        std::io::Result::Ok(words.collect::<std::io::Result<Vec<String>>>()?.join(" "))
     };
     // A file of the first kind may name one of the second.
     expand(&expand(options, "@")?, "-XX:VMOptionsFile=")
+}
+
+/// A variable that names a file with options, which cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[error("{variable}: a file with options cannot be read: {error}")]
+pub struct UnreadableOptions {
+    variable: String,
+    error: std::io::Error,
 }
 
 /// The options in a variable, with those in the files that it names.
@@ -78,9 +85,12 @@ pub fn variable(name: &str) -> Option<String> {
 }
 
 /// Refuses variables that name a file with options which cannot be read, as a Java machine does.
-pub fn refuse_unreadable_files(variables: &[&str]) -> Result<(), String> {
+pub fn refuse_unreadable_files(variables: &[&str]) -> Result<(), UnreadableOptions> {
     for name in variables {
-        expand_files(&env_var(name).unwrap_or_default()).map_err(|why| format!("{name}: {why}"))?;
+        expand_files(&env_var(name).unwrap_or_default()).map_err(|error| UnreadableOptions {
+            variable: (*name).to_owned(),
+            error,
+        })?;
     }
     Ok(())
 }

@@ -5,25 +5,35 @@
     reason = "reads the file that the operator names"
 )]
 
-use proto::java::jaas::{JaasFile, LoginModule};
+use proto::java::jaas::{JaasError, JaasFile, LoginModule};
 use proto::java::text::decode;
 use proto_runtime::process::console::env_var;
 use proto_runtime::process::java_options::{kafka_options, property};
 
 const OPTION: &str = "java.security.auth.login.config";
 
+/// A JAAS file that cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum JaasFileError {
+    #[error("{path} (-D{OPTION}) cannot be read: {error}")]
+    Unreadable { path: String, error: std::io::Error },
+    #[error(transparent)]
+    Malformed(#[from] JaasError),
+}
+
 /// Login modules of the first of these sections that the file has. `None`: there is no file, or none of them is in it.
-/// The error names the file.
-pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>, String> {
+pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>, JaasFileError> {
     let options = kafka_options();
     let Some(path) = jaas_path_in(&options) else {
         return Ok(None);
     };
-    let bytes = std::fs::read(&path)
-        .map_err(|error| format!("{path} (-D{OPTION}) cannot be read: {error}"))?;
+    let bytes = std::fs::read(&path).map_err(|error| JaasFileError::Unreadable {
+        path: path.clone(),
+        error,
+    })?;
     let home = |name: &str| env_var("HOME").filter(|_| name == "user.home");
     let value = |name: &str| property(&options, name).or_else(|| home(name));
-    let file = JaasFile::parse(&path, &decode(&bytes), value).map_err(|error| error.to_string())?;
+    let file = JaasFile::parse(&path, &decode(&bytes), value)?;
     let found = sections.iter().find_map(|name| file.section(name));
     Ok(found.map(<[LoginModule]>::to_vec))
 }

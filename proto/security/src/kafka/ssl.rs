@@ -5,39 +5,77 @@ use proto::java::text::{is_word, trim};
 use proto_runtime::process::java_options::kafka_property;
 
 use crate::tls::{
-    ClientAuth, Password, Revocation, Settings, Source, StoreSettings, WeakAlgorithms,
+    ClientAuth, NoLists, Password, Revocation, Setting, Settings, Source, StoreSettings,
+    WeakAlgorithms,
 };
 
-/// A key, and what is wrong with its value.
-pub type Invalid = (&'static str, String);
+/// A value that cannot be used. The text continues a sentence that begins with [`Self::key`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SslError {
+    #[error("ssl.keystore.certificate.chain is missing")]
+    KeyWithoutChain,
+    #[error("ssl.keystore.key is missing")]
+    ChainWithoutKey,
+    #[error("write required, requested or none")]
+    ClientAuth,
+    #[error("TLSv1.2 and TLSv1.3 are spoken: write one or both")]
+    Protocols,
+    #[error("write true or false")]
+    WeakCertificates,
+    #[error("write https, or nothing to accept certificates for other hosts")]
+    HostCheck,
+    #[error(transparent)]
+    Revocation(#[from] NoLists),
+}
+
+impl SslError {
+    /// The key that has the value.
+    pub fn key(&self) -> &'static str {
+        match self {
+            Self::KeyWithoutChain => "ssl.keystore.key",
+            Self::ChainWithoutKey => "ssl.keystore.certificate.chain",
+            Self::ClientAuth => "ssl.client.auth",
+            Self::Protocols => "ssl.enabled.protocols",
+            Self::WeakCertificates => WeakAlgorithms::KAFKA_KEY,
+            Self::HostCheck => "ssl.endpoint.identification.algorithm",
+            Self::Revocation(_) => "ssl.crl.location",
+        }
+    }
+}
+
+/// The keys that can give a setting. An earlier one outranks a later one.
+pub fn keys_of(setting: Setting) -> &'static [&'static str] {
+    match setting {
+        Setting::KeyStore => &["ssl.keystore.key", "ssl.keystore.location"],
+        Setting::KeyStorePassword => &["ssl.keystore.password"],
+        Setting::KeyPassword => &["ssl.key.password"],
+        Setting::TrustStore => &["ssl.truststore.certificates", "ssl.truststore.location"],
+        Setting::TrustStorePassword => &["ssl.truststore.password"],
+        Setting::CrlFile => &["ssl.crl.location"],
+        Setting::CipherSuites => &["ssl.cipher.suites"],
+    }
+}
 
 /// Reads the keys through `get`, which gives the text of a key that is set. Java's options for revoked certificates
 /// count too.
-pub fn settings(get: impl FnMut(&str) -> Option<String>) -> Result<Settings, Invalid> {
+pub fn settings(get: impl FnMut(&str) -> Option<String>) -> Result<Settings, SslError> {
     let mut settings = settings_without_java_options(get)?;
-    let revocation = settings.revocation.with_java_options(kafka_property);
-    settings.revocation = revocation.map_err(|why| ("ssl.crl.location", why))?;
+    settings.revocation = settings.revocation.with_java_options(kafka_property)?;
     Ok(settings)
 }
 
 /// Reads the keys alone, as ZooKeeper's client in Java does.
 pub fn settings_without_java_options(
     mut get: impl FnMut(&str) -> Option<String>,
-) -> Result<Settings, Invalid> {
+) -> Result<Settings, SslError> {
     let mut text = |key: &str| get(key).filter(|text| !trim(text).is_empty());
     let key_pem = text("ssl.keystore.key");
     let chain = text("ssl.keystore.certificate.chain");
     let key_pem = match (key_pem, chain) {
         (Some(key), Some(chain)) => Some(format!("{key}\n{chain}\n")),
         (None, None) => None,
-        (Some(_), None) => {
-            let why = "ssl.keystore.certificate.chain is missing".to_owned();
-            return Err(("ssl.keystore.key", why));
-        }
-        (None, Some(_)) => {
-            let why = "ssl.keystore.key is missing".to_owned();
-            return Err(("ssl.keystore.certificate.chain", why));
-        }
+        (Some(_), None) => return Err(SslError::KeyWithoutChain),
+        (None, Some(_)) => return Err(SslError::ChainWithoutKey),
     };
     let trusted_pem = text("ssl.truststore.certificates");
     let key_password = password(text("ssl.key.password"));
@@ -58,10 +96,7 @@ pub fn settings_without_java_options(
         Some(word) if word.eq_ignore_ascii_case("none") => ClientAuth::None,
         Some(word) if word.eq_ignore_ascii_case("requested") => ClientAuth::Want,
         Some(word) if word.eq_ignore_ascii_case("required") => ClientAuth::Need,
-        Some(_) => {
-            let why = "write required, requested or none".to_owned();
-            return Err(("ssl.client.auth", why));
-        }
+        Some(_) => return Err(SslError::ClientAuth),
     };
     let (tls12, tls13) = match text("ssl.enabled.protocols") {
         None => (true, true),
@@ -71,13 +106,12 @@ pub fn settings_without_java_options(
         ),
     };
     if !tls12 && !tls13 {
-        let why = "TLSv1.2 and TLSv1.3 are spoken: write one or both".to_owned();
-        return Err(("ssl.enabled.protocols", why));
+        return Err(SslError::Protocols);
     }
     let are_allowed = match text(WeakAlgorithms::KAFKA_KEY).as_deref().map(trim) {
         None => false,
         Some(word) if is_word(word, "true") || is_word(word, "false") => is_word(word, "true"),
-        Some(_) => return Err((WeakAlgorithms::KAFKA_KEY, "write true or false".to_owned())),
+        Some(_) => return Err(SslError::WeakCertificates),
     };
     let weak = WeakAlgorithms {
         are_allowed,
@@ -93,10 +127,7 @@ pub fn settings_without_java_options(
         None => true,
         Some("") => false,
         Some(word) if word.eq_ignore_ascii_case("https") => true,
-        Some(_) => {
-            let why = "write https, or nothing to accept certificates for other hosts".to_owned();
-            return Err(("ssl.endpoint.identification.algorithm", why));
-        }
+        Some(_) => return Err(SslError::HostCheck),
     };
     let ciphers = get("ssl.cipher.suites").unwrap_or_default();
     let ciphers = ciphers.split(',').map(|name| trim(name).to_owned());
@@ -150,7 +181,7 @@ fn store_settings(
 mod tests {
     use super::*;
 
-    fn read(lines: &str) -> Result<Settings, Invalid> {
+    fn read(lines: &str) -> Result<Settings, SslError> {
         settings(|key| {
             let mut pairs = lines.lines().filter_map(|line| line.split_once('='));
             pairs
@@ -189,7 +220,7 @@ mod tests {
                 "ssl.endpoint.identification.algorithm",
             ),
         ] {
-            assert_eq!(read(line).unwrap_err().0, key);
+            assert_eq!(read(line).unwrap_err().key(), key);
         }
     }
 }

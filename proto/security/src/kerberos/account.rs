@@ -1,10 +1,11 @@
 //! A principal and the source of its keys or tickets (Java: the options of `Krb5LoginModule`).
 
-use proto::java::jaas::LoginModule;
+use proto::java::jaas::{LoginModule, ModuleError};
 use proto::java::text::is_word;
 
 use super::gss::{self, Credential, Usage};
-use super::{CONFIG_PROPERTY, CONFIG_VARIABLE, Client, KerberosError};
+use super::{CONFIG_VARIABLE, Client, KerberosError};
+use crate::SharedError;
 
 /// The settings of a `Krb5LoginModule`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,25 +49,21 @@ impl Account {
         }
     }
 
-    /// Reads the module of a client. The error is the end of a sentence about its section.
-    pub fn for_client(module: &LoginModule) -> Result<Self, &'static str> {
+    /// Reads the module of a client.
+    pub fn for_client(module: &LoginModule) -> Result<Self, ModuleError> {
         let account = Self::read(module);
         match account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
             true => Ok(account),
-            false => Err(
-                "needs useKeyTab=true with keyTab=\"...\" and principal=\"...\", or useTicketCache=true, for Kerberos",
-            ),
+            false => Err(ModuleError::KerberosClient),
         }
     }
 
-    /// Reads the module of a server. The error is the end of a sentence about its section.
-    pub fn for_server(module: &LoginModule) -> Result<Self, &'static str> {
+    /// Reads the module of a server.
+    pub fn for_server(module: &LoginModule) -> Result<Self, ModuleError> {
         let account = Self::read(module);
         match account.keytab.is_some() && module.option("principal").is_some() {
             true => Ok(account),
-            false => {
-                Err("needs useKeyTab=true with keyTab=\"...\" and principal=\"...\" for Kerberos")
-            }
+            false => Err(ModuleError::KerberosServer),
         }
     }
 
@@ -88,21 +85,19 @@ impl Account {
         })
     }
 
-    /// Checks the library, `krb5.conf` and the keytab. Asks no KDC. The error is a sentence.
-    pub fn check(&self) -> Result<(), String> {
-        gss::load().map_err(|error| error.why)?;
+    /// Checks the library, `krb5.conf` and the keytab. Asks no KDC.
+    pub fn check(&self) -> Result<(), KerberosError> {
+        gss::load()?;
         // The library ignores a missing file, and then looks for KDCs in the DNS.
         let config = proto_runtime::process::console::env_var(CONFIG_VARIABLE);
         if let Some(path) = config.filter(|path| !path.contains(':')) {
-            std::fs::metadata(&path).map_err(|error| {
-                format!("{path} (-D{CONFIG_PROPERTY} or {CONFIG_VARIABLE}): {error}")
+            std::fs::metadata(&path).map_err(|error| KerberosError::NoConfig {
+                path,
+                error: SharedError::new(error),
             })?;
         }
         match self.keytab.is_some() && !self.uses_cache {
-            true => self
-                .acceptor_credential()
-                .map(drop)
-                .map_err(|error| error.why),
+            true => self.acceptor_credential().map(drop),
             false => Ok(()),
         }
     }
@@ -112,8 +107,11 @@ impl Account {
         let keytab = self.keytab.as_deref().unwrap_or_default();
         let store = [(c"keytab", format!("FILE:{keytab}"))];
         Credential::acquire(self.principal(), Usage::Server, &store).map_err(|error| {
-            let principal = self.principal().unwrap_or("any principal");
-            error.with_context(&format!("the keytab {keytab} gives no key of {principal}"))
+            KerberosError::NoKey {
+                keytab: keytab.to_owned(),
+                principal: self.principal.clone(),
+                cause: error.into(),
+            }
         })
     }
 
@@ -127,7 +125,9 @@ impl Account {
         if self.uses_cache {
             let store = self.cache.as_ref().map(|cache| (c"ccache", cache.clone()));
             let used = Credential::acquire(principal, Usage::Client, store.as_slice())
-                .map_err(|error| error.with_context("the ticket cache has no ticket (run kinit)"))
+                .map_err(|error| KerberosError::EmptyCache {
+                    cause: error.into(),
+                })
                 .and_then(&use_tickets);
             if used.is_ok() || keytab.is_none() {
                 return used;
@@ -140,8 +140,10 @@ impl Account {
             (c"ccache", format!("MEMORY:{name} {keytab}")),
         ];
         Credential::acquire(principal, Usage::Client, &store)
-            .map_err(|error| {
-                error.with_context(&format!("{name} cannot log in with the keytab {keytab}"))
+            .map_err(|error| KerberosError::KeytabLogin {
+                principal: name.to_owned(),
+                keytab: keytab.to_owned(),
+                cause: error.into(),
             })
             .and_then(use_tickets)
     }

@@ -8,11 +8,12 @@
 
 use std::fmt;
 
-use proto::zk::client::Exchange;
+use proto::zk::client::{Exchange, ExchangeError};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::gss::{self, Context, Credential, Name};
 use super::{Account, KerberosError, Service};
+use crate::SharedError;
 
 /// Size of the largest ticket of Active Directory.
 pub const MAX_TOKEN_BYTES: usize = 64 << 10;
@@ -29,10 +30,6 @@ async fn run_on_new_thread<T: Send + 'static>(
     threads: &'static Semaphore,
     work: impl FnOnce() -> Result<T, KerberosError> + Send + 'static,
 ) -> Result<T, KerberosError> {
-    let failed = |why: String| KerberosError {
-        why: format!("no thread for Kerberos: {why}"),
-        is_transient: true,
-    };
     let permit = threads.acquire().await;
     let (sender, result) = oneshot::channel();
     let thread = std::thread::Builder::new().name("kerberos".to_owned());
@@ -41,8 +38,10 @@ async fn run_on_new_thread<T: Send + 'static>(
         let _ = sender.send(work());
         drop(permit);
     });
-    spawned.map_err(|error| failed(error.to_string()))?;
-    result.await.map_err(|error| failed(error.to_string()))?
+    spawned.map_err(|error| KerberosError::NoThread(SharedError::new(error)))?;
+    result
+        .await
+        .map_err(|error| KerberosError::NoThread(SharedError::new(error)))?
 }
 
 /// A client's side of a login.
@@ -77,7 +76,10 @@ impl ClientExchange {
                 let (mut context, server) = (Context::new(), Name::new(&principal)?);
                 let (ticket, _) = context
                     .initiate(&credential, &server, &[])
-                    .map_err(|error| error.with_context(&format!("no ticket for {principal}")))?;
+                    .map_err(|error| KerberosError::NoTicket {
+                        server: principal.clone(),
+                        cause: error.into(),
+                    })?;
                 Ok(Self {
                     context,
                     credential,
@@ -97,45 +99,55 @@ impl ClientExchange {
 
     fn check_proof(&mut self, proof: &[u8]) -> Result<Vec<u8>, KerberosError> {
         if proof.is_empty() || proof.starts_with(b"realm=") {
-            return Err(KerberosError::new(
-                "it has no Kerberos, or refuses the ticket",
-            ));
+            return Err(KerberosError::NoProof);
         }
         match self
             .context
             .initiate(&self.credential, &self.server, proof)?
         {
             (token, true) => Ok(token),
-            (_, false) => Err(KerberosError::new("its proof is incomplete")),
+            (_, false) => Err(KerberosError::IncompleteProof),
         }
     }
 
     fn choose_layer(&mut self, offer: &[u8]) -> Result<Vec<u8>, KerberosError> {
         match self.context.verify(offer)?[..] {
             [layers, _, _, _] if layers & NO_LAYER[0] != 0 => self.context.wrap(&NO_LAYER),
-            _ => Err(KerberosError::new("it demands a security layer of SASL")),
+            _ => Err(KerberosError::SecurityLayer),
         }
     }
-}
 
-impl Exchange for ClientExchange {
-    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    /// Takes the server's token, which is empty in the first call. Returns the next token, or none after the login.
+    pub fn step(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, KerberosError> {
         let (response, next) = match &mut self.step {
             ClientStep::HasTicket(ticket) => (Ok(std::mem::take(ticket)), ClientStep::AwaitsProof),
             ClientStep::AwaitsProof => (self.check_proof(token), ClientStep::AwaitsOffer),
             ClientStep::AwaitsOffer => (self.choose_layer(token), ClientStep::Complete),
             ClientStep::Complete => return Ok(None),
         };
-        let response = response.map_err(|why| format!("the server {}: {why}", self.principal))?;
+        let response = response.map_err(|error| KerberosError::ServerToken {
+            server: self.principal.clone(),
+            cause: error.into(),
+        })?;
         self.step = next;
         Ok(Some(response))
     }
 
-    fn refusal(&self) -> String {
-        format!(
-            "the server refuses the ticket for {}: its log has the reason",
-            self.principal
-        )
+    /// The error for a refusal by the server.
+    pub fn refusal_error(&self) -> KerberosError {
+        KerberosError::RefusedByServer {
+            server: self.principal.clone(),
+        }
+    }
+}
+
+impl Exchange for ClientExchange {
+    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, ExchangeError> {
+        Ok(self.step(token)?)
+    }
+
+    fn refusal(&self) -> ExchangeError {
+        self.refusal_error().into()
     }
 }
 
@@ -174,20 +186,15 @@ impl ServerExchange {
     /// Checks a client's first token with the keytab.
     pub async fn begin(account: Account, ticket: Vec<u8>) -> Result<ServerStep, KerberosError> {
         if ticket.is_empty() {
-            let why = "it sent no ticket, and this server has only Kerberos";
-            return Err(KerberosError::new(why));
+            return Err(KerberosError::EmptyTicket);
         }
         check_size(&ticket)?;
         run_on_new_thread(&SERVER_THREADS, move || {
-            // The client is not at fault, and the keytab may be in the middle of its replacement.
-            let keys = account
-                .acceptor_credential()
-                .map_err(|error| KerberosError {
-                    is_transient: true,
-                    ..error
+            let keys = account.acceptor_credential()?;
+            let (context, principal, proof) =
+                Context::accept(&keys, &ticket).map_err(|error| KerberosError::Ticket {
+                    cause: error.into(),
                 })?;
-            let (context, principal, proof) = Context::accept(&keys, &ticket)
-                .map_err(|error| error.with_context("its ticket is refused"))?;
             let exchange = Box::new(Self {
                 context,
                 client: Client {
@@ -219,9 +226,11 @@ impl ServerExchange {
             return Ok(ServerStep::Challenge(self, offer));
         }
         let choice = self.context.verify(token);
-        let choice = choice.map_err(|error| error.with_context("its last token is refused"))?;
+        let choice = choice.map_err(|error| KerberosError::LastToken {
+            cause: error.into(),
+        })?;
         let [1, _, _, _, authzid @ ..] = &choice[..] else {
-            return Err(KerberosError::new("it demands a security layer of SASL"));
+            return Err(KerberosError::SecurityLayer);
         };
         self.client.authzid = String::from_utf8_lossy(authzid).into_owned();
         Ok(ServerStep::Complete(self.client))
@@ -231,8 +240,6 @@ impl ServerExchange {
 fn check_size(token: &[u8]) -> Result<(), KerberosError> {
     match token.len() {
         ..=MAX_TOKEN_BYTES => Ok(()),
-        _ => Err(KerberosError::new(format!(
-            "its token has more than {MAX_TOKEN_BYTES} bytes"
-        ))),
+        _ => Err(KerberosError::LongToken),
     }
 }

@@ -15,8 +15,9 @@ use std::sync::OnceLock;
 use libloading::Library;
 
 use super::KerberosError;
+use crate::SharedError;
 
-const LIBRARY: &str = "libgssapi_krb5.so.2";
+pub(super) const LIBRARY: &str = "libgssapi_krb5.so.2";
 
 /// Bits of a major status that mean failure.
 const ERROR_BITS: u32 = 0xffff_0000;
@@ -25,8 +26,6 @@ const CONTINUE_NEEDED: u32 = 1;
 const CLIENT_FLAGS: u32 = 2 | 8 | 32;
 /// Number of Kerberos' error 0.
 const ERROR_BASE: i32 = -1_765_328_384;
-/// Client not valid yet, service unavailable, ticket not valid yet, replay, no KDC answers, no KDC has an address.
-const TRANSIENT_ERRORS: [i32; 6] = [21, 29, 33, 34, 156, 220];
 
 type Handle = *mut c_void;
 type Status = *mut u32;
@@ -124,10 +123,10 @@ functions! {
     krb5_free_host_realm(Handle, *const *mut c_char) -> i32;
 }
 
-static API: OnceLock<Result<Api, String>> = OnceLock::new();
+static API: OnceLock<Result<Api, KerberosError>> = OnceLock::new();
 
 /// Makes all later calls fail with this reason.
-pub(super) fn disable(why: String) {
+pub(super) fn disable(why: KerberosError) {
     let _ = API.set(Err(why));
 }
 
@@ -137,14 +136,8 @@ pub(super) fn load() -> Result<(), KerberosError> {
 }
 
 fn api() -> Result<&'static Api, KerberosError> {
-    let loaded = API.get_or_init(|| {
-        Api::load().map_err(|error| {
-            format!(
-                "Kerberos needs the library {LIBRARY} ({error}): install the package libgssapi-krb5-2 or krb5-libs"
-            )
-        })
-    });
-    loaded.as_ref().map_err(KerberosError::new)
+    let load = || Api::load().map_err(|error| KerberosError::NoLibrary(SharedError::new(error)));
+    API.get_or_init(load).as_ref().map_err(KerberosError::clone)
 }
 
 impl Buffer {
@@ -199,9 +192,9 @@ impl Api {
         let detail = Some(minor).filter(|minor| *minor != 0);
         let detail = detail.map(|minor| text(minor, 2));
         let detail = detail.filter(|text| !["", "Success", "Unknown error"].contains(&text.trim()));
-        Err(KerberosError {
-            why: detail.unwrap_or_else(|| text(major, 1)).trim().to_owned(),
-            is_transient: TRANSIENT_ERRORS.contains(&(minor as i32).wrapping_sub(ERROR_BASE)),
+        Err(KerberosError::Library {
+            text: detail.unwrap_or_else(|| text(major, 1)).trim().to_owned(),
+            code: (minor as i32).wrapping_sub(ERROR_BASE),
         })
     }
 }
@@ -251,8 +244,7 @@ impl Name {
         let major =
             unsafe { (api.gss_display_name)(&mut minor, self.0.0, &mut text.1, null_mut()) };
         api.check(major, minor)?;
-        String::from_utf8(text.to_vec())
-            .map_err(|_| KerberosError::new("the principal is not UTF-8"))
+        String::from_utf8(text.to_vec()).map_err(|_| KerberosError::PrincipalEncoding)
     }
 }
 
@@ -277,7 +269,7 @@ impl Credential {
         let name = principal.map_or_else(|| Ok(Name::none()), Name::new)?;
         let values = store.iter().map(|(_, value)| CString::new(value.as_str()));
         let values: Result<Vec<CString>, _> = values.collect();
-        let values = values.map_err(|_| KerberosError::new("a path has a null character"))?;
+        let values = values.map_err(|_| KerberosError::NullInPath)?;
         let pairs = store.iter().zip(&values);
         let pairs: Vec<_> = pairs
             .map(|((key, _), value)| [key.as_ptr(), value.as_ptr()])
@@ -381,9 +373,7 @@ impl Context {
         };
         match api.check(major, minor)? {
             true => Ok((context, client.display_name()?, output.to_vec())),
-            false => Err(KerberosError::new(
-                "the token is not a complete request of Kerberos 5",
-            )),
+            false => Err(KerberosError::IncompleteTicket),
         }
     }
 

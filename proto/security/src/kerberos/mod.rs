@@ -3,12 +3,14 @@
 //! | file | what it is |
 //! | --- | --- |
 //! | `account` | a `Krb5LoginModule` of a JAAS file: principal, keytab, ticket cache |
+//! | `error` | the reasons of failed logins |
 //! | `exchange` | the client's and the server's side of RFC 4752 |
 //! | `gss` | the calls into `libgssapi_krb5.so.2`, and all `unsafe` code |
 //! | `rules` | principals, and the rules that make user names of them. Pure |
 //! | `service` | the principal of a server that a client asks for |
 
 mod account;
+mod error;
 mod exchange;
 mod gss;
 mod rules;
@@ -18,38 +20,15 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 pub use account::Account;
+pub use error::KerberosError;
 pub use exchange::{Client, ClientExchange, MAX_TOKEN_BYTES, ServerExchange, ServerStep};
-pub use rules::{Principal, Rules};
+pub use rules::{NameError, Principal, RuleError, Rules};
 pub use service::{Service, canonical_name};
 
 /// The Java property that names `krb5.conf`.
 pub const CONFIG_PROPERTY: &str = "java.security.krb5.conf";
 /// The variable from which the library takes that file.
 const CONFIG_VARIABLE: &str = "KRB5_CONFIG";
-
-/// Reason of a failed login.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{why}")]
-pub struct KerberosError {
-    pub why: String,
-    /// another try may succeed: no KDC has answered, or a ticket is not valid yet
-    pub is_transient: bool,
-}
-
-impl KerberosError {
-    fn new(why: impl Into<String>) -> Self {
-        Self {
-            why: why.into(),
-            is_transient: false,
-        }
-    }
-
-    /// Puts the failed action before the reason.
-    fn with_context(self, action: &str) -> Self {
-        let why = format!("{action}: {}", self.why);
-        Self { why, ..self }
-    }
-}
 
 /// Makes the library read this `krb5.conf`. Call it first in `main`.
 ///
@@ -68,9 +47,10 @@ pub fn use_config(path: &str) {
             .exec(),
         (_, Err(error)) => error,
     };
-    gss::disable(format!(
-        "-D{CONFIG_PROPERTY} cannot be applied ({error}): set {CONFIG_VARIABLE}={path}"
-    ));
+    gss::disable(KerberosError::ConfigNotApplied {
+        path: path.to_owned(),
+        error: crate::SharedError::new(error),
+    });
 }
 
 /// The default realm of the library's configuration.

@@ -78,8 +78,33 @@ impl Default for Rules {
     }
 }
 
-fn invalid_rule_message(rule: &str) -> String {
-    format!("{rule} is not a rule: write DEFAULT, or one like RULE:[1:$1@$0](.*@REALM)s/@.*//")
+/// A rule that cannot be read. `rule` is the text from the rule's beginning on.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RuleError {
+    #[error("{rule} is not a rule: write DEFAULT, or one like RULE:[1:$1@$0](.*@REALM)s/@.*//")]
+    Syntax { rule: String },
+    /// `reason` is from the library of regular expressions.
+    #[error("a pattern in {rule} is not valid: {reason}")]
+    Pattern { rule: String, reason: String },
+}
+
+/// Reason for which a principal has no user name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NameError {
+    #[error("the principal is neither name@REALM nor name/host@REALM")]
+    MalformedPrincipal,
+    #[error("no rule applies to the principal")]
+    NoRule,
+    #[error("${number} in {format} is not a part of the principal")]
+    NoSuchPart { number: String, format: String },
+    #[error("a rule gives the name {name:?}, which has a / or an @")]
+    NotSimple { name: String },
+}
+
+fn syntax_error(rule: &str) -> RuleError {
+    RuleError::Syntax {
+        rule: rule.to_owned(),
+    }
 }
 
 /// Takes the text up to `end`, and `end`, off `rest`.
@@ -96,23 +121,24 @@ fn take_prefix(rest: &mut &str, prefix: &str) -> bool {
 }
 
 /// Takes the first rule off `rest`.
-fn take_rule(rest: &mut &str) -> Result<Rule, String> {
+fn take_rule(rest: &mut &str) -> Result<Rule, RuleError> {
     let whole = *rest;
     if take_prefix(rest, "DEFAULT") {
         return Ok(Rule::Default);
     }
     if !take_prefix(rest, "RULE:[") {
-        return Err(invalid_rule_message(whole));
+        return Err(syntax_error(whole));
     }
     let part = |rest: &mut &str, end| {
         let taken = take_until(rest, end).map(str::to_owned);
-        taken.ok_or_else(|| invalid_rule_message(whole))
+        taken.ok_or_else(|| syntax_error(whole))
     };
-    let bad_pattern = |why: String| format!("a pattern in {whole} is not valid: {why}");
+    let bad_pattern = |reason| RuleError::Pattern {
+        rule: whole.to_owned(),
+        reason,
+    };
     let mut rule = Custom {
-        parts: part(rest, ':')?
-            .parse()
-            .map_err(|_| invalid_rule_message(whole))?,
+        parts: part(rest, ':')?.parse().map_err(|_| syntax_error(whole))?,
         format: part(rest, ']')?,
         filter: None,
         substitution: None,
@@ -135,8 +161,8 @@ fn take_rule(rest: &mut &str) -> Result<Rule, String> {
 }
 
 impl Rules {
-    /// Reads `zookeeper.security.auth_to_local`: rules with blanks between them. The error is the end of a sentence.
-    pub fn parse_zookeeper(text: &str) -> Result<Self, String> {
+    /// Reads `zookeeper.security.auth_to_local`: rules with blanks between them.
+    pub fn parse_zookeeper(text: &str) -> Result<Self, RuleError> {
         let (mut rules, mut rest) = (Vec::new(), trim(text));
         while !rest.is_empty() {
             rules.push(take_rule(&mut rest)?);
@@ -147,7 +173,7 @@ impl Rules {
     }
 
     /// Reads the items of `sasl.kerberos.principal.to.local.rules`. A rule can end with `/L` or `/U`.
-    pub fn parse_kafka(items: &[String]) -> Result<Self, String> {
+    pub fn parse_kafka(items: &[String]) -> Result<Self, RuleError> {
         let mut rules = Vec::new();
         for item in items {
             let mut rest = item.as_str();
@@ -156,7 +182,7 @@ impl Rules {
                 (_, "") | (Rule::Custom(_), "/") => {}
                 (Rule::Custom(rule), "L" | "/L") => rule.change_case = Some(str::to_lowercase),
                 (Rule::Custom(rule), "U" | "/U") => rule.change_case = Some(str::to_uppercase),
-                _ => return Err(invalid_rule_message(item)),
+                _ => return Err(syntax_error(item)),
             }
             rules.push(rule);
         }
@@ -164,19 +190,18 @@ impl Rules {
         Ok(Self { text, rules })
     }
 
-    /// The user name of a client. The error is the end of a sentence.
-    pub fn user_of(&self, client: &Client) -> Result<String, String> {
-        let principal = Principal::parse(&client.principal)
-            .ok_or("the principal is neither name@REALM nor name/host@REALM")?;
+    /// The user name of a client.
+    pub fn user_of(&self, client: &Client) -> Result<String, NameError> {
+        let principal = Principal::parse(&client.principal).ok_or(NameError::MalformedPrincipal)?;
         self.short_name(principal, &client.default_realm)
     }
 
-    /// The user name of a principal. The error is the end of a sentence.
+    /// The user name of a principal.
     pub fn short_name(
         &self,
         principal: Principal<'_>,
         default_realm: &str,
-    ) -> Result<String, String> {
+    ) -> Result<String, NameError> {
         let Some(realm) = principal.realm else {
             return Ok(principal.name.to_owned());
         };
@@ -191,21 +216,19 @@ impl Rules {
             };
             match name {
                 Some(name) if name.contains(['/', '@']) => {
-                    return Err(format!(
-                        "a rule gives the name {name:?}, which has a / or an @"
-                    ));
+                    return Err(NameError::NotSimple { name });
                 }
                 Some(name) => return Ok(name),
                 None => {}
             }
         }
-        Err("no rule applies to the principal".to_owned())
+        Err(NameError::NoRule)
     }
 }
 
 impl Custom {
     /// `values` are the realm and the parts of the principal: `$0`, `$1`, `$2`.
-    fn apply(&self, values: &[&str]) -> Result<Option<String>, String> {
+    fn apply(&self, values: &[&str]) -> Result<Option<String>, NameError> {
         if values.len() - 1 != self.parts {
             return Ok(None);
         }
@@ -215,11 +238,9 @@ impl Custom {
             let (number, rest) =
                 piece.split_at(piece.bytes().take_while(u8::is_ascii_digit).count());
             let value = number.parse().ok().and_then(|at: usize| values.get(at));
-            let missing = || {
-                format!(
-                    "${number} in {} is not a part of the principal",
-                    self.format
-                )
+            let missing = || NameError::NoSuchPart {
+                number: number.to_owned(),
+                format: self.format.clone(),
             };
             name.push_str(value.ok_or_else(missing)?);
             name.push_str(rest);
@@ -249,7 +270,7 @@ mod tests {
         rules.short_name(Principal::parse(principal)?, "LAB").ok()
     }
 
-    fn kafka(text: &str) -> Result<Rules, String> {
+    fn kafka(text: &str) -> Result<Rules, RuleError> {
         Rules::parse_kafka(&text.split(',').map(str::to_owned).collect::<Vec<_>>())
     }
 

@@ -9,8 +9,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Request, Response, StatusCode, Uri, header};
+use hyper::{Request, Response, Uri, header};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::java::jaas::LoginModule;
 use proto_runtime::net::resolver;
 use proto_runtime::process::java_options;
@@ -19,13 +20,15 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::Keys;
+use super::error::{InvalidKey, Problem, RequestCause, RequestError};
+use crate::SharedError;
 use crate::kafka::ssl;
-use crate::kafka::ssl::Invalid;
 use crate::tls::{Connector, Password, Settings, StoreSettings, Stream};
+use crate::url::path_of_file_url;
 
 /// Property that limits the URLs of Kafka's handlers. In 3.9 all are allowed without it.
-const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
-const MAX_BODY_BYTES: usize = 1 << 20;
+pub(super) const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+pub(super) const MAX_BODY_BYTES: usize = 1 << 20;
 /// Characters of a provider's error text that a message quotes.
 const MAX_QUOTED_CHARS: usize = 200;
 /// Java waits without a limit by default.
@@ -51,15 +54,6 @@ pub(super) struct Server {
     read_timeout: Duration,
 }
 
-/// A request without a result.
-#[derive(Debug, Clone)]
-pub(super) struct RequestError {
-    /// a sentence with the URL
-    pub(super) why: String,
-    /// another attempt has the same result
-    pub(super) is_final: bool,
-}
-
 /// The URL without its query, which may have a secret.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -79,15 +73,12 @@ impl Endpoint {
         key: &'static str,
         keys: &mut Keys<'_>,
         module: Option<&LoginModule>,
-    ) -> Result<Self, Invalid> {
+    ) -> Result<Self, InvalidKey> {
         let url = keys.text(key);
-        let url = url.ok_or_else(|| (key, "the URL of the identity provider is missing".into()))?;
+        let url = url.ok_or(Problem::NoUrl.of_key(key))?;
         if let Some((list, variable)) = java_options::kafka_property(ALLOWED_URLS) {
             if !list.split(',').any(|allowed| allowed == url) {
-                return Err((
-                    key,
-                    format!("-D{ALLOWED_URLS} of {variable} does not list this URL"),
-                ));
+                return Err(Problem::UrlNotAllowed { variable }.of_key(key));
             }
         }
         let timeouts = [
@@ -96,44 +87,34 @@ impl Endpoint {
         ];
         let tls = || {
             let settings = ssl::settings(|key| module?.option(key).map(str::to_owned));
-            let settings = settings.map_err(|(option, why)| format!("option {option}: {why}"))?;
+            let settings = settings.map_err(Problem::SslOption)?;
             connector(key, settings, "ssl.truststore.location")
         };
-        Self::parse(&url, timeouts, tls).map_err(|why| (key, why))
+        Self::parse(&url, timeouts, tls).map_err(|problem| problem.of_key(key))
     }
 
     /// Reads a URL. `tls` is called for `https:`.
     pub(super) fn parse(
         url: &str,
         [connect_timeout, read_timeout]: [Duration; 2],
-        tls: impl FnOnce() -> Result<Connector, String>,
-    ) -> Result<Self, String> {
+        tls: impl FnOnce() -> Result<Connector, Problem>,
+    ) -> Result<Self, Problem> {
         let (scheme, rest) = url.split_once(':').unwrap_or_default();
         let tls = match scheme.to_ascii_lowercase().as_str() {
-            "file" => {
-                let path = percent_encoding::percent_decode_str(rest)
-                    .decode_utf8_lossy()
-                    .into_owned();
-                let local = path.strip_prefix("//localhost/").map(|p| format!("/{p}"));
-                let path = local
-                    .as_deref()
-                    .or(path.strip_prefix("//"))
-                    .unwrap_or(&path);
-                return Ok(Self::File(path.into()));
-            }
+            "file" => return Ok(Self::File(path_of_file_url(rest))),
             "http" => None,
             "https" => Some(tls()?),
-            _ => return Err("write a URL that begins with https:, http: or file:".to_owned()),
+            _ => return Err(Problem::Scheme),
         };
         let url = url.parse::<Uri>().ok().filter(|url| url.scheme().is_some());
         let server = Server {
-            url: url.ok_or("the URL is malformed")?,
+            url: url.ok_or(Problem::MalformedUrl)?,
             tls,
             connect_timeout,
             read_timeout,
         };
         if server.authority().contains('@') {
-            return Err("remove user and password from the URL".to_owned());
+            return Err(Problem::UserInUrl);
         }
         Ok(Self::Http(Box::new(server)))
     }
@@ -149,48 +130,27 @@ impl Endpoint {
         authorization: Option<&str>,
         form: Option<&str>,
     ) -> Result<Bytes, RequestError> {
-        let failed = |why: String, is_final| RequestError {
-            why: format!("{self}: {why}"),
-            is_final,
-        };
-        let server = match self {
-            Self::Http(server) => server,
+        let read = match self {
+            Self::Http(server) => server.read(authorization, form).await,
             Self::File(path) => {
                 let path = path.clone();
                 let read = tokio::task::spawn_blocking(move || read_file(&path)).await;
-                let read = read.unwrap_or_else(|error| Err(error.to_string()));
-                return read.map_err(|why| failed(why, true));
+                read.unwrap_or_else(|error| Err(RequestCause::Task(SharedError::new(error))))
             }
         };
-        let stream = timeout(server.connect_timeout, server.connect()).await;
-        let stream = stream.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-        let stream = stream.map_err(|error| {
-            let is_untrusted = error.kind() == std::io::ErrorKind::InvalidData;
-            failed(format!("cannot connect: {error}"), is_untrusted)
-        })?;
-        let request = server.send_request(stream, authorization, form);
-        let response = timeout(server.read_timeout, request).await;
-        let late = |_| {
-            Err(format!(
-                "no answer within {} ms",
-                server.read_timeout.as_millis()
-            ))
-        };
-        let response = response.unwrap_or_else(late);
-        let response = response.map_err(|why| failed(why, false))?;
-        let status = response.status();
-        if status.is_success() {
-            return Ok(response.into_body());
+        read.map_err(|cause| self.error(cause))
+    }
+
+    pub(super) fn error(&self, cause: RequestCause) -> RequestError {
+        RequestError {
+            url: self.to_string(),
+            cause,
         }
-        let may_pass = status.is_server_error()
-            || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
-        let why = format!("the answer is {status}{}", describe_error(&response));
-        Err(failed(why, !may_pass))
     }
 }
 
 /// In Java 0 means no limit.
-fn timeout_of(keys: &mut Keys<'_>, key: &'static str) -> Result<Duration, Invalid> {
+fn timeout_of(keys: &mut Keys<'_>, key: &'static str) -> Result<Duration, InvalidKey> {
     let limit = keys.millis(key, DEFAULT_TIMEOUT_MS)?;
     Ok(if limit.is_zero() {
         Duration::MAX
@@ -199,19 +159,19 @@ fn timeout_of(keys: &mut Keys<'_>, key: &'static str) -> Result<Duration, Invali
     })
 }
 
-pub(super) fn read_file(path: &Path) -> Result<Bytes, String> {
+pub(super) fn read_file(path: &Path) -> Result<Bytes, RequestCause> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path)
         .and_then(|file| file.take(MAX_BODY_BYTES as u64 + 1).read_to_end(&mut bytes));
     match read {
         Ok(0..=MAX_BODY_BYTES) => Ok(proto::java::text::decode(&bytes).into_owned().into()),
-        Ok(_) => Err(format!("the file has more than {MAX_BODY_BYTES} bytes")),
-        Err(error) => Err(format!("the file cannot be read: {error}")),
+        Ok(_) => Err(RequestCause::LongFile),
+        Err(error) => Err(RequestCause::UnreadableFile(SharedError::new(error))),
     }
 }
 
 /// The target of a redirection, or the error of RFC 6749, section 5.2.
-fn describe_error(response: &Response<Bytes>) -> String {
+fn error_details(response: &Response<Bytes>) -> Vec<String> {
     let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     let location = response.headers().get(header::LOCATION);
     let location = location.and_then(|value| value.to_str().ok());
@@ -221,20 +181,20 @@ fn describe_error(response: &Response<Bytes>) -> String {
         json["error_description"].as_str(),
     ];
     let quoted = |text: &str| text.chars().take(MAX_QUOTED_CHARS).collect::<String>();
-    let parts = parts.into_iter().flatten();
-    parts.map(|text| format!(", {:?}", quoted(text))).collect()
+    parts.into_iter().flatten().map(quoted).collect()
 }
 
 /// Encodes a value of a form, as Java's `URLEncoder`.
 pub(super) fn form_encode(text: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b".-*_".contains(&byte) => {
-            char::from(byte).to_string()
-        }
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'.')
+        .remove(b'-')
+        .remove(b'*')
+        .remove(b'_')
+        .remove(b' ');
+    utf8_percent_encode(text, ESCAPED)
+        .to_string()
+        .replace(' ', "+")
 }
 
 pub(super) fn basic_authorization(id: &str, secret: &str) -> String {
@@ -245,8 +205,8 @@ pub(super) fn basic_authorization(id: &str, secret: &str) -> String {
 pub(super) fn connector(
     name: &str,
     mut settings: Settings,
-    option: &str,
-) -> Result<Connector, String> {
+    option: &'static str,
+) -> Result<Connector, Problem> {
     let of_java = || {
         let options = java_options::kafka_options();
         let path = java_options::property(&options, "javax.net.ssl.trustStore")?;
@@ -267,11 +227,9 @@ pub(super) fn connector(
         .or_else(of_java)
         .or_else(of_system);
     if settings.trust_store.is_none() {
-        return Err(format!(
-            "https needs certificates to trust, and the system has none: add the option {option}"
-        ));
+        return Err(Problem::NoTrustStore { option });
     }
-    Connector::new(name, settings)
+    Connector::new(name, settings).map_err(|error| Problem::Tls(Box::new(error)))
 }
 
 impl Server {
@@ -279,6 +237,29 @@ impl Server {
         self.url
             .authority()
             .map_or("", |authority| authority.as_str())
+    }
+
+    async fn read(
+        &self,
+        authorization: Option<&str>,
+        form: Option<&str>,
+    ) -> Result<Bytes, RequestCause> {
+        let stream = timeout(self.connect_timeout, self.connect()).await;
+        let stream = stream.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+        let stream = stream.map_err(|error| match error.kind() {
+            std::io::ErrorKind::InvalidData => RequestCause::Untrusted(SharedError::new(error)),
+            _ => RequestCause::Unreachable(SharedError::new(error)),
+        })?;
+        let request = self.send_request(stream, authorization, form);
+        let response = timeout(self.read_timeout, request).await;
+        let response = response.map_err(|_| RequestCause::Timeout(self.read_timeout))??;
+        match response.status() {
+            status if status.is_success() => Ok(response.into_body()),
+            status => Err(RequestCause::Status {
+                status,
+                details: error_details(&response),
+            }),
+        }
     }
 
     async fn connect(&self) -> std::io::Result<Stream> {
@@ -297,7 +278,7 @@ impl Server {
         stream: Stream,
         authorization: Option<&str>,
         form: Option<&str>,
-    ) -> Result<Response<Bytes>, String> {
+    ) -> Result<Response<Bytes>, RequestCause> {
         let target = self.url.path_and_query().map_or("/", |path| path.as_str());
         let mut request = Request::builder()
             .uri(target)
@@ -318,15 +299,18 @@ impl Server {
                 .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
                 .body(Full::from(form.to_owned())),
         };
-        let request = request.map_err(|error| error.to_string())?;
+        let request = request.map_err(|error| RequestCause::Http(SharedError::new(error)))?;
         let opened = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = opened.map_err(|error| error.to_string())?;
+        let (mut sender, connection) =
+            opened.map_err(|error| RequestCause::Http(SharedError::new(error)))?;
         // The sender is dropped with the answer, which ends the connection.
         let answer = async move {
             let response = sender.send_request(request).await;
-            let (head, body) = response.map_err(|error| error.to_string())?.into_parts();
+            let (head, body) = response
+                .map_err(|error| RequestCause::Http(SharedError::new(error)))?
+                .into_parts();
             let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
-            let body = body.map_err(|error| format!("the answer cannot be read: {error}"))?;
+            let body = body.map_err(|error| RequestCause::Body(SharedError::new(error)))?;
             Ok(Response::from_parts(head, body.to_bytes()))
         };
         tokio::join!(answer, connection).0

@@ -1,7 +1,7 @@
 //! The public keys of an identity provider (JWKS, RFC 7517), and the signatures of its tokens (RFC 7518). Pure. Mirrors
 //! jose4j's `JsonWebKeySet` and `VerificationJwkSelector`.
 
-use proto::sasl::jwt::{Jwt, decode};
+use proto::sasl::jwt::{Jwt, SignatureError, decode};
 use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
@@ -37,21 +37,6 @@ enum Material {
 enum Algorithm {
     Rsa(&'static RsaParameters),
     Curve(&'static str, &'static dyn signature::VerificationAlgorithm),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum SignatureError {
-    #[error("The token has no signature")]
-    Missing,
-    #[error(
-        "The token is not signed with one of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 and EdDSA"
-    )]
-    Algorithm,
-    /// A newer key set may have the key.
-    #[error("The token is signed with a key that the identity provider does not publish")]
-    UnknownKey,
-    #[error("The signature of the token is wrong, or its RSA key has fewer than 2048 bits")]
-    Wrong,
 }
 
 impl KeySet {

@@ -3,6 +3,7 @@
 //! | file | what it has | in Java |
 //! | --- | --- | --- |
 //! | `endpoint` | a `file:`, `http:` or `https:` URL, and requests to it | `HttpURLConnection` |
+//! | `error` | faults of settings and of requests | |
 //! | `key_set` | a provider's public keys, and signatures. Pure | `JsonWebKeySet` |
 //! | `validator` | a listener's check of tokens, with keys that are kept current | `OAuthBearerValidatorCallbackHandler` |
 //! | `token_source` | a client's tokens | `OAuthBearerLoginCallbackHandler` |
@@ -13,20 +14,20 @@
 )]
 
 mod endpoint;
+mod error;
 mod key_set;
 mod strimzi;
 mod token_source;
 mod validator;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use proto::java::text::trim;
 
-pub use key_set::{KeySet, SignatureError};
+pub use error::{InvalidKey, KeysError, Problem};
+pub use key_set::KeySet;
 pub use token_source::TokenSource;
 pub use validator::{Rejection, Validator};
-
-use crate::kafka::ssl::Invalid;
 
 /// Package of Kafka's callback handlers.
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
@@ -73,13 +74,13 @@ impl Keys<'_> {
         Some(trim(&text).to_owned()).filter(|text| !text.is_empty())
     }
 
-    fn number(&mut self, key: &'static str, default: f64) -> Result<f64, Invalid> {
+    fn number(&mut self, key: &'static str, default: f64) -> Result<f64, InvalidKey> {
         let number = self.text(key).map_or(Ok(default), |text| text.parse());
         let number = number.ok().filter(|n| n.is_finite() && *n >= 0.0);
-        number.ok_or_else(|| (key, "write a number, 0 or more".to_owned()))
+        number.ok_or(Problem::NotNumber.of_key(key))
     }
 
-    fn millis(&mut self, key: &'static str, default: f64) -> Result<Duration, Invalid> {
+    fn millis(&mut self, key: &'static str, default: f64) -> Result<Duration, InvalidKey> {
         Ok(Duration::from_millis(self.number(key, default)? as u64))
     }
 
@@ -88,28 +89,18 @@ impl Keys<'_> {
         &mut self,
         first: &'static str,
         max: &'static str,
-    ) -> Result<(Duration, Duration), Invalid> {
+    ) -> Result<(Duration, Duration), InvalidKey> {
         let first = self.millis(first, 100.0)?.max(Duration::from_millis(1));
         Ok((first, self.millis(max, 10_000.0)?.max(first)))
     }
 
-    fn handler(&mut self, key: &'static str, side: &str) -> Result<Handler, Invalid> {
+    fn handler(&mut self, key: &'static str, side: &'static str) -> Result<Handler, InvalidKey> {
         let Some(class) = self.text(key) else {
             return Ok(Handler::Unsecured);
         };
-        Handler::from_class(&class, side).ok_or_else(|| {
-            let known = Handler::provider_class(side);
-            (
-                key,
-                format!("{class} is a Java class that cannot be loaded: {known} is built in"),
-            )
-        })
+        let handler = Handler::from_class(&class, side);
+        handler.ok_or_else(|| Problem::UnknownClass { class, side }.of_key(key))
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as i64)
 }
 
 #[cfg(test)]

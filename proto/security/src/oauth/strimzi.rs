@@ -11,10 +11,11 @@ use proto_runtime::process::java_options::kafka_property;
 
 use super::JAAS;
 use super::endpoint::{Endpoint, basic_authorization, connector, form_encode};
+use super::error::{InvalidKey, Problem};
 use super::key_set::Selection;
 use super::token_source::Grant;
 use super::validator::KeySettings;
-use crate::kafka::ssl::{self, Invalid};
+use crate::kafka::ssl;
 
 pub(super) const VALIDATOR_CLASS: &str =
     "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler";
@@ -69,35 +70,40 @@ impl Options<'_> {
     }
 
     /// An error without the option's value, which may be a secret.
-    fn error(&self, name: &str, why: &str) -> Invalid {
-        match self.find(name) {
-            Some((_, place)) => (JAAS, format!("{place}: {why}")),
-            None => (JAAS, format!("the option {name} is missing: {why}")),
-        }
+    fn error(&self, name: &str, problem: Problem) -> InvalidKey {
+        let problem = Box::new(problem);
+        let problem = match self.find(name) {
+            Some((_, place)) => Problem::StrimziOption { place, problem },
+            None => Problem::MissingStrimziOption {
+                name: name.to_owned(),
+                problem,
+            },
+        };
+        problem.of_key(JAAS)
     }
 
-    fn required(&self, name: &str, why: &str) -> Result<String, Invalid> {
-        self.text(name).ok_or_else(|| self.error(name, why))
+    fn required(&self, name: &str, need: Problem) -> Result<String, InvalidKey> {
+        self.text(name).ok_or_else(|| self.error(name, need))
     }
 
-    fn switch(&self, name: &str, default: bool) -> Result<bool, Invalid> {
+    fn switch(&self, name: &str, default: bool) -> Result<bool, InvalidKey> {
         match self.text(name).map(|text| text.to_lowercase()).as_deref() {
             None => Ok(default),
             Some("true" | "yes" | "y" | "1") => Ok(true),
             Some("false" | "no" | "n" | "0") => Ok(false),
-            Some(_) => Err(self.error(name, "write true or false")),
+            Some(_) => Err(self.error(name, Problem::NotSwitch)),
         }
     }
 
     /// A negative number counts as 0.
-    fn seconds(&self, name: &str, default: i32) -> Result<Duration, Invalid> {
+    fn seconds(&self, name: &str, default: i32) -> Result<Duration, InvalidKey> {
         let number = self.text(name).map_or(Ok(default), |text| text.parse());
-        let number = number.map_err(|_| self.error(name, "write a whole number of seconds"))?;
+        let number = number.map_err(|_| self.error(name, Problem::NotSeconds))?;
         Ok(Duration::from_secs(u64::try_from(number).unwrap_or(0)))
     }
 
     /// Refuses the options in `refused`, and those of the login module that no list has.
-    fn refuse_unserved(&self, refused: &str) -> Result<(), Invalid> {
+    fn refuse_unserved(&self, refused: &str) -> Result<(), InvalidKey> {
         let is_known = |name: &str| {
             let lists = [SERVED, HARMLESS, REFUSED_BY_VALIDATOR, REFUSED_BY_LOGIN];
             let mut known = lists.into_iter().flat_map(str::split_whitespace);
@@ -110,19 +116,16 @@ impl Options<'_> {
         let refused = refused.map(|name| format!("oauth.{name}"));
         let mut names = refused.chain(unknown.map(str::to_owned));
         match names.find(|name| self.find(name).is_some()) {
-            Some(name) => Err(self.error(
-                &name,
-                "this option of Strimzi is not served: keep Apache's programs if you need it",
-            )),
+            Some(name) => Err(self.error(&name, Problem::NotServed)),
             None => Ok(()),
         }
     }
 
-    fn endpoint(&self, name: &'static str) -> Result<Endpoint, Invalid> {
-        let url = self.required(name, "write the URL of the identity provider")?;
+    fn endpoint(&self, name: &'static str) -> Result<Endpoint, InvalidKey> {
+        let url = self.required(name, Problem::NeedsUrl)?;
         let timeout = |name: &str| {
             let time = Some(self.seconds(name, 0)?).filter(|time| !time.is_zero());
-            Ok::<_, Invalid>(time.unwrap_or(Duration::from_secs(60)))
+            Ok::<_, InvalidKey>(time.unwrap_or(Duration::from_secs(60)))
         };
         let timeouts = [
             timeout("oauth.connect.timeout.seconds")?,
@@ -130,30 +133,29 @@ impl Options<'_> {
         ];
         let tls = || {
             let settings = ssl::settings(|key| self.text(&format!("oauth.{key}")));
-            let settings = settings.map_err(|(key, why)| format!("oauth.{key}: {why}"))?;
+            let settings = settings.map_err(Problem::StrimziSslOption)?;
             connector(name, settings, "oauth.ssl.truststore.location")
         };
-        Endpoint::parse(trim(&url), timeouts, tls).map_err(|why| self.error(name, &why))
+        Endpoint::parse(trim(&url), timeouts, tls).map_err(|why| self.error(name, why))
     }
 
     /// Reads the settings of a listener.
-    pub(super) fn validator(&self) -> Result<(StrimziRules, KeySettings), Invalid> {
+    pub(super) fn validator(&self) -> Result<(StrimziRules, KeySettings), InvalidKey> {
         self.refuse_unserved(REFUSED_BY_VALIDATOR)?;
         for (name, usual) in [
             ("oauth.access.token.is.jwt", true),
             ("oauth.force.jsonpath.username.extraction", false),
         ] {
             if self.switch(name, usual)? != usual {
-                return Err(self.error(name, &format!("only {usual} is served")));
+                return Err(self.error(name, Problem::FixedSwitch(usual)));
             }
         }
         let keys = self.key_settings()?;
         if self.switch("oauth.check.issuer", true)? {
-            let why = "write the issuer of the tokens, or oauth.check.issuer=\"false\"";
-            self.required(ISSUER, why)?;
+            self.required(ISSUER, Problem::NeedsIssuer)?;
         }
         let audience = self.switch("oauth.check.audience", false)?;
-        let audience = audience.then(|| self.required(CLIENT_ID, "oauth.check.audience needs it"));
+        let audience = audience.then(|| self.required(CLIENT_ID, Problem::NeededForAudience));
         let skips_type = self.switch("oauth.validation.skip.type.check", false)?;
         let rules = StrimziRules {
             // counts also with oauth.check.issuer=false
@@ -165,7 +167,7 @@ impl Options<'_> {
         Ok((rules, keys))
     }
 
-    fn user_claims(&self) -> Result<Vec<UserClaim>, Invalid> {
+    fn user_claims(&self) -> Result<Vec<UserClaim>, InvalidKey> {
         const FALLBACK: &str = "oauth.fallback.username.claim";
         let text = |name: &str| self.text(name).filter(|text| !trim(text).is_empty());
         let mut claims = Vec::new();
@@ -175,16 +177,15 @@ impl Options<'_> {
         ] {
             let Some(claim) = text(name) else {
                 if self.text(prefix).is_some() {
-                    return Err(self.error(prefix, &format!("it needs {name}")));
+                    return Err(self.error(prefix, Problem::NeedsOption(name)));
                 }
                 continue;
             };
             if name == FALLBACK && claims.is_empty() {
-                return Err(self.error(name, &format!("it needs {USER_CLAIM}")));
+                return Err(self.error(name, Problem::NeedsOption(USER_CLAIM)));
             }
             let claim = UserClaim::parse(&claim, &self.text(prefix).unwrap_or_default());
-            let why = "of JSONPath only the form ['a'].['b'] is served";
-            claims.push(claim.ok_or_else(|| self.error(name, why))?);
+            claims.push(claim.ok_or_else(|| self.error(name, Problem::JsonPath))?);
         }
         if claims.is_empty() {
             claims.extend(UserClaim::parse("sub", ""));
@@ -192,15 +193,15 @@ impl Options<'_> {
         Ok(claims)
     }
 
-    fn key_settings(&self) -> Result<KeySettings, Invalid> {
+    fn key_settings(&self) -> Result<KeySettings, InvalidKey> {
         const REFRESH: &str = "oauth.jwks.refresh.seconds";
         const EXPIRY: &str = "oauth.jwks.expiry.seconds";
         let (interval, max_age) = (self.seconds(REFRESH, 300)?, self.seconds(EXPIRY, 360)?);
         if interval.is_zero() {
-            return Err(self.error(REFRESH, "write a number, 1 or more"));
+            return Err(self.error(REFRESH, Problem::Zero));
         }
         if max_age < interval + Duration::from_secs(60) {
-            return Err(self.error(EXPIRY, &format!("it must be 60 more than {REFRESH}")));
+            return Err(self.error(EXPIRY, Problem::ExpiresBefore(REFRESH)));
         }
         let pause = self.seconds("oauth.jwks.refresh.min.pause.seconds", 1)?;
         let pause = pause.max(KeySettings::MIN_READ_INTERVAL);
@@ -223,7 +224,7 @@ impl Options<'_> {
     }
 
     /// Reads the settings of a login.
-    pub(super) fn grant(&self) -> Result<Grant, Invalid> {
+    pub(super) fn grant(&self) -> Result<Grant, InvalidKey> {
         self.refuse_unserved(REFUSED_BY_LOGIN)?;
         if let Some(path) = self.text("oauth.access.token.location") {
             return Ok(Grant::File(Endpoint::File(path.into())));
@@ -232,9 +233,8 @@ impl Options<'_> {
             return Ok(Grant::Token(token));
         }
         let endpoint = self.endpoint(TOKEN_URL)?;
-        let why = "the identity provider issues tokens for it";
-        let id = self.required(CLIENT_ID, why)?;
-        let secret = self.required(CLIENT_SECRET, why)?;
+        let id = self.required(CLIENT_ID, Problem::NeededForGrant)?;
+        let secret = self.required(CLIENT_SECRET, Problem::NeededForGrant)?;
         let kind = self.text("oauth.client.credentials.grant.type");
         let kind = kind.as_deref().unwrap_or("client_credentials");
         let mut form = format!("grant_type={}", form_encode(kind));

@@ -3,14 +3,14 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::java::jaas::parse_value;
-use proto::sasl::jwt::{ClaimRules, Jwt};
+use proto::sasl::jwt::{ClaimRules, Jwt, SignatureError};
 use proto::sasl::{UnsecuredLogin, UnsecuredValidator};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, form_encode};
 use super::token_source::Schedule;
 use super::*;
 
@@ -106,7 +106,7 @@ fn claims_are_checked_with_the_clock_skew() {
         let valid = rules.check(&Jwt::read(&token).unwrap(), now_ms);
         valid
             .map(|valid| (valid.principal, valid.expires_ms))
-            .map_err(|refusal| refusal.reason)
+            .map_err(|refusal| refusal.to_string())
     };
     assert_eq!(
         check(&rules(), CLAIMS, 100_000),
@@ -208,6 +208,11 @@ fn url_is_a_file_or_a_server() {
     ] {
         assert_eq!(shown(url), None, "{url}");
     }
+}
+
+#[test]
+fn form_has_the_escapes_of_java() {
+    assert_eq!(form_encode("aZ9.-*_ +~%/é"), "aZ9.-*_+%2B%7E%25%2F%C3%A9");
 }
 
 #[test]

@@ -12,18 +12,19 @@ use proto::java::text::{is_word, trim};
 use proto::sasl::UnsecuredLogin;
 use proto::sasl::jwt::Jwt;
 use proto::sasl::oauthbearer::OauthClient;
+use proto_runtime::process::clock::now_ms;
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::endpoint::{Endpoint, RequestError, basic_authorization, form_encode};
+use super::endpoint::{Endpoint, basic_authorization, form_encode};
+use super::error::{InvalidKey, NoToken, Problem, RequestCause, RequestError};
 use super::strimzi::{self, Options};
-use super::{Handler, JAAS, Keys, now_ms};
-use crate::kafka::ssl::Invalid;
+use super::{Handler, JAAS, Keys};
 
 const CLASS: &str = "sasl.login.callback.handler.class";
-const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+pub(super) const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// Time that a login with a valid token waits for the next one.
 const REFRESH_WAIT: Duration = Duration::from_secs(1);
 
@@ -97,7 +98,7 @@ impl TokenSource {
     pub fn new(
         module: &LoginModule,
         get: &mut dyn FnMut(&str) -> Option<String>,
-    ) -> Result<Option<Self>, Invalid> {
+    ) -> Result<Option<Self>, InvalidKey> {
         let mut keys = Keys(get);
         let handler = keys.handler(CLASS, "Login")?;
         let key = match handler {
@@ -105,11 +106,12 @@ impl TokenSource {
             _ => URL,
         };
         let (origin, prefix) = match handler {
-            Handler::Unsecured => match UnsecuredLogin::new(module).map_err(|why| (JAAS, why))? {
+            Handler::Unsecured => match UnsecuredLogin::new(module)
+                .map_err(|why| Problem::Unsecured(why).of_key(JAAS))?
+            {
                 Some(login) => (Origin::Unsecured(login), "unsecuredLoginExtension_"),
                 None if keys.text(URL).is_some() => {
-                    let class = Handler::provider_class("Login");
-                    return Err((CLASS, format!("{URL} counts only with {class}")));
+                    return Err(Problem::UrlWithoutHandler.of_key(CLASS));
                 }
                 None => return Ok(None),
             },
@@ -132,9 +134,7 @@ impl TokenSource {
             extensions,
         };
         if this.first_message("token").is_err() {
-            let why =
-                format!("each {prefix}NAME needs letters as NAME, not auth, and a value of ASCII");
-            return Err((JAAS, why));
+            return Err(Problem::Extension { prefix }.of_key(JAAS));
         }
         Ok(Some(this))
     }
@@ -169,11 +169,17 @@ impl TokenSource {
             Origin::Provider(provider) => provider.token().await,
         };
         self.first_message(&token.map_err(|error| {
-            let kind = match error.is_final {
+            let kind = match error.is_final() {
                 true => io::ErrorKind::InvalidData,
                 false => io::ErrorKind::Other,
             };
-            io::Error::new(kind, format!("{}: {}", self.key, error.why))
+            io::Error::new(
+                kind,
+                NoToken {
+                    key: self.key,
+                    error,
+                },
+            )
         })?)
     }
 
@@ -193,7 +199,7 @@ impl TokenSource {
 }
 
 /// Reads the keys and options of Kafka's handler.
-fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invalid> {
+fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, InvalidKey> {
     let endpoint = match Endpoint::new(URL, keys, Some(module))? {
         file @ Endpoint::File(_) => return Ok(Grant::File(file)),
         server => server,
@@ -205,8 +211,7 @@ fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invali
             .filter(|text| !text.is_empty())
     };
     let (Some(id), Some(secret)) = (option("clientId"), option("clientSecret")) else {
-        let why = "it needs clientId=\"ID\" and clientSecret=\"SECRET\"";
-        return Err((JAAS, why.to_owned()));
+        return Err(Problem::NoClientCredentials.of_key(JAAS));
     };
     let authorization = match keys.text("sasl.oauthbearer.header.urlencode") {
         Some(word) if is_word(&word, "true") => {
@@ -223,7 +228,7 @@ fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invali
 }
 
 impl Origin {
-    fn new(key: &'static str, grant: Grant, keys: &mut Keys<'_>) -> Result<Self, Invalid> {
+    fn new(key: &'static str, grant: Grant, keys: &mut Keys<'_>) -> Result<Self, InvalidKey> {
         let (endpoint, authorization, form) = match grant {
             Grant::Token(token) => return Ok(Self::Fixed(token)),
             Grant::File(file) => return Ok(Self::File(file)),
@@ -284,8 +289,8 @@ impl Provider {
             Ok(new) => Some(self.issued.lock().await.insert(new).token.clone()),
             Err(error) => {
                 warn!(
-                    "{}: {}; the previous token is used until it expires",
-                    self.key, error.why
+                    "{}: {error}; the previous token is used until it expires",
+                    self.key
                 );
                 None
             }
@@ -297,7 +302,7 @@ impl Provider {
         let (begun, (mut backoff, limit)) = (Instant::now(), self.backoff);
         loop {
             match self.request_token().await {
-                Err(error) if !error.is_final && begun.elapsed() + backoff < limit => {}
+                Err(error) if !error.is_final() && begun.elapsed() + backoff < limit => {}
                 result => return result,
             }
             sleep(backoff).await;
@@ -315,10 +320,7 @@ impl Provider {
         let token = json["access_token"]
             .as_str()
             .map(trim)
-            .ok_or_else(|| RequestError {
-                why: format!("{}: the answer has no access_token", self.endpoint),
-                is_final: true,
-            })?;
+            .ok_or_else(|| self.endpoint.error(RequestCause::NoAccessToken))?;
         let claimed = Jwt::read(token).ok().and_then(|token| token.expires_ms());
         let claimed = claimed.map(|expires| expires.saturating_sub(now) as f64);
         let announced = json["expires_in"].as_f64().map(|seconds| seconds * 1000.0);

@@ -7,19 +7,20 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use proto::java::jaas::LoginModule;
 use proto::java::text::trim;
-use proto::sasl::UnsecuredValidator;
-use proto::sasl::jwt::{ClaimRules, Jwt};
-use proto::sasl::oauthbearer::{TokenRefusal, ValidToken};
+use proto::sasl::jwt::{ClaimRules, Jwt, SignatureError};
+use proto::sasl::oauthbearer::ValidToken;
 use proto::sasl::strimzi::StrimziRules;
+use proto::sasl::{TokenRefusal, UnsecuredValidator};
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
 use super::endpoint::{Endpoint, read_file};
-use super::key_set::{KeySet, Selection, SignatureError};
+use super::error::{InvalidKey, KeysError, Problem};
+use super::key_set::{KeySet, Selection};
 use super::strimzi::{self, Options};
-use super::{Handler, JAAS, Keys, now_ms};
-use crate::kafka::ssl::Invalid;
+use super::{Handler, JAAS, Keys};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
@@ -42,7 +43,7 @@ enum Rules {
 pub enum Rejection {
     Refused(TokenRefusal),
     /// The keys cannot be read, so the token may be valid.
-    Unready(String),
+    Unready(KeysError),
 }
 
 impl From<TokenRefusal> for Rejection {
@@ -56,24 +57,25 @@ impl Validator {
     pub fn new(
         module: Option<&LoginModule>,
         get: &mut dyn FnMut(&str) -> Option<String>,
-    ) -> Result<Self, Invalid> {
+    ) -> Result<Self, InvalidKey> {
         let mut keys = Keys(get);
-        let (rules, settings) =
-            match keys.handler("sasl.server.callback.handler.class", "Validator")? {
-                Handler::Unsecured => {
-                    let validator = module.map(UnsecuredValidator::new).transpose();
-                    let validator = validator.map_err(|why| (JAAS, why))?;
-                    return Ok(Self(Kind::Unsecured(validator.unwrap_or_default())));
-                }
-                Handler::Provider => (
-                    Rules::Kafka(read_rules(&mut keys)?),
-                    KeySettings::read(&mut keys, module)?,
-                ),
-                Handler::Strimzi => {
-                    let (rules, settings) = Options(module).validator()?;
-                    (Rules::Strimzi(rules), settings)
-                }
-            };
+        let (rules, settings) = match keys
+            .handler("sasl.server.callback.handler.class", "Validator")?
+        {
+            Handler::Unsecured => {
+                let validator = module.map(UnsecuredValidator::new).transpose();
+                let validator = validator.map_err(|why| Problem::Unsecured(why).of_key(JAAS))?;
+                return Ok(Self(Kind::Unsecured(validator.unwrap_or_default())));
+            }
+            Handler::Provider => (
+                Rules::Kafka(read_rules(&mut keys)?),
+                KeySettings::read(&mut keys, module)?,
+            ),
+            Handler::Strimzi => {
+                let (rules, settings) = Options(module).validator()?;
+                (Rules::Strimzi(rules), settings)
+            }
+        };
         let provider = ProviderKeys::new(settings)?;
         Ok(Self(Kind::Signed(rules, Arc::new(provider))))
     }
@@ -128,7 +130,7 @@ impl Validator {
             read.map_err(Rejection::Unready)?;
             verified = keys.verify(&Jwt::read(token)?);
         }
-        verified.map_err(|error| TokenRefusal::invalid(error.to_string()))?;
+        verified.map_err(TokenRefusal::Signature)?;
         let token = Jwt::read(token)?;
         Ok(match rules {
             Rules::Kafka(rules) => rules.check(&token, now_ms())?,
@@ -137,7 +139,7 @@ impl Validator {
     }
 }
 
-fn read_rules(keys: &mut Keys<'_>) -> Result<ClaimRules, Invalid> {
+fn read_rules(keys: &mut Keys<'_>) -> Result<ClaimRules, InvalidKey> {
     let audiences = keys.text("sasl.oauthbearer.expected.audience");
     let audiences = audiences.iter().flat_map(|list| list.split(','));
     let skew = keys.number("sasl.oauthbearer.clock.skew.seconds", 30.0)?;
@@ -172,11 +174,11 @@ impl KeySettings {
     /// The shortest pause. Any client can send a token with an unknown key.
     pub(super) const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
 
-    fn read(keys: &mut Keys<'_>, module: Option<&LoginModule>) -> Result<Self, Invalid> {
+    fn read(keys: &mut Keys<'_>, module: Option<&LoginModule>) -> Result<Self, InvalidKey> {
         let endpoint = Endpoint::new(URL, keys, module)?;
         let interval = keys.millis(REFRESH, 3_600_000.0)?;
         if interval.is_zero() {
-            return Err((REFRESH, "write a number, 1 or more".to_owned()));
+            return Err(Problem::Zero.of_key(REFRESH));
         }
         Ok(Self {
             key: URL,
@@ -193,9 +195,11 @@ impl KeySettings {
         })
     }
 
-    fn parse_key_set(&self, json: &[u8]) -> Result<KeySet, String> {
+    fn parse_key_set(&self, json: &[u8]) -> Result<KeySet, KeysError> {
         let keys = KeySet::select(json, self.selection);
-        keys.ok_or_else(|| format!("{} is not a JSON Web Key Set", self.endpoint))
+        keys.ok_or_else(|| KeysError::NotKeySet {
+            url: self.endpoint.to_string(),
+        })
     }
 }
 
@@ -204,16 +208,19 @@ struct ProviderKeys {
     /// with the time of their last read
     current: ArcSwapOption<(KeySet, Instant)>,
     /// Beginning and result of the last read. The lock is held during a read.
-    last_read: Mutex<Option<(Instant, Result<(), String>)>>,
+    last_read: Mutex<Option<(Instant, Result<(), KeysError>)>>,
 }
 
 impl ProviderKeys {
-    fn new(settings: KeySettings) -> Result<Self, Invalid> {
+    fn new(settings: KeySettings) -> Result<Self, InvalidKey> {
         let mut current = None;
         if let Endpoint::File(path) = &settings.endpoint {
-            let json = read_file(path).map_err(|why| format!("{}: {why}", path.display()));
+            let json = read_file(path).map_err(|cause| settings.endpoint.error(cause).into());
             let keys = json.and_then(|json| settings.parse_key_set(&json));
-            current = Some((keys.map_err(|why| (settings.key, why))?, Instant::now()));
+            current = Some((
+                keys.map_err(|why| Problem::KeyFile(why).of_key(settings.key))?,
+                Instant::now(),
+            ));
         }
         Ok(Self {
             settings,
@@ -245,7 +252,7 @@ impl ProviderKeys {
     }
 
     /// Returns the result of a read that began after `since`. Callers that wait together share one read.
-    async fn read(&self, since: Instant, distance: Duration) -> Result<(), String> {
+    async fn read(&self, since: Instant, distance: Duration) -> Result<(), KeysError> {
         let mut last = self.last_read.lock().await;
         if let Some((begun, result)) = &*last {
             if *begun > since {
@@ -270,12 +277,10 @@ impl ProviderKeys {
         result
     }
 
-    async fn reload_keys(&self) -> Result<(), String> {
+    async fn reload_keys(&self) -> Result<(), KeysError> {
         let (endpoint, authorization) = (&self.settings.endpoint, &self.settings.authorization);
         let json = endpoint.read(authorization.as_deref(), None).await;
-        let keys = self
-            .settings
-            .parse_key_set(&json.map_err(|error| error.why)?)?;
+        let keys = self.settings.parse_key_set(&json?)?;
         if self.current.load().as_deref().map(|(known, _)| known) != Some(&keys) {
             info!("{endpoint} has the signing keys {:?}", keys.ids());
         }

@@ -8,11 +8,14 @@ use std::time::Duration;
 
 use proto_runtime::net::complaints::Complaints;
 use rustls::pki_types::CertificateDer;
-use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible, ServerConfig};
+use rustls::{
+    AlertDescription, CertificateError, Error, OtherError, PeerIncompatible, ServerConfig,
+};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, mpsc, oneshot};
 
-use super::certificate;
+use super::certificate::{self, Summary};
+use super::error::TlsError;
 use super::pkix::Usage;
 use super::records::{Progress, Records};
 use super::reload::Live;
@@ -63,14 +66,64 @@ impl Accepted {
     }
 }
 
-/// Why a client was turned away; the end of a sentence that begins with its address.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Reason for which a client is turned away. Each text continues a sentence that begins with its address.
+#[derive(Debug, thiserror::Error)]
 pub enum Refusal {
-    /// it hung up before it sent anything, as port scanners and health checks do
+    /// Port scanners and health checks do this, so it is not logged.
+    #[error("it hung up before it sent anything")]
     Silent,
-    /// as many handshakes as there may be are under way
+    #[error("too many TLS handshakes are under way")]
     Crowded,
-    Failed(String),
+    #[error(transparent)]
+    Failed(#[from] HandshakeError),
+}
+
+const USE_TLS: &str = "to a port for TLS: turn TLS on in the client, or use the other port";
+
+/// Failure of a client's handshake.
+#[derive(Debug, thiserror::Error)]
+pub enum HandshakeError {
+    #[error("it sent plain text {USE_TLS}")]
+    PlainText,
+    #[error("it sent an HTTP request {USE_TLS}")]
+    Http,
+    #[error("its handshake took longer than {} s", MAX_DURATION.as_secs())]
+    TooSlow,
+    #[error("it sent nothing for {0:?} during its handshake")]
+    Stalled(Duration),
+    #[error("it reads nothing")]
+    NotReading,
+    #[error("it ended its handshake")]
+    Ended,
+    #[error("it hung up during its handshake: it may not trust this server's certificate")]
+    HungUp,
+    #[error("its connection broke: {0}")]
+    Broken(io::Error),
+    #[error("this server is stopping")]
+    Stopping,
+    #[error("it showed no certificate: give it a key store, or do not require one here")]
+    NoCertificate,
+    #[error(transparent)]
+    Untrusted(Untrusted),
+    #[error("its certificate was refused: {}", .0.0)]
+    Certificate(OtherError),
+    #[error(
+        "it refused this server's certificate {} ({alert:?}): its log has the reason, such as an issuer that its trust \
+         store lacks, or another name for this server",
+        describe_certificates(.own)
+    )]
+    OwnCertificate {
+        own: Vec<Summary>,
+        alert: AlertDescription,
+    },
+    #[error("it offers no protocol that is served here, which is {served}")]
+    NoProtocol { served: &'static str },
+    #[error("it offers no cipher suite that is served here")]
+    NoCipherSuite,
+    #[error("it offers no cipher suite that is served here with this server's kind of key")]
+    NoCipherSuiteForKey,
+    #[error("its handshake failed: {0}")]
+    Protocol(Error),
 }
 
 struct Job {
@@ -94,7 +147,7 @@ impl Acceptor {
         settings: Settings,
         silence: Duration,
         limit: Option<usize>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, TlsError> {
         let place_wanted = limit.is_none().then(Notify::new);
         let limit = limit.unwrap_or(MAX_HANDSHAKES).min(MAX_HANDSHAKES);
         let live = Live::new(name, settings, Settings::server_config)?;
@@ -102,7 +155,7 @@ impl Acceptor {
         std::thread::Builder::new()
             .name("tls".to_owned())
             .spawn(|| run_handshake_jobs(jobs))
-            .map_err(|error| format!("cannot start the thread for handshakes: {error}"))?;
+            .map_err(TlsError::Thread)?;
         Ok(Self {
             live: Arc::new(live),
             arithmetic,
@@ -124,10 +177,7 @@ impl Acceptor {
         let _place = self.acquire_permit().await.ok_or(Refusal::Crowded)?;
         match tokio::time::timeout(MAX_DURATION, self.handshake(stream)).await {
             Ok(accepted) => accepted,
-            Err(_) => Err(Refusal::Failed(format!(
-                "its handshake took longer than {} s",
-                MAX_DURATION.as_secs()
-            ))),
+            Err(_) => Err(HandshakeError::TooSlow.into()),
         }
     }
 
@@ -156,7 +206,7 @@ impl Acceptor {
     }
 
     async fn handshake(&self, stream: &TcpStream) -> Result<Accepted, Refusal> {
-        let broken = |error: Error| Refusal::Failed(self.explain_error(&error));
+        let broken = |error| self.classify_error(error);
         let mut records = Box::new(Records::new(self.live.config()).map_err(broken)?);
         let mut is_first = true;
         loop {
@@ -166,7 +216,7 @@ impl Acceptor {
                 () = self.wait_for_eviction() => return Err(Refusal::Crowded),
             };
             if is_first && received[0] != HANDSHAKE {
-                return Err(Refusal::Failed(plain_text_message(&received)));
+                return Err(classify_plain_text(&received).into());
             }
             is_first = false;
             let (done, result) = oneshot::channel();
@@ -175,15 +225,16 @@ impl Acceptor {
                 received,
                 done,
             };
-            let stopping = || Refusal::Failed("this server is stopping".to_owned());
-            self.arithmetic.send(job).await.map_err(|_| stopping())?;
-            let result = result.await.map_err(|_| stopping())?;
+
+            self.arithmetic
+                .send(job)
+                .await
+                .map_err(|_| HandshakeError::Stopping)?;
+            let result = result.await.map_err(|_| HandshakeError::Stopping)?;
             let sent = self.write(stream, &result.out).await;
             match result.progress.map_err(broken)? {
                 Progress::Handshake => {}
-                Progress::Closed => {
-                    return Err(Refusal::Failed("it ended its handshake".to_owned()));
-                }
+                Progress::Closed => return Err(HandshakeError::Ended.into()),
                 Progress::Open => {
                     sent?;
                     let certificates = result.records.peer_certificates();
@@ -220,19 +271,13 @@ impl Acceptor {
         match tokio::time::timeout(self.silence, read).await {
             Ok(Ok(bytes)) if !bytes.is_empty() => Ok(bytes),
             Ok(_) if is_first => Err(Refusal::Silent),
-            Ok(Ok(_)) => Err(Refusal::Failed(
-                "it hung up during its handshake: it may not trust this server's certificate"
-                    .to_owned(),
-            )),
-            Ok(Err(error)) => Err(Refusal::Failed(format!("its connection broke: {error}"))),
-            Err(_) => Err(Refusal::Failed(format!(
-                "it sent nothing for {:?} during its handshake",
-                self.silence
-            ))),
+            Ok(Ok(_)) => Err(HandshakeError::HungUp.into()),
+            Ok(Err(error)) => Err(HandshakeError::Broken(error).into()),
+            Err(_) => Err(HandshakeError::Stalled(self.silence).into()),
         }
     }
 
-    async fn write(&self, stream: &TcpStream, mut bytes: &[u8]) -> Result<(), Refusal> {
+    async fn write(&self, stream: &TcpStream, mut bytes: &[u8]) -> Result<(), HandshakeError> {
         let write = async {
             while !bytes.is_empty() {
                 stream.writable().await?;
@@ -245,9 +290,8 @@ impl Acceptor {
             io::Result::Ok(())
         };
         match tokio::time::timeout(self.silence, write).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(Refusal::Failed(format!("its connection broke: {error}"))),
-            Err(_) => Err(Refusal::Failed("it reads nothing".to_owned())),
+            Ok(written) => written.map_err(HandshakeError::Broken),
+            Err(_) => Err(HandshakeError::NotReading),
         }
     }
 
@@ -256,38 +300,26 @@ impl Acceptor {
         self.complaints.may_complain(client.ip(), why)
     }
 
-    /// A failed handshake in words that say what to do.
-    fn explain_error(&self, error: &Error) -> String {
+    /// Finds the cause behind an error of rustls.
+    fn classify_error(&self, error: Error) -> HandshakeError {
+        if let Some(untrusted) = Untrusted::find_in(&error) {
+            return HandshakeError::Untrusted(untrusted);
+        }
         let settings = self.live.settings();
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) => {
-                match other.0.downcast_ref::<Untrusted>() {
-                    Some(untrusted) => untrusted.to_string(),
-                    None => format!("its certificate was refused: {}", other.0),
-                }
+                HandshakeError::Certificate(other)
             }
-            Error::NoCertificatesPresented => {
-                "it showed no certificate: give it a key store, or do not require one here"
-                    .to_owned()
-            }
+            Error::NoCertificatesPresented => HandshakeError::NoCertificate,
             Error::AlertReceived(
                 alert @ (AlertDescription::UnknownCA
                 | AlertDescription::BadCertificate
                 | AlertDescription::CertificateUnknown
                 | AlertDescription::CertificateExpired),
-            ) => {
-                let own: Vec<String> = self
-                    .live
-                    .certificates()
-                    .iter()
-                    .map(describe_certificate)
-                    .collect();
-                format!(
-                    "it refused this server's certificate {} ({alert:?}): its log has the reason, such as an \
-                     issuer that its trust store lacks, or another name for this server",
-                    own.join(" or ")
-                )
-            }
+            ) => HandshakeError::OwnCertificate {
+                own: self.live.certificates(),
+                alert,
+            },
             Error::PeerIncompatible(
                 PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
                 | PeerIncompatible::Tls12NotOffered
@@ -300,17 +332,16 @@ impl Acceptor {
                     (true, false) => "TLSv1.2 only",
                     _ => "TLSv1.3 only",
                 };
-                format!("it offers no protocol that is served here, which is {served}")
+                HandshakeError::NoProtocol { served }
             }
             Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
-                "it offers no cipher suite that is served here".to_owned()
+                HandshakeError::NoCipherSuite
             }
             // What rustls says where no key of this server fits the client's cipher suites.
             Error::General(why) if why.contains("no server certificate chain resolved") => {
-                "it offers no cipher suite that is served here with this server's kind of key"
-                    .to_owned()
+                HandshakeError::NoCipherSuiteForKey
             }
-            error => format!("its handshake failed: {error}"),
+            error => HandshakeError::Protocol(error),
         }
     }
 
@@ -320,11 +351,12 @@ impl Acceptor {
     }
 }
 
-fn describe_certificate(own: &certificate::Summary) -> String {
-    match own.names.is_empty() {
+fn describe_certificates(all: &[Summary]) -> String {
+    let describe = |own: &Summary| match own.names.is_empty() {
         true => own.subject.clone(),
         false => format!("{} for {}", own.subject, own.names.join(", ")),
-    }
+    };
+    all.iter().map(describe).collect::<Vec<_>>().join(" or ")
 }
 
 /// Ends the stream of a client that was turned away, without a reset that could overtake the reason.
@@ -348,18 +380,17 @@ pub fn is_tls(first: u8) -> bool {
     first == HANDSHAKE
 }
 
-fn plain_text_message(received: &[u8]) -> String {
-    let what = match received {
+fn classify_plain_text(received: &[u8]) -> HandshakeError {
+    match received {
         [
             b'A'..=b'Z',
             b'A'..=b'Z',
             b'A'..=b'Z',
             b' ' | b'A'..=b'Z',
             ..,
-        ] => "an HTTP request",
-        _ => "plain text",
-    };
-    format!("it sent {what} to a port for TLS: turn TLS on in the client, or use the other port")
+        ] => HandshakeError::Http,
+        _ => HandshakeError::PlainText,
+    }
 }
 
 /// Does the arithmetic of all handshakes, one after the other.

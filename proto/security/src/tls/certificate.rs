@@ -4,25 +4,24 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rustls::pki_types::CertificateDer;
+use x509_parser::asn1_rs::Tag;
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use super::der::{BIT_STRING, CONTEXT, Der, INTEGER, OCTET_STRING, OID, SEQUENCE, Value};
+use super::der::{BIT_STRING, Der, SEQUENCE};
 use super::name;
+use super::pkix::extension;
 
-const ALTERNATIVE_NAMES: [u8; 3] = [0x55, 0x1d, 0x11];
-const BOOLEAN: u8 = 1;
-const DNS_NAME: u8 = 0x82;
-const ADDRESS: u8 = 0x87;
+/// Tag of a host name in `subjectAltName`.
+const DNS_NAME: Tag = Tag(2);
 
 /// A certificate's fields; slices are of its DER.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Fields<'a> {
     pub(super) issuer: &'a [u8],
     pub(super) subject: &'a [u8],
-    /// seconds since 1970
-    pub(super) not_after: i64,
     /// `SubjectPublicKeyInfo`
     pub(super) public_key: &'a [u8],
-    extensions: &'a [u8],
+    x509: X509Certificate<'a>,
 }
 
 /// A certificate for messages and metrics.
@@ -51,7 +50,7 @@ impl Summary {
             subject: name::format_name(fields.subject),
             issuer: name::format_name(fields.issuer),
             names: hosts.into_iter().chain(addresses).collect(),
-            not_after: fields.not_after,
+            not_after: fields.x509.validity().not_after.timestamp(),
         })
     }
 
@@ -74,63 +73,52 @@ pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
     Fields::read(certificate).map(|fields| name::format_name(fields.subject))
 }
 
+/// The names and addresses of a certificate, for a message.
+pub(super) fn describe_hosts(hosts: &[String]) -> String {
+    match hosts.is_empty() {
+        true => "no host".to_owned(),
+        false => hosts.join(", "),
+    }
+}
+
+/// Whether the bytes have the outline of a certificate. A trust store may have one whose fields cannot be read: it
+/// vouches for no peer.
+pub(super) fn is_certificate(der: &[u8]) -> bool {
+    let parts = Der(der).read_sequence().into_iter().flatten();
+    parts
+        .map(|part| part.tag)
+        .take(3)
+        .eq([SEQUENCE, SEQUENCE, BIT_STRING])
+}
+
 impl<'a> Fields<'a> {
     pub(super) fn read(der: &'a [u8]) -> Option<Self> {
-        let mut certificate = Der(der).read_sequence()?;
-        let signed = certificate.next().filter(|value| value.tag == SEQUENCE)?;
-        certificate.expect_tag(SEQUENCE)?;
-        certificate.expect_tag(BIT_STRING)?;
-        let mut fields = Der(signed.content);
-        fields.read_optional(CONTEXT);
-        fields.expect_tag(INTEGER)?;
-        fields.expect_tag(SEQUENCE)?;
-        let issuer = fields.next()?.whole;
-        let mut validity = fields.read_sequence()?;
-        validity.next()?;
-        let not_after = parse_time(validity.next()?)?;
-        let subject = fields.next()?.whole;
-        let public_key = fields.next()?.whole;
-        let extensions = fields.find(|value| value.tag == CONTEXT | 3);
-        let extensions = match extensions {
-            Some(extensions) => Der(extensions.content).expect_tag(SEQUENCE)?,
-            None => &[],
-        };
+        let (_, x509) = X509Certificate::from_der(der).ok()?;
         Some(Self {
-            issuer,
-            subject,
-            not_after,
-            public_key,
-            extensions,
+            issuer: x509.tbs_certificate.issuer.as_raw(),
+            subject: x509.tbs_certificate.subject.as_raw(),
+            public_key: x509.tbs_certificate.subject_pki.raw,
+            x509,
         })
     }
 
-    fn extension(&self, oid: &[u8]) -> Option<&'a [u8]> {
-        Der(self.extensions).find_map(|extension| {
-            let mut fields = Der(extension.content);
-            if fields.expect_tag(OID)? != oid {
-                return None;
-            }
-            fields.read_optional(BOOLEAN);
-            fields.expect_tag(OCTET_STRING)
-        })
+    /// The public key without its algorithm.
+    pub(super) fn key_bits(&self) -> &[u8] {
+        &self.x509.public_key().subject_public_key.data
     }
 
-    /// Algorithm and bits of the public key.
-    pub(super) fn key(&self) -> Option<(&'a [u8], &'a [u8])> {
-        let mut fields = Der(self.public_key).read_sequence()?;
-        let algorithm = fields.expect_tag(SEQUENCE)?;
-        Some((algorithm, fields.expect_tag(BIT_STRING)?.get(1..)?))
-    }
-
-    /// Host names and addresses of the extension for them.
+    /// Host names and addresses of `subjectAltName`.
     pub(super) fn names(&self) -> (Vec<String>, Vec<IpAddr>) {
         let (mut hosts, mut addresses) = (Vec::new(), Vec::new());
-        let names = self.extension(&ALTERNATIVE_NAMES);
-        let names = names.and_then(|value| Der(value).read_sequence());
-        for name in names.into_iter().flatten() {
-            match (name.tag, name.content) {
-                (DNS_NAME, host) => hosts.push(String::from_utf8_lossy(host).into_owned()),
-                (ADDRESS, bytes) => addresses.extend(parse_address(bytes)),
+        let names = extension!(self, SubjectAlternativeName).into_iter();
+        for name in names.flat_map(|names| &names.general_names) {
+            match name {
+                GeneralName::DNSName(host) => hosts.push((*host).to_owned()),
+                // A host name that is not UTF-8 still rules out the common name.
+                GeneralName::Invalid(DNS_NAME, host) => {
+                    hosts.push(String::from_utf8_lossy(host).into_owned())
+                }
+                GeneralName::IPAddress(bytes) => addresses.extend(parse_address(bytes)),
                 _ => {}
             }
         }
@@ -178,39 +166,6 @@ fn parse_address(bytes: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// `UTCTime` (two digits of the year) or `GeneralizedTime`, in seconds since 1970.
-fn parse_time(time: Value<'_>) -> Option<i64> {
-    let text = std::str::from_utf8(time.content).ok()?.strip_suffix('Z')?;
-    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let (year, rest) = match (time.tag, text.len()) {
-        (0x17, 12) => {
-            let year: i64 = text[..2].parse().ok()?;
-            (
-                if year < 50 { 2000 + year } else { 1900 + year },
-                &text[2..],
-            )
-        }
-        (0x18, 14) => (text[..4].parse().ok()?, &text[4..]),
-        _ => return None,
-    };
-    let part = |at: usize| rest[at..at + 2].parse::<i64>().ok();
-    let (month, day) = (part(0)?, part(2)?);
-    if !(1..=12).contains(&month) {
-        return None;
-    }
-    // Days since 1970 of the calendar that begins with March.
-    let (y, m) = if month > 2 {
-        (year, month - 3)
-    } else {
-        (year - 1, month + 9)
-    };
-    let days = 365 * y + y.div_euclid(4) - y.div_euclid(100) + y.div_euclid(400);
-    let days = days + (153 * m + 2) / 5 + day - 1 - 719_468;
-    Some(days * 86_400 + part(4)? * 3600 + part(6)? * 60 + part(8)?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -228,20 +183,5 @@ mod tests {
         ] {
             assert_eq!(matches(host, pattern), expected, "{host} {pattern}");
         }
-    }
-
-    #[test]
-    fn times_are_seconds_since_1970() {
-        let time = |tag, text: &'static str| {
-            parse_time(Value {
-                tag,
-                content: text.as_bytes(),
-                whole: &[],
-            })
-        };
-        assert_eq!(time(0x17, "700101000000Z"), Some(0));
-        assert_eq!(time(0x17, "240229120000Z"), Some(1_709_208_000));
-        assert_eq!(time(0x18, "20500101000000Z"), Some(2_524_608_000));
-        assert_eq!(time(0x17, "2402291200Z"), None);
     }
 }

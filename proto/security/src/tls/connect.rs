@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{CertificateError, ClientConfig, Error};
+use rustls::{AlertDescription, ClientConfig, Error};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -17,12 +17,35 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::duplex::Duplex;
-use super::host::{HostRule, Remote};
+use super::error::TlsError;
+use super::host::{HostError, HostRule, Remote};
 use super::pkix::Usage;
 use super::records::{Progress, Records};
 use super::reload::Live;
 use super::settings::Settings;
 use super::verify::Untrusted;
+
+/// Failure of a handshake. Callers get it inside an [`io::Error`], whose kind `InvalidData` means that a retry fails too.
+#[derive(Debug, thiserror::Error)]
+enum ConnectError {
+    #[error("{host} is no host name that TLS can check")]
+    HostName { host: String },
+    #[error("no TLS handshake in {} ms", .0.as_millis())]
+    Timeout(Duration),
+    #[error("the server is not trusted: {0}")]
+    Untrusted(Untrusted),
+    #[error("the server is not trusted: {0}")]
+    OtherHost(HostError),
+    #[error("the server does not speak TLS on this port: use the one that it has for TLS")]
+    NotTls,
+    #[error("the server refused the connection ({0:?}): its log has the reason")]
+    Alert(AlertDescription),
+    #[error(
+        "the server closed the connection during the TLS handshake: it does not speak TLS on this port, or its log has \
+         the reason"
+    )]
+    Closed,
+}
 
 #[derive(Debug)]
 pub struct Connector {
@@ -33,7 +56,7 @@ pub struct Connector {
 
 impl Connector {
     /// Reads the stores. `name` begins log lines.
-    pub fn new(name: impl Into<String>, settings: Settings) -> Result<Self, String> {
+    pub fn new(name: impl Into<String>, settings: Settings) -> Result<Self, TlsError> {
         Ok(Self {
             live: Arc::new(Live::new(name, settings, Settings::client_config)?),
             host_rule: None,
@@ -45,7 +68,7 @@ impl Connector {
         name: impl Into<String>,
         mut settings: Settings,
         rule: HostRule,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, TlsError> {
         let host_rule = std::mem::take(&mut settings.checks_names).then_some(rule);
         Ok(Self {
             host_rule,
@@ -88,12 +111,10 @@ impl Connector {
         let verified = match (self.host_rule, chain.first()) {
             (None, _) => Ok(()),
             (Some(rule), Some(certificate)) => rule.verify(certificate, remote).await,
-            (Some(_), None) => Err("it showed no certificate".to_owned()),
+            (Some(_), None) => Err(HostError::NoCertificate),
         };
-        verified.map_err(|why| {
-            let why = format!("the server is not trusted: {why}");
-            io::Error::new(io::ErrorKind::InvalidData, why)
-        })
+        verified
+            .map_err(|why| io::Error::new(io::ErrorKind::InvalidData, ConnectError::OtherHost(why)))
     }
 
     /// Does the handshake as [`Self::connect`], for a connection that any thread may write. The server is a member of an
@@ -111,8 +132,10 @@ impl Connector {
         };
         let mut socket = Duplex::plain(stream);
         let Ok(done) = timeout(limit, self.handshake(host, &mut socket)).await else {
-            let why = format!("no TLS handshake in {} ms", limit.as_millis());
-            return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+            return Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                ConnectError::Timeout(limit),
+            ));
         };
         let (records, first_bytes) = done?;
         self.verify_server(records.peer_certificates(), remote)
@@ -153,8 +176,11 @@ impl Connector {
 
 fn server_name(host: &str) -> io::Result<ServerName<'static>> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
-    ServerName::try_from(bare.to_owned())
-        .map_err(|_| io::Error::other(format!("{host} is no host name that TLS can check")))
+    ServerName::try_from(bare.to_owned()).map_err(|_| {
+        io::Error::other(ConnectError::HostName {
+            host: host.to_owned(),
+        })
+    })
 }
 
 fn explain_error(error: io::Error) -> io::Error {
@@ -162,22 +188,12 @@ fn explain_error(error: io::Error) -> io::Error {
         .get_ref()
         .and_then(|cause| cause.downcast_ref::<Error>());
     let why = match cause {
-        Some(Error::InvalidCertificate(CertificateError::Other(other))) => {
-            let untrusted = other.0.downcast_ref::<Untrusted>();
-            untrusted.map(|why| format!("the server is not trusted: {why}"))
+        Some(cause @ Error::InvalidCertificate(_)) => {
+            Untrusted::find_in(cause).map(ConnectError::Untrusted)
         }
-        Some(Error::InvalidMessage(_)) => {
-            Some("the server does not speak TLS on this port: use the one that it has for TLS".to_owned())
-        }
-        Some(Error::AlertReceived(alert)) => Some(format!(
-            "the server refused the connection ({alert:?}): its log has the reason"
-        )),
-        _ if error.kind() == io::ErrorKind::UnexpectedEof => Some(
-            "the server closed the connection during the TLS handshake: it does not speak TLS on this port, or its \
-             log has the reason"
-                .to_owned(),
-        ),
-        _ => None,
+        Some(Error::InvalidMessage(_)) => Some(ConnectError::NotTls),
+        Some(Error::AlertReceived(alert)) => Some(ConnectError::Alert(*alert)),
+        _ => (error.kind() == io::ErrorKind::UnexpectedEof).then_some(ConnectError::Closed),
     };
     match why {
         Some(why) => io::Error::new(error.kind(), why),

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::certificate::Fields;
+use super::certificate::{Fields, describe_hosts};
 use super::name;
 
 /// Time for all lookups of one check.
@@ -40,6 +40,50 @@ pub struct Remote<'a> {
     pub members: &'a [String],
 }
 
+/// Reason for which a certificate does not prove a host. Each text continues a sentence that begins with the peer.
+#[derive(Debug, thiserror::Error)]
+pub enum HostError {
+    #[error("it showed no certificate")]
+    NoCertificate,
+    #[error("its certificate cannot be read")]
+    Malformed,
+    #[error(
+        "its certificate {subject} is not for {peer}, but for {}: if the machine is yours, make a certificate with {} \
+         in its subjectAltName",
+        describe_hosts(.hosts),
+        .peer.name()
+    )]
+    OtherHost {
+        subject: String,
+        hosts: Vec<String>,
+        peer: Compared,
+    },
+}
+
+/// The names of a peer that a certificate was compared with.
+#[derive(Debug, thiserror::Error)]
+pub enum Compared {
+    #[error("{0} or {1}")]
+    Dialled(String, IpAddr),
+    #[error("{0} or a name of that address")]
+    LookedUp(IpAddr),
+    #[error("{0} (the name service does not answer)")]
+    Unanswered(IpAddr),
+    #[error("{0} (allowReverseDnsLookup is false)")]
+    AddressOnly(IpAddr),
+}
+
+impl Compared {
+    fn name(&self) -> String {
+        match self {
+            Self::Dialled(host, _) => host.clone(),
+            Self::LookedUp(address) | Self::Unanswered(address) | Self::AddressOnly(address) => {
+                address.to_string()
+            }
+        }
+    }
+}
+
 impl HostRule {
     /// The rule of Apache's servers and clients.
     pub const fn apache(allows_lookups: bool) -> Self {
@@ -49,13 +93,13 @@ impl HostRule {
         }
     }
 
-    /// Checks the trusted certificate of a peer. The error is the end of a sentence that begins with the peer.
+    /// Checks the trusted certificate of a peer.
     pub async fn verify(
         self,
         certificate: &CertificateDer<'_>,
         remote: Remote<'_>,
-    ) -> Result<(), String> {
-        let hosts = Arc::new(Hosts::read(certificate).ok_or("its certificate cannot be read")?);
+    ) -> Result<(), HostError> {
+        let hosts = Arc::new(Hosts::read(certificate).ok_or(HostError::Malformed)?);
         let address = remote.address.to_canonical();
         let dialled = remote.dialled.filter(|host| parse_address(host).is_none());
         if hosts.has_address(address) || dialled.is_some_and(|host| hosts.has_name(host)) {
@@ -90,20 +134,17 @@ impl HostRule {
         };
         let peer = match (timeout(LOOKUP_TIMEOUT, is_proven).await, dialled) {
             (Ok(true), _) => return Ok(()),
-            (_, Some(host)) => format!("{host} or {address}"),
-            (Err(_), None) => format!("{address} (the name service does not answer)"),
-            (Ok(false), None) if self.allows_lookups => {
-                format!("{address} or a name of that address")
-            }
-            (Ok(false), None) => format!("{address} (allowReverseDnsLookup is false)"),
+            (_, Some(host)) => Compared::Dialled(host.to_owned(), address),
+            (Err(_), None) => Compared::Unanswered(address),
+            (Ok(false), None) if self.allows_lookups => Compared::LookedUp(address),
+            (Ok(false), None) => Compared::AddressOnly(address),
         };
-        Err(format!(
-            "its certificate {} is not for {peer}, but for {}: if the machine is yours, make a certificate with {} in \
-             its subjectAltName",
-            hosts.subject,
-            hosts.describe(),
-            dialled.map_or_else(|| address.to_string(), str::to_owned)
-        ))
+        let addresses = hosts.addresses.iter().map(IpAddr::to_string);
+        Err(HostError::OtherHost {
+            subject: hosts.subject.clone(),
+            hosts: hosts.names.iter().cloned().chain(addresses).collect(),
+            peer,
+        })
     }
 }
 
@@ -186,15 +227,6 @@ impl Hosts {
         addresses.retain(|address| !address.is_loopback());
         addresses.iter().any(|address| self.has_address(*address))
             || !addresses.is_empty() && self.has_name_of(&addresses).await
-    }
-
-    fn describe(&self) -> String {
-        let addresses = self.addresses.iter().map(IpAddr::to_string);
-        let all: Vec<String> = self.names.iter().cloned().chain(addresses).collect();
-        match all.is_empty() {
-            true => "no host".to_owned(),
-            false => all.join(", "),
-        }
     }
 }
 

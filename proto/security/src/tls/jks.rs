@@ -3,9 +3,10 @@
 use rustls::pki_types::CertificateDer;
 
 use super::der::{Der, OCTET_STRING, OID, format_oid};
+use super::error::StoreError::{self, Damaged, WrongPassword};
 use super::hash::Hash;
 use super::pbe;
-use super::store::{Reason, Store, damaged_message, wrong_password};
+use super::store::Store;
 
 /// The encryption of keys in JKS.
 const KEY_PROTECTOR: &str = "1.3.6.1.4.1.42.2.17.1.1";
@@ -21,23 +22,20 @@ pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
     key_password: &str,
-) -> Result<Store, Reason> {
-    let at = bytes
-        .len()
-        .checked_sub(CHECKSUM)
-        .ok_or_else(damaged_message)?;
+) -> Result<Store, StoreError> {
+    let at = bytes.len().checked_sub(CHECKSUM).ok_or(Damaged)?;
     let (content, checksum) = bytes.split_at(at);
     if let Some(password) = password {
         if Hash::Sha1.digest(&[&utf16(password), WHITENER, content]) != checksum {
-            return Err(wrong_password());
+            return Err(WrongPassword);
         }
     }
-    let mut input = Input(content.get(4..).ok_or_else(damaged_message)?);
-    read_entries(&mut input, key_password).unwrap_or_else(|| Err(damaged_message()))
+    let mut input = Input(content.get(4..).ok_or(Damaged)?);
+    read_entries(&mut input, key_password).unwrap_or(Err(Damaged))
 }
 
 /// `None` where the bytes end early.
-fn read_entries(input: &mut Input<'_>, key_password: &str) -> Option<Result<Store, Reason>> {
+fn read_entries(input: &mut Input<'_>, key_password: &str) -> Option<Result<Store, StoreError>> {
     let mut store = Store::default();
     let version = input.read_u32()?;
     for _ in 0..input.read_u32()? {
@@ -54,13 +52,7 @@ fn read_entries(input: &mut Input<'_>, key_password: &str) -> Option<Result<Stor
                 store.add_key(decrypt_key(encrypted, key_password), chain);
             }
             TRUSTED => store.trusted.push(input.read_certificate(version)?),
-            SECRET => {
-                return Some(Err(
-                    "is a JCEKS store with a secret key, which is not read: convert it with keytool \
-                     -importkeystore -srcstoretype JCEKS -deststoretype PKCS12"
-                        .to_owned(),
-                ));
-            }
+            SECRET => return Some(Err(StoreError::SecretKey)),
             _ => return None,
         }
     }
@@ -98,14 +90,14 @@ impl<'a> Input<'a> {
     }
 }
 
-fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
-    let mut info = Der(encrypted).read_sequence().ok_or_else(damaged_message)?;
+fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
+    let mut info = Der(encrypted).read_sequence().ok_or(Damaged)?;
     let scheme = info.read_sequence().and_then(|mut id| id.expect_tag(OID));
     if scheme.map(format_oid).as_deref() != Some(KEY_PROTECTOR) {
         return pbe::decrypt_key(encrypted, password);
     }
-    let data = info.expect_tag(OCTET_STRING).ok_or_else(damaged_message)?;
-    unprotect(data, password).ok_or_else(wrong_password)
+    let data = info.expect_tag(OCTET_STRING).ok_or(Damaged)?;
+    unprotect(data, password).ok_or(WrongPassword)
 }
 
 /// The key that this password opens: bytes mixed with a chain of hashes that begins with a salt.

@@ -15,6 +15,7 @@ use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 use super::der::{BIT_STRING, CONTEXT, Der, OCTET_STRING, SEQUENCE, encode_value};
+use super::error::StoreError;
 use super::pkix::WeakAlgorithms;
 use super::pkix::signature::{Algorithm, Hash, check_rsa_size};
 
@@ -58,38 +59,37 @@ pub(super) fn algorithm_of(scheme: SignatureScheme) -> Option<Algorithm> {
     schemes.find_map(|(known, algorithm)| (known == scheme).then_some(algorithm))
 }
 
-/// Loads a private key. An error continues a sentence that begins with the key store.
+/// Loads a private key.
 pub(super) fn load(
     key: &PrivateKeyDer<'_>,
     weak: WeakAlgorithms,
-) -> Result<Arc<dyn SigningKey>, String> {
+) -> Result<Arc<dyn SigningKey>, StoreError> {
     if let Ok(key) = any_supported_type(key) {
         return Ok(key);
     }
-    let unsupported = |what: &str| {
-        format!(
-            "has a private key that is not served ({what}): use RSA, the curve P-256, P-384 or P-521, Ed25519 or Ed448"
-        )
-    };
-    let damaged = || unsupported("it is damaged, or on another curve");
     let key = match key {
         PrivateKeyDer::Pkcs1(key) => read_rsa(key.secret_pkcs1_der(), None),
         PrivateKeyDer::Sec1(key) => read_p521(key.secret_sec1_der()),
         key => {
-            let info = PrivateKeyInfo::try_from(key.secret_der()).map_err(|_| damaged())?;
+            let info =
+                PrivateKeyInfo::try_from(key.secret_der()).map_err(|_| StoreError::DamagedKey)?;
             match info.algorithm.oid.to_string().as_str() {
                 "1.2.840.113549.1.1.1" => read_rsa(info.private_key, None),
                 "1.2.840.113549.1.1.10" => read_rsa(info.private_key, Some(key.secret_der())),
                 "1.2.840.10045.2.1" => read_p521(info.private_key),
                 "1.3.101.113" => read_ed448(info.private_key),
-                "1.2.840.10040.4.1" => return Err(unsupported("DSA is not safe")),
-                other => return Err(unsupported(&format!("its type is {other}"))),
+                "1.2.840.10040.4.1" => return Err(StoreError::DsaKey),
+                other => {
+                    return Err(StoreError::KeyType {
+                        oid: other.to_owned(),
+                    });
+                }
             }
         }
     };
-    let key = key.ok_or_else(damaged)?;
+    let key = key.ok_or(StoreError::DamagedKey)?;
     if let Secret::Rsa { key, .. } = &*key.secret {
-        check_rsa_size(key.n().bits(), weak).map_err(|cause| cause.to_string())?;
+        check_rsa_size(key.n().bits(), weak).map_err(StoreError::KeySize)?;
     }
     Ok(Arc::new(key))
 }

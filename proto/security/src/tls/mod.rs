@@ -2,7 +2,7 @@
 //! which service it serves.
 //!
 //! A service fills in [`Settings`] and makes an [`Acceptor`] for a port, or a [`Connector`] for its own connections.
-//! Both read their files at once, and an error is a sentence that names the file. `live().watch()` has changed files
+//! Both read their files at once, and a [`TlsError`] names the file. [`Live::spawn_reloader`] has changed files
 //! read again, and certificates that end soon warned about.
 //!
 //! - [`Acceptor::accept`] does the handshake on an accepted socket. It gives the client's name for access control
@@ -13,6 +13,7 @@
 //! | --- | --- | --- |
 //! | `settings` | settings to rustls' configurations | `X509Util`, `SslFactory` |
 //! | `store`, `jks`, `pkcs12`, `pem`, `pbe`, `hash`, `der` | bytes of key stores to keys and certificates | `KeyStore`, `PemReader` |
+//! | `error` | faults of settings and stores | |
 //! | `certificate`, `name` | fields, hosts and subjects | `X509Certificate`, `X500Principal` |
 //! | `pkix` | which certificates are trusted | `PKIXValidator` |
 //! | `verify` | the checks of a peer in a handshake | `X509TrustManagerImpl` |
@@ -36,6 +37,7 @@ mod certificate;
 mod connect;
 mod der;
 mod duplex;
+mod error;
 mod groups;
 mod hash;
 mod host;
@@ -55,16 +57,17 @@ mod store;
 mod verify;
 mod wire;
 
-pub use accept::{Accepted, Acceptor, Refusal, finish, is_tls};
+pub use accept::{Accepted, Acceptor, HandshakeError, Refusal, finish, is_tls};
 pub use certificate::{Summary, subject};
 pub use connect::{Connector, Stream};
 pub use duplex::{Duplex, read_buf, write_all};
-pub use host::{HostRule, Remote};
+pub use error::{FileError, NotCrl, ReadError, Setting, StoreError, TlsError};
+pub use host::{HostError, HostRule, Remote};
 pub use own::{describe_own_fault, expiry_warnings};
-pub use pkix::{Cause, Crl, Rejection, Trust, Usage, WeakAlgorithms, check_own_chain};
+pub use pkix::{Cause, Crl, Feature, Rejection, Trust, Usage, WeakAlgorithms, check_own_chain};
 pub use records::{Progress, Records};
 pub use reload::{Live, describe_expiry};
-pub use revocation::Revocation;
+pub use revocation::{NoLists, Revocation};
 pub use settings::{ClientAuth, Password, Settings, Source, StoreSettings};
 pub use store::{KeyEntry, Store};
 pub use wire::{Received, Wire};

@@ -11,11 +11,11 @@ use rc2::Rc2;
 use rc4::Rc4;
 
 use super::der::{Der, INTEGER, OCTET_STRING, OID, SEQUENCE, format_oid};
+use super::error::StoreError::{self, Damaged, WrongPassword};
 use super::hash::{Hash, Purpose};
-use super::store::{Reason, damaged_message, wrong_password};
 
 /// More rounds take minutes; programs write thousands.
-const MAX_ROUNDS: u32 = 10_000_000;
+pub(super) const MAX_ROUNDS: u32 = 10_000_000;
 const PBKDF2: &str = "1.2.840.113549.1.5.12";
 const PBES2: &str = "1.2.840.113549.1.5.13";
 
@@ -42,17 +42,21 @@ enum Derivation {
 }
 
 /// The PKCS8 key inside an `EncryptedPrivateKeyInfo`.
-pub(super) fn decrypt_key(der: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
-    let mut info = Der(der).read_sequence().ok_or_else(damaged_message)?;
-    let scheme = info.read_sequence().ok_or_else(damaged_message)?;
-    let data = info.read_octets().ok_or_else(damaged_message)?;
+pub(super) fn decrypt_key(der: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
+    let mut info = Der(der).read_sequence().ok_or(Damaged)?;
+    let scheme = info.read_sequence().ok_or(Damaged)?;
+    let data = info.read_octets().ok_or(Damaged)?;
     decrypt(scheme, &data, password)
 }
 
 /// Decrypts one sequence of DER. `scheme`: the content of its `AlgorithmIdentifier`.
-pub(super) fn decrypt(mut scheme: Der<'_>, data: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
+pub(super) fn decrypt(
+    mut scheme: Der<'_>,
+    data: &[u8],
+    password: &str,
+) -> Result<Vec<u8>, StoreError> {
     let name = read_oid(&mut scheme)?;
-    let mut parameters = scheme.read_sequence().ok_or_else(damaged_message)?;
+    let mut parameters = scheme.read_sequence().ok_or(Damaged)?;
     if name == PBES2 {
         return decrypt_pbes2(parameters, data, password);
     }
@@ -70,7 +74,7 @@ pub(super) fn decrypt(mut scheme: Der<'_>, data: &[u8], password: &str) -> Resul
         "1.3.6.1.4.1.42.2.19.1" => (Derivation::Jceks, Cipher::TripleDes),
         _ => return Err(unsupported_scheme(&name)),
     };
-    let salt = parameters.read_octets().ok_or_else(damaged_message)?;
+    let salt = parameters.read_octets().ok_or(Damaged)?;
     let rounds = read_rounds(&mut parameters)?;
     let secret = password.as_bytes();
     let split = |material: Vec<u8>| {
@@ -94,17 +98,21 @@ pub(super) fn decrypt(mut scheme: Der<'_>, data: &[u8], password: &str) -> Resul
             split(halves.collect())
         }
     };
-    plain.ok_or_else(wrong_password)
+    plain.ok_or(WrongPassword)
 }
 
-fn decrypt_pbes2(mut parameters: Der<'_>, data: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
-    let mut derivation = parameters.read_sequence().ok_or_else(damaged_message)?;
+fn decrypt_pbes2(
+    mut parameters: Der<'_>,
+    data: &[u8],
+    password: &str,
+) -> Result<Vec<u8>, StoreError> {
+    let mut derivation = parameters.read_sequence().ok_or(Damaged)?;
     let name = read_oid(&mut derivation)?;
     if name != PBKDF2 {
         return Err(unsupported_scheme(&name));
     }
-    let mut derivation = derivation.read_sequence().ok_or_else(damaged_message)?;
-    let salt = derivation.read_octets().ok_or_else(damaged_message)?;
+    let mut derivation = derivation.read_sequence().ok_or(Damaged)?;
+    let salt = derivation.read_octets().ok_or(Damaged)?;
     let rounds = read_rounds(&mut derivation)?;
     derivation.read_optional(INTEGER);
     let hash = match derivation.read_sequence() {
@@ -114,7 +122,7 @@ fn decrypt_pbes2(mut parameters: Der<'_>, data: &[u8], password: &str) -> Result
         }
         None => Hash::Sha1,
     };
-    let mut encryption = parameters.read_sequence().ok_or_else(damaged_message)?;
+    let mut encryption = parameters.read_sequence().ok_or(Damaged)?;
     let cipher = match read_oid(&mut encryption)?.as_str() {
         "2.16.840.1.101.3.4.1.2" => Cipher::Aes128,
         "2.16.840.1.101.3.4.1.22" => Cipher::Aes192,
@@ -124,18 +132,22 @@ fn decrypt_pbes2(mut parameters: Der<'_>, data: &[u8], password: &str) -> Result
         other => return Err(unsupported_scheme(other)),
     };
     let iv = encryption.expect_tag(OCTET_STRING);
-    let iv = iv.ok_or_else(damaged_message)?;
+    let iv = iv.ok_or(Damaged)?;
     let key = hash.pbkdf2(password.as_bytes(), &salt, rounds, cipher.key_len());
-    cipher.decrypt(&key, iv, data).ok_or_else(wrong_password)
+    cipher.decrypt(&key, iv, data).ok_or(WrongPassword)
 }
 
 /// Checks the MAC of a PKCS12 file against its content and this password.
-pub(super) fn check_mac(mut mac: Der<'_>, content: &[u8], password: &str) -> Result<(), Reason> {
-    let mut info = mac.read_sequence().ok_or_else(damaged_message)?;
-    let name = read_oid(&mut info.read_sequence().ok_or_else(damaged_message)?)?;
+pub(super) fn check_mac(
+    mut mac: Der<'_>,
+    content: &[u8],
+    password: &str,
+) -> Result<(), StoreError> {
+    let mut info = mac.read_sequence().ok_or(Damaged)?;
+    let name = read_oid(&mut info.read_sequence().ok_or(Damaged)?)?;
     let hash = Hash::from_oid(&name).ok_or_else(|| unsupported_scheme(&name))?;
-    let expected = info.read_octets().ok_or_else(damaged_message)?;
-    let salt = mac.read_octets().ok_or_else(damaged_message)?;
+    let expected = info.read_octets().ok_or(Damaged)?;
+    let salt = mac.read_octets().ok_or(Damaged)?;
     let rounds = match mac.0.is_empty() {
         true => 1,
         false => read_rounds(&mut mac)?,
@@ -148,7 +160,7 @@ pub(super) fn check_mac(mut mac: Der<'_>, content: &[u8], password: &str) -> Res
     };
     match pkcs12_secrets(password).any(fits) {
         true => Ok(()),
-        false => Err(wrong_password()),
+        false => Err(WrongPassword),
     }
 }
 
@@ -159,26 +171,23 @@ fn pkcs12_secrets(password: &str) -> impl Iterator<Item = Vec<u8>> {
     std::iter::once(usual).chain(password.is_empty().then(Vec::new))
 }
 
-fn read_oid(fields: &mut Der<'_>) -> Result<String, Reason> {
+fn read_oid(fields: &mut Der<'_>) -> Result<String, StoreError> {
     let oid = fields.expect_tag(OID);
-    oid.map(format_oid).ok_or_else(damaged_message)
+    oid.map(format_oid).ok_or(Damaged)
 }
 
-fn read_rounds(fields: &mut Der<'_>) -> Result<u32, Reason> {
-    let rounds = fields.read_number().ok_or_else(damaged_message)?;
+fn read_rounds(fields: &mut Der<'_>) -> Result<u32, StoreError> {
+    let rounds = fields.read_number().ok_or(Damaged)?;
     match rounds {
         1..=MAX_ROUNDS => Ok(rounds),
-        _ => Err(format!(
-            "asks for {rounds} rounds of its password: at most {MAX_ROUNDS} are done"
-        )),
+        _ => Err(StoreError::Rounds(rounds)),
     }
 }
 
-fn unsupported_scheme(name: &str) -> Reason {
-    format!(
-        "is protected in a way that is not read ({name}): write it again with keytool or openssl, with \
-         their defaults"
-    )
+fn unsupported_scheme(name: &str) -> StoreError {
+    StoreError::UnknownScheme {
+        oid: name.to_owned(),
+    }
 }
 
 impl Cipher {

@@ -8,10 +8,11 @@ use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
 
-use super::certificate::Fields;
+use super::certificate;
 use super::der::{Der, INTEGER, OCTET_STRING, SEQUENCE};
+use super::error::StoreError::{self, Damaged};
 use super::pbe;
-use super::store::{KeyEntry, Reason, Store, damaged_message};
+use super::store::{KeyEntry, Store};
 
 const BEGIN: &str = "-BEGIN";
 const END: &str = "-END";
@@ -22,7 +23,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, Reason> {
+pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     let text = String::from_utf8_lossy(bytes);
     // Has the same offsets as the text.
     let upper = text.to_ascii_uppercase();
@@ -39,7 +40,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, Reason> {
         if !is_certificate && !label.ends_with("PRIVATE KEY") {
             continue;
         }
-        position = find(label_end, END).ok_or_else(damaged_message)?;
+        position = find(label_end, END).ok_or(Damaged)?;
         let body = text[label_end..position].trim_matches('-');
         // Apache's readers skip a block that is commented out.
         if body.lines().any(|line| line.trim_start().starts_with('#')) {
@@ -51,11 +52,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, Reason> {
         }
     }
     if store.trusted.is_empty() && keys.is_empty() {
-        return Err(
-            "is neither JKS, PKCS12 nor PEM (BCFKS is not read: convert it to PKCS12 with keytool \
-             -importkeystore)"
-                .to_owned(),
-        );
+        return Err(StoreError::UnknownFormat);
     }
     for key in keys {
         match key {
@@ -70,27 +67,28 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, Reason> {
 }
 
 /// The bytes of a block, without its lines of the form `name: value`.
-fn decode(body: &str) -> Result<Vec<u8>, Reason> {
+fn decode(body: &str) -> Result<Vec<u8>, StoreError> {
     let lines = body.lines().filter(|line| !line.contains(':'));
     let text: String = lines.flat_map(str::split_whitespace).collect();
-    BASE64.decode(text).map_err(|_| damaged_message())
+    BASE64.decode(text).map_err(|_| Damaged)
 }
 
-fn parse_certificate(body: &str) -> Result<CertificateDer<'static>, Reason> {
+fn parse_certificate(body: &str) -> Result<CertificateDer<'static>, StoreError> {
     let bytes = decode(body)?;
     // In a TRUSTED CERTIFICATE, settings of openssl follow the certificate.
     let der = Der(&bytes).next().map(|value| value.whole);
-    let der = der.filter(|der| Fields::read(der).is_some());
-    let der = der.ok_or("has a certificate that cannot be read")?;
+    let der = der.filter(|der| certificate::is_certificate(der));
+    let der = der.ok_or(StoreError::MalformedCertificate)?;
     Ok(CertificateDer::from(der.to_vec()))
 }
 
-fn parse_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'static>, Reason> {
+fn parse_key(
+    label: &str,
+    body: &str,
+    password: &str,
+) -> Result<PrivateKeyDer<'static>, StoreError> {
     if body.contains("DEK-Info:") {
-        return Err(
-            "has a key that is encrypted in an old form: convert it with openssl pkcs8 -topk8 -in FILE"
-                .to_owned(),
-        );
+        return Err(StoreError::OldKeyEncryption);
     }
     let der = decode(body)?;
     let fields = Der(&der).read_sequence().into_iter().flatten();
@@ -103,9 +101,7 @@ fn parse_key(label: &str, body: &str, password: &str) -> Result<PrivateKeyDer<'s
         [INTEGER, INTEGER, ..] if tags.len() >= 9 => PrivatePkcs1KeyDer::from(der).into(),
         _ => {
             let kind = ["DSA", "OPENSSH"].into_iter().find(|k| label.contains(k));
-            return Err(kind.map_or_else(damaged_message, |kind| {
-                format!("has a key of a kind that is not read: {kind} PRIVATE KEY")
-            }));
+            return Err(kind.map_or(Damaged, StoreError::KeyLabel));
         }
     })
 }

@@ -5,8 +5,9 @@ use std::borrow::Cow;
 use rustls::pki_types::CertificateDer;
 
 use super::der::{CONTEXT, Der, OID, SEQUENCE, SET, format_oid};
+use super::error::StoreError::{self, Damaged};
 use super::pbe;
-use super::store::{Reason, Store, build_chain, damaged_message};
+use super::store::{Store, build_chain};
 
 const DATA: &str = "1.2.840.113549.1.7.1";
 const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
@@ -22,7 +23,7 @@ const MAX_DEPTH: usize = 8;
 
 #[derive(Default)]
 struct Bags {
-    keys: Vec<(Result<Vec<u8>, Reason>, Labels)>,
+    keys: Vec<(Result<Vec<u8>, StoreError>, Labels)>,
     certificates: Vec<Certificate>,
 }
 
@@ -43,29 +44,24 @@ pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
     key_password: &str,
-) -> Result<Store, Reason> {
-    let not_read = || {
-        "is no PKCS12 store (BCFKS is not read: convert it to PKCS12 with keytool -importkeystore)"
-            .to_owned()
-    };
-    let mut file = Der(bytes).read_sequence().ok_or_else(not_read)?;
+) -> Result<Store, StoreError> {
+    let mut file = Der(bytes).read_sequence().ok_or(StoreError::NotPkcs12)?;
     if file.read_number() != Some(3) {
-        return Err(not_read());
+        return Err(StoreError::NotPkcs12);
     }
-    let content = read_content(file.read_sequence().ok_or_else(damaged_message)?, DATA)
-        .ok_or_else(damaged_message)?;
+    let content = read_content(file.read_sequence().ok_or(Damaged)?, DATA).ok_or(Damaged)?;
     if let (Some(mac), Some(password)) = (file.read_sequence(), password) {
         pbe::check_mac(mac, &content, password)?;
     }
     let password = password.unwrap_or_default();
     let mut bags = Bags::default();
-    for part in Der(&content).read_sequence().ok_or_else(damaged_message)? {
+    for part in Der(&content).read_sequence().ok_or(Damaged)? {
         let mut kind = Der(part.content);
-        let kind = format_oid(kind.expect_tag(OID).ok_or_else(damaged_message)?);
+        let kind = format_oid(kind.expect_tag(OID).ok_or(Damaged)?);
         let safe = match kind.as_str() {
-            DATA => self::read_content(Der(part.content), DATA).ok_or_else(damaged_message)?,
+            DATA => self::read_content(Der(part.content), DATA).ok_or(Damaged)?,
             ENCRYPTED_DATA => Cow::Owned(decrypt_content(part.content, password)?),
-            _ => return Err("is encrypted for a certificate, which is not read".to_owned()),
+            _ => return Err(StoreError::EncryptedForCertificate),
         };
         bags.read(&safe, key_password, 0)?;
     }
@@ -80,7 +76,7 @@ fn read_content<'a>(mut info: Der<'a>, kind: &str) -> Option<Cow<'a, [u8]>> {
     Der(info.expect_tag(CONTEXT)?).read_octets()
 }
 
-fn decrypt_content(info: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
+fn decrypt_content(info: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     let encrypted = || {
         let mut info = Der(info);
         info.expect_tag(OID)?;
@@ -93,19 +89,19 @@ fn decrypt_content(info: &[u8], password: &str) -> Result<Vec<u8>, Reason> {
         let bytes = content.next()?.octets(0x80)?;
         Some((scheme, bytes))
     };
-    let (scheme, bytes) = encrypted().ok_or_else(damaged_message)?;
+    let (scheme, bytes) = encrypted().ok_or(Damaged)?;
     pbe::decrypt(scheme, &bytes, password)
 }
 
 impl Bags {
-    fn read(&mut self, safe: &[u8], key_password: &str, depth: usize) -> Result<(), Reason> {
+    fn read(&mut self, safe: &[u8], key_password: &str, depth: usize) -> Result<(), StoreError> {
         if depth > MAX_DEPTH {
-            return Err(damaged_message());
+            return Err(Damaged);
         }
-        for bag in Der(safe).read_sequence().ok_or_else(damaged_message)? {
+        for bag in Der(safe).read_sequence().ok_or(Damaged)? {
             let mut fields = Der(bag.content);
-            let kind = format_oid(fields.expect_tag(OID).ok_or_else(damaged_message)?);
-            let value = fields.expect_tag(CONTEXT).ok_or_else(damaged_message)?;
+            let kind = format_oid(fields.expect_tag(OID).ok_or(Damaged)?);
+            let value = fields.expect_tag(CONTEXT).ok_or(Damaged)?;
             let attributes = fields.read_optional(SET).unwrap_or_default();
             let label = |oid| Some(find_attribute(attributes, oid)?.next()?.content.to_vec());
             let labels = Labels {
@@ -119,7 +115,7 @@ impl Bags {
                     self.keys.push((key, labels));
                 }
                 CERTIFICATE_BAG => {
-                    let der = read_certificate(value).ok_or_else(damaged_message)?;
+                    let der = read_certificate(value).ok_or(Damaged)?;
                     self.certificates.push(Certificate {
                         der,
                         labels,

@@ -2,13 +2,15 @@
 //! the links that Kubernetes swaps). Bad files leave the previous configuration in use.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use proto_runtime::process::clock::now_ms;
 use ring::digest::{Context, SHA256};
 use rustls::pki_types::CertificateDer;
 
 use super::certificate::Summary;
+use super::error::TlsError;
 use super::pkix::Usage;
 use super::settings::{Material, Settings, read_file};
 use super::verify::PeerCheck;
@@ -22,7 +24,7 @@ pub struct Live<C> {
     /// begins log lines: `secureClientPort`
     name: String,
     settings: Settings,
-    make: fn(&Settings, &Material) -> Result<C, String>,
+    make: fn(&Settings, &Material) -> Result<C, TlsError>,
     current: ArcSwap<Current<C>>,
     watched: Mutex<Watched>,
 }
@@ -56,8 +58,8 @@ impl<C: Send + Sync + 'static> Live<C> {
     pub(super) fn new(
         name: impl Into<String>,
         settings: Settings,
-        make: fn(&Settings, &Material) -> Result<C, String>,
-    ) -> Result<Self, String> {
+        make: fn(&Settings, &Material) -> Result<C, TlsError>,
+    ) -> Result<Self, TlsError> {
         // Before the files are read: what changes meanwhile is seen by the next look.
         let digest = hash_files(&settings);
         let name = name.into();
@@ -106,7 +108,7 @@ impl<C: Send + Sync + 'static> Live<C> {
     }
 
     /// Reads the files again now. After an error the former certificates stay in use.
-    pub fn reload(&self) -> Result<(), String> {
+    pub fn reload(&self) -> Result<(), TlsError> {
         let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
         let digest = hash_files(&self.settings);
         self.replace_current()?;
@@ -114,7 +116,7 @@ impl<C: Send + Sync + 'static> Live<C> {
         Ok(())
     }
 
-    fn replace_current(&self) -> Result<(), String> {
+    fn replace_current(&self) -> Result<(), TlsError> {
         let current = load(&self.name, &self.settings, self.make)?;
         let (name, former) = (&self.name, self.current.load());
         for own in current.own.iter().filter(|own| !former.own.contains(own)) {
@@ -211,8 +213,8 @@ pub fn describe_expiry(summary: &Summary, days: i64) -> String {
 fn load<C>(
     name: &str,
     settings: &Settings,
-    make: fn(&Settings, &Material) -> Result<C, String>,
-) -> Result<Current<C>, String> {
+    make: fn(&Settings, &Material) -> Result<C, TlsError>,
+) -> Result<Current<C>, TlsError> {
     let material = settings.read()?;
     let config = Arc::new(make(settings, &material)?);
     for note in &material.notes {
@@ -231,7 +233,7 @@ fn load<C>(
 fn hash_files(settings: &Settings) -> Vec<u8> {
     let mut context = Context::new(&SHA256);
     for path in settings.files() {
-        let content = read_file(path).unwrap_or_else(String::into_bytes);
+        let content = read_file(path).unwrap_or_else(|error| error.to_string().into_bytes());
         context.update(&(content.len() as u64).to_be_bytes());
         context.update(&content);
     }
@@ -240,6 +242,5 @@ fn hash_files(settings: &Settings) -> Vec<u8> {
 
 /// Certificates end by the calendar.
 pub(super) fn now() -> i64 {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    now.map_or(0, |now| i64::try_from(now.as_secs()).unwrap_or(i64::MAX))
+    now_ms() / 1000
 }

@@ -17,8 +17,11 @@ use proto_runtime::process::java_options::CHECK_REVOCATION;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use super::pkix::{Crl, Fetched};
+use super::error::FileError;
+use super::pkix::{Crl, FetchError, Fetched, Obstacle};
 use super::settings::read_file;
+use crate::SharedError;
+use crate::url::path_of_file_url;
 
 const ENABLE_POINTS: &str = "com.sun.security.enableCRLDP";
 
@@ -41,6 +44,17 @@ pub struct Revocation {
     pub uses_distribution_points: bool,
 }
 
+/// Java's option that checks for revoked certificates, without any source of lists.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{variable}: -D{CHECK_REVOCATION}=true: revoked certificates cannot be looked up without lists: add \
+     -D{ENABLE_POINTS}=true, or name a file with lists"
+)]
+pub struct NoLists {
+    /// the variable that has the option
+    variable: String,
+}
+
 impl Revocation {
     /// The reason with which a setting for OCSP is refused.
     pub const NO_OCSP: &'static str = "OCSP is not supported, and revoked certificates would be accepted: use lists of revoked certificates (CRLs), or keep Apache's server";
@@ -49,7 +63,7 @@ impl Revocation {
     pub fn with_java_options<V: Display>(
         mut self,
         property: impl Fn(&str) -> Option<(String, V)>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NoLists> {
         let switch = |name| property(name).filter(|(value, _)| is_word(value, "true"));
         let Some((_, variable)) = switch(CHECK_REVOCATION) else {
             return Ok(self);
@@ -57,25 +71,27 @@ impl Revocation {
         self.uses_distribution_points |= switch(ENABLE_POINTS).is_some();
         match self == Self::default() {
             false => Ok(self),
-            true => Err(format!(
-                "{variable}: -D{CHECK_REVOCATION}=true: revoked certificates cannot be looked up without lists: add \
-                 -D{ENABLE_POINTS}=true, or name a file with lists"
-            )),
+            true => Err(NoLists {
+                variable: variable.to_string(),
+            }),
         }
     }
 
     /// The lists of the file; none without one.
-    pub(super) fn read_file(&self) -> Result<Vec<Crl>, String> {
+    pub(super) fn read_file(&self) -> Result<Vec<Crl>, FileError> {
         self.file.as_deref().map_or(Ok(Vec::new()), read_lists)
     }
 }
 
-fn read_lists(path: &Path) -> Result<Vec<Crl>, String> {
+fn read_lists(path: &Path) -> Result<Vec<Crl>, FileError> {
     let place = path.display().to_string();
     if std::fs::metadata(path).is_ok_and(|file| file.len() > MAX_LIST_BYTES as u64) {
-        return Err(format!("{place} has more than {MAX_LIST_BYTES} bytes"));
+        return Err(FileError::CrlTooLong {
+            path: path.into(),
+            limit: MAX_LIST_BYTES,
+        });
     }
-    Crl::read_all(&place, &read_file(path)?).map_err(|why| format!("{place} {why}"))
+    Crl::read_all(&place, &read_file(path)?).map_err(|_| FileError::NotCrl(path.into()))
 }
 
 /// The result of a fetch and its end of life; `None` while the fetch runs.
@@ -99,12 +115,14 @@ impl Fetcher {
         let outcome = outcome.wait_for(Option::is_some).await;
         match outcome.ok().and_then(|outcome| outcome.clone()) {
             Some((fetched, _)) => fetched,
-            None => Err(format!("the fetch of {url} was interrupted")),
+            None => Err(Obstacle::Interrupted {
+                url: url.to_owned(),
+            }),
         }
     }
 
     /// The fetch is a task of its own, which continues when the first client gives up.
-    fn start(&self, url: &str) -> Result<watch::Receiver<Outcome>, String> {
+    fn start(&self, url: &str) -> Result<watch::Receiver<Outcome>, Obstacle> {
         let mut urls = self.lock();
         let now = Instant::now();
         urls.retain(|_, outcome| {
@@ -116,21 +134,17 @@ impl Fetcher {
             return Ok(outcome.clone());
         }
         if urls.len() >= MAX_URLS {
-            return Err(format!("{MAX_URLS} other distribution points are in use"));
+            return Err(Obstacle::TooManyUrls(MAX_URLS));
         }
         let (done, outcome) = watch::channel(None);
         urls.insert(url.to_owned(), outcome.clone());
         let url = url.to_owned();
         tokio::spawn(async move {
             let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch_list(&url)).await;
-            let seconds = FETCH_TIMEOUT.as_secs();
-            let fetched = fetched.unwrap_or_else(|_| Err(format!("no answer within {seconds} s")));
+            let fetched = fetched.unwrap_or(Err(FetchError::Timeout(FETCH_TIMEOUT)));
             let (fetched, lifetime) = match fetched {
                 Ok(list) => (Ok(Arc::new(list)), LIST_LIFETIME),
-                Err(why) => (
-                    Err(format!("{url} cannot be fetched: {why}")),
-                    FAILURE_LIFETIME,
-                ),
+                Err(error) => (Err(Obstacle::Fetch { url, error }), FAILURE_LIFETIME),
             };
             done.send_replace(Some((fetched, Instant::now() + lifetime)));
         });
@@ -142,37 +156,33 @@ impl Fetcher {
     }
 }
 
-async fn fetch_list(url: &str) -> Result<Crl, String> {
+async fn fetch_list(url: &str) -> Result<Crl, FetchError> {
     let (scheme, rest) = url.split_once(':').unwrap_or_default();
     let lists = match scheme.to_ascii_lowercase().as_str() {
         "file" => {
-            let path = percent_encoding::percent_decode_str(rest)
-                .decode_utf8_lossy()
-                .into_owned();
-            let local = path.strip_prefix("//localhost").or(path.strip_prefix("//"));
-            let path = PathBuf::from(local.unwrap_or(&path));
-            tokio::task::spawn_blocking(move || read_lists(&path)).await
+            let path = path_of_file_url(rest);
+            tokio::task::spawn_blocking(move || Ok(read_lists(&path)?)).await
         }
         "http" => {
             let (place, body) = (url.to_owned(), download(url).await?);
-            let read = move || Crl::read_all(&place, &body).map_err(|why| format!("it {why}"));
+            let read = move || Crl::read_all(&place, &body).map_err(FetchError::Content);
             tokio::task::spawn_blocking(read).await
         }
-        _ => return Err("only http: and file: are supported".to_owned()),
+        _ => return Err(FetchError::Scheme),
     };
-    let mut lists = lists.map_err(|error| error.to_string())??;
+    let mut lists = lists.map_err(|error| FetchError::Task(SharedError::new(error)))??;
     Ok(lists.swap_remove(0))
 }
 
-async fn download(url: &str) -> Result<Bytes, String> {
+async fn download(url: &str) -> Result<Bytes, FetchError> {
     let mut url = url.replace(' ', "%20");
     for _ in 0..=MAX_REDIRECTS {
-        let target = url.parse::<Uri>().map_err(|_| "the URL is malformed")?;
+        let target = url.parse::<Uri>().map_err(|_| FetchError::MalformedUrl)?;
         let (Some("http"), Some(authority)) = (target.scheme_str(), target.authority()) else {
-            return Err(format!("it redirects to {url}, which is not an http: URL"));
+            return Err(FetchError::RedirectScheme { url });
         };
         let response = get(&target, authority.as_str()).await;
-        let response = response.map_err(|error| error.to_string())?;
+        let response = response.map_err(|error| FetchError::Request(SharedError::new(error)))?;
         let (status, location) = (response.status(), response.headers().get(LOCATION));
         url = match location.and_then(|location| location.to_str().ok()) {
             _ if status.is_success() => return Ok(response.into_body()),
@@ -180,10 +190,10 @@ async fn download(url: &str) -> Result<Bytes, String> {
                 format!("http://{authority}{path}")
             }
             Some(location) if status.is_redirection() => location.to_owned(),
-            _ => return Err(format!("the answer is {status}")),
+            _ => return Err(FetchError::Status(status)),
         };
     }
-    Err(format!("it redirects more than {MAX_REDIRECTS} times"))
+    Err(FetchError::TooManyRedirects(MAX_REDIRECTS))
 }
 
 async fn get(

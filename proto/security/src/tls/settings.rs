@@ -15,11 +15,13 @@ use rustls::{
 };
 
 use super::certificate::{Fields, Summary};
+use super::error::{FileError, ReadError, StoreError, TlsError};
 use super::groups::{self, NotingGroups};
 use super::pkix::{Usage, WeakAlgorithms};
 use super::revocation::Revocation;
 use super::store::{self, KeyEntry, Store, add_public_key, build_chain};
 use super::verify::{ClientVerifier, PeerCheck, ServerVerifier};
+use crate::SharedError;
 
 /// Where keys or certificates are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,7 +122,7 @@ impl Source {
         }
     }
 
-    fn read(&self) -> Result<Vec<u8>, String> {
+    fn read(&self) -> Result<Vec<u8>, FileError> {
         match self {
             Self::File(path) => read_file(path),
             Self::Text { pem, .. } => Ok(pem.clone().into_bytes()),
@@ -128,25 +130,28 @@ impl Source {
     }
 }
 
-pub(super) fn read_file(path: &std::path::Path) -> Result<Vec<u8>, String> {
+pub(super) fn read_file(path: &std::path::Path) -> Result<Vec<u8>, FileError> {
     /// The longest store of authorities has a few hundred kilobytes.
     const MAX_BYTES: u64 = 64 << 20;
-    let failed = |error: std::io::Error| format!("{} cannot be read: {error}", path.display());
+    let failed = |error: std::io::Error| FileError::Unreadable {
+        path: path.into(),
+        error: SharedError::new(error),
+    };
     match std::fs::metadata(path).map_err(failed)? {
-        file if !file.is_file() => Err(format!("{} is no file", path.display())),
-        file if file.len() > MAX_BYTES => Err(format!("{} is too long", path.display())),
+        file if !file.is_file() => Err(FileError::NotFile(path.into())),
+        file if file.len() > MAX_BYTES => Err(FileError::TooLong(path.into())),
         _ => std::fs::read(path).map_err(failed),
     }
 }
 
 impl Password {
-    fn read(&self) -> Result<Option<String>, String> {
+    fn read(&self) -> Result<Option<String>, FileError> {
         match self {
             Self::None => Ok(None),
             Self::Text(text) => Ok(Some(text.clone())),
             Self::File(path) => {
                 let text = String::from_utf8(read_file(path)?)
-                    .map_err(|_| format!("{} is no text in UTF-8", path.display()))?;
+                    .map_err(|_| FileError::NotText(path.clone()))?;
                 let text = text.strip_suffix('\n').unwrap_or(&text);
                 Ok(Some(text.strip_suffix('\r').unwrap_or(text).to_owned()))
             }
@@ -171,11 +176,15 @@ impl StoreSettings {
         }
     }
 
-    pub fn read(&self) -> Result<Store, String> {
-        let bytes = self.source.read()?;
-        let (password, key_password) = (self.password.read()?, self.key_password.read()?);
-        store::read(&bytes, password.as_deref(), key_password.as_deref())
-            .map_err(|why| format!("{} {why}", self.source.name()))
+    pub fn read(&self) -> Result<Store, ReadError> {
+        let bytes = self.source.read().map_err(ReadError::File)?;
+        let password = self.password.read().map_err(ReadError::PasswordFile)?;
+        let key_password = self.key_password.read().map_err(ReadError::PasswordFile)?;
+        let store = store::read(&bytes, password.as_deref(), key_password.as_deref());
+        store.map_err(|cause| ReadError::Content {
+            store: self.source.name(),
+            cause,
+        })
     }
 
     fn files(&self) -> impl Iterator<Item = &PathBuf> {
@@ -196,11 +205,12 @@ impl Settings {
         of_stores.chain(&self.revocation.file)
     }
 
-    pub(super) fn read(&self) -> Result<Material, String> {
+    pub(super) fn read(&self) -> Result<Material, TlsError> {
         let mut notes = Vec::new();
         let keys = match &self.key_store {
             Some(settings) => {
-                let (name, store) = (settings.source.name(), settings.read()?);
+                let name = settings.source.name();
+                let store = settings.read().map_err(TlsError::KeyStore)?;
                 let (mut keys, mut unusable) = (Vec::new(), store.unreadable_keys);
                 for entry in &store.keys {
                     match certified_key(entry, self.weak) {
@@ -209,10 +219,11 @@ impl Settings {
                     }
                 }
                 if keys.is_empty() {
-                    let why = unusable
-                        .first()
-                        .map_or("has no private key", String::as_str);
-                    return Err(format!("{name} {why}"));
+                    let cause = unusable
+                        .into_iter()
+                        .next()
+                        .unwrap_or(StoreError::NoPrivateKey);
+                    return Err(TlsError::NoUsableKey { store: name, cause });
                 }
                 for why in unusable {
                     notes.push(format!("{name} {why}; its other keys are used"));
@@ -225,7 +236,7 @@ impl Settings {
         };
         let trusted = match &self.trust_store {
             Some(settings) => {
-                let store = settings.read()?;
+                let store = settings.read().map_err(TlsError::TrustStore)?;
                 let name = settings.source.name();
                 let trusted = match store.trusted.is_empty() {
                     false
@@ -241,7 +252,7 @@ impl Settings {
                         store.trusted
                     }
                     true if store.unmarked.is_empty() => {
-                        return Err(format!("{name} has no certificate to trust"));
+                        return Err(TlsError::NothingTrusted { store: name });
                     }
                     true => {
                         notes.push(format!(
@@ -262,7 +273,8 @@ impl Settings {
             anchors,
             self.weak,
             &self.revocation,
-        )?;
+        )
+        .map_err(TlsError::CrlFile)?;
         Ok(Material {
             peers: Arc::new(peers),
             keys,
@@ -279,7 +291,7 @@ impl Settings {
         )
     }
 
-    fn crypto_provider(&self, side: Usage) -> Result<Arc<CryptoProvider>, String> {
+    fn crypto_provider(&self, side: Usage) -> Result<Arc<CryptoProvider>, TlsError> {
         let mut all = vec![
             suites::TLS13_AES_128_GCM_SHA256,
             suites::TLS13_AES_256_GCM_SHA384,
@@ -301,10 +313,7 @@ impl Settings {
                     .any(|name| *name == java_suite_name(suite))
             });
             if all.is_empty() {
-                return Err(format!(
-                    "none of the cipher suites {} is served",
-                    self.ciphers.join(",")
-                ));
+                return Err(TlsError::NoCipherSuite(self.ciphers.clone()));
             }
         }
         Ok(Arc::new(CryptoProvider {
@@ -325,15 +334,15 @@ impl Settings {
         versions
     }
 
-    pub(super) fn server_config(&self, material: &Material) -> Result<ServerConfig, String> {
+    pub(super) fn server_config(&self, material: &Material) -> Result<ServerConfig, TlsError> {
         let provider = self.crypto_provider(Usage::Server)?;
         let keys = Keys(material.keys.clone());
         if keys.0.is_empty() {
-            return Err("a server with TLS needs a key store".to_owned());
+            return Err(TlsError::NoKeyStore);
         }
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&self.versions())
-            .map_err(|error| format!("protocols and cipher suites do not fit together: {error}"))?;
+            .map_err(TlsError::Protocols)?;
         let builder = match self.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             asked => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
@@ -349,11 +358,11 @@ impl Settings {
         Ok(config)
     }
 
-    pub(super) fn client_config(&self, material: &Material) -> Result<ClientConfig, String> {
+    pub(super) fn client_config(&self, material: &Material) -> Result<ClientConfig, TlsError> {
         let provider = self.crypto_provider(Usage::Client)?;
         let keys = Keys(material.keys.clone());
         if material.trusted.is_none() {
-            return Err("a client with TLS needs a trust store".to_owned());
+            return Err(TlsError::NoTrustStore);
         }
         let verifier = ServerVerifier {
             trust: material.peers.clone(),
@@ -361,7 +370,7 @@ impl Settings {
         };
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&self.versions())
-            .map_err(|error| format!("protocols and cipher suites do not fit together: {error}"))?
+            .map_err(TlsError::Protocols)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(Arc::new(keys));
@@ -417,9 +426,9 @@ impl Keys {
     }
 }
 
-fn certified_key(entry: &KeyEntry, weak: WeakAlgorithms) -> Result<Arc<CertifiedKey>, String> {
+fn certified_key(entry: &KeyEntry, weak: WeakAlgorithms) -> Result<Arc<CertifiedKey>, StoreError> {
     let Some(first) = entry.chain.first() else {
-        return Err("has no certificate for its private key".to_owned());
+        return Err(StoreError::NoCertificate);
     };
     let completed = match &entry.key {
         PrivateKeyDer::Pkcs8(key) => add_public_key(key.secret_pkcs8_der(), first),
@@ -436,7 +445,7 @@ fn certified_key(entry: &KeyEntry, weak: WeakAlgorithms) -> Result<Arc<Certified
         _ => public.is_none(),
     };
     let Some(own) = entry.chain.iter().find(is_own) else {
-        return Err("has a private key and a certificate that do not belong together".to_owned());
+        return Err(StoreError::OtherCertificate);
     };
     let chain = build_chain(own.clone(), &entry.chain);
     Ok(Arc::new(CertifiedKey::new(chain, key)))

@@ -3,8 +3,9 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::certificate::Fields;
+use super::certificate::{Fields, is_certificate};
 use super::der::{Der, INTEGER, SEQUENCE};
+use super::error::StoreError;
 use super::{jks, pem, pkcs12};
 
 /// Contents of a store.
@@ -12,7 +13,7 @@ use super::{jks, pem, pkcs12};
 pub struct Store {
     pub keys: Vec<KeyEntry>,
     /// A reason for each private key that cannot be read. A trust store needs no key, and a key store only one.
-    pub unreadable_keys: Vec<String>,
+    pub unreadable_keys: Vec<StoreError>,
     /// Certificates that a trust store trusts. As in Java, that of each private key is among them.
     pub trusted: Vec<CertificateDer<'static>>,
     /// Certificates of a PKCS12 file that are not marked as trusted: Java ignores them.
@@ -26,31 +27,16 @@ pub struct KeyEntry {
     pub chain: Vec<CertificateDer<'static>>,
 }
 
-/// Why a store cannot be used; the end of a sentence that begins with its name.
-pub(super) type Reason = String;
-
-const WRONG_PASSWORD: &str = "was written with another password, or is damaged";
-
-const OTHER_KEY_PASSWORD: &str = "has a key with another password than the store's";
-
-pub(super) fn wrong_password() -> Reason {
-    WRONG_PASSWORD.to_owned()
-}
-
-pub(super) fn damaged_message() -> Reason {
-    "is damaged: it ends early, or its parts do not fit together".to_owned()
-}
-
 impl Store {
     /// Reads the bytes of a store whose keys have its own password.
-    pub fn from_bytes(bytes: &[u8], password: Option<&str>) -> Result<Self, String> {
+    pub fn from_bytes(bytes: &[u8], password: Option<&str>) -> Result<Self, StoreError> {
         read(bytes, password, None)
     }
 
     /// Adds a key entry of JKS, JCEKS or PKCS12.
     pub(super) fn add_key(
         &mut self,
-        key: Result<Vec<u8>, Reason>,
+        key: Result<Vec<u8>, StoreError>,
         chain: Vec<CertificateDer<'static>>,
     ) {
         self.trusted.extend(chain.first().cloned());
@@ -59,8 +45,8 @@ impl Store {
                 key: PrivateKeyDer::Pkcs8(key.into()),
                 chain,
             }),
-            Err(why) if why == WRONG_PASSWORD => {
-                self.unreadable_keys.push(OTHER_KEY_PASSWORD.to_owned());
+            Err(StoreError::WrongPassword) => {
+                self.unreadable_keys.push(StoreError::WrongKeyPassword)
             }
             Err(why) => self.unreadable_keys.push(why),
         }
@@ -72,14 +58,14 @@ pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
     key_password: Option<&str>,
-) -> Result<Store, Reason> {
+) -> Result<Store, StoreError> {
     let has_password = password.or(key_password).is_some();
     let key_password = key_password.or(password).unwrap_or_default();
     let store = match bytes {
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => {
             jks::read(bytes, password, key_password)
         }
-        [SEQUENCE, ..] if Fields::read(bytes).is_some() => Ok(Store {
+        [SEQUENCE, ..] if is_certificate(bytes) => Ok(Store {
             trusted: vec![CertificateDer::from(bytes.to_vec())],
             ..Store::default()
         }),
@@ -90,11 +76,9 @@ pub(super) fn read(
         [SEQUENCE, _, INTEGER, ..] => pkcs12::read(bytes, password, key_password),
         _ => pem::read(bytes, key_password),
     };
-    let explain = |why: Reason| match why.as_str() {
-        WRONG_PASSWORD | OTHER_KEY_PASSWORD if !has_password => {
-            "needs a password, and none is set".to_owned()
-        }
-        _ => why,
+    let explain = |why: StoreError| match why.is_wrong_password() && !has_password {
+        true => StoreError::NoPassword,
+        false => why,
     };
     let mut store = store.map_err(explain)?;
     store.unreadable_keys = store.unreadable_keys.into_iter().map(explain).collect();
@@ -136,8 +120,8 @@ pub(super) fn add_public_key(key: &[u8], certificate: &CertificateDer<'_>) -> Op
     if private.any(|value| value.tag == CONTEXT | 1) {
         return None;
     }
-    let (_, point) = Fields::read(certificate)?.key()?;
-    let public = encode_value(BIT_STRING, &[&[0], point].concat());
+    let certificate = Fields::read(certificate)?;
+    let public = encode_value(BIT_STRING, &[&[0], certificate.key_bits()].concat());
     let public = encode_value(CONTEXT | 1, &public);
     let private = [inner_version.whole, secret.whole, &public].concat();
     let private = encode_value(OCTET_STRING, &encode_value(SEQUENCE, &private));

@@ -1,7 +1,6 @@
 //! The checks of a peer that rustls asks for: its chain, by the rules of `pkix`, and its signature of the handshake.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -12,28 +11,48 @@ use rustls::{
     SignatureScheme,
 };
 
-use super::certificate::{Fields, Summary};
+use super::certificate::{Fields, Summary, describe_hosts};
+use super::error::FileError;
 use super::pkix::signature::{Algorithm, Curve, Hash, PublicKey};
-use super::pkix::{Cause, Fetched, Points, Trust, Usage, WeakAlgorithms};
+use super::pkix::{Cause, Fetched, Points, Rejection, Trust, Usage, WeakAlgorithms};
 use super::revocation::{Fetcher, Revocation};
 use super::{keys, name};
 
-/// Why a certificate was refused, for the log; the end of a sentence that begins with the peer.
-#[derive(Debug)]
-pub(super) struct Untrusted(pub(super) String);
+/// Reason for which a peer's certificate is refused. Each text continues a sentence that begins with the peer.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Untrusted {
+    #[error("its {0}")]
+    Chain(Box<Rejection>),
+    #[error("its handshake was not signed with the key of its certificate {subject}")]
+    Signature { subject: String },
+    #[error(
+        "its certificate {subject} is not for {host}, but for {}: use one of these, or make a certificate with {host} \
+         in its subjectAltName",
+        describe_hosts(.names)
+    )]
+    OtherHost {
+        subject: String,
+        host: String,
+        names: Vec<String>,
+    },
+}
 
-impl fmt::Display for Untrusted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+impl Untrusted {
+    /// The reason inside an error of rustls.
+    pub(super) fn find_in(error: &Error) -> Option<Self> {
+        match error {
+            Error::InvalidCertificate(CertificateError::Other(other)) => {
+                other.0.downcast_ref().cloned()
+            }
+            _ => None,
+        }
     }
 }
 
-impl std::error::Error for Untrusted {}
-
-fn untrusted_error(why: String) -> Error {
-    Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(Untrusted(
-        why,
-    )))))
+impl From<Untrusted> for Error {
+    fn from(reason: Untrusted) -> Self {
+        CertificateError::Other(OtherError(Arc::new(reason))).into()
+    }
 }
 
 /// Lists that one chain may need: its links may each name several distribution points.
@@ -55,7 +74,7 @@ impl PeerCheck {
         trusted: Vec<CertificateDer<'static>>,
         weak: WeakAlgorithms,
         revocation: &Revocation,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, FileError> {
         let subject = |der| Some(DistinguishedName::from(Fields::read(der)?.subject.to_vec()));
         Ok(Self {
             subjects: trusted.iter().filter_map(|der| subject(der)).collect(),
@@ -85,7 +104,7 @@ impl PeerCheck {
         let trust = &self.trust;
         match trust.verify_with_points(&chain, usage, seconds(now), points) {
             Err(rejection) if !matches!(rejection.cause, Cause::ListNotFetched { .. }) => {
-                Err(untrusted_error(format!("its {rejection}")))
+                Err(Untrusted::Chain(Box::new(rejection)).into())
             }
             _ => Ok(()),
         }
@@ -120,7 +139,7 @@ impl PeerCheck {
                     let list = fetcher.fetch(&url).await;
                     fetched.insert(url, list);
                 }
-                _ => return Err(untrusted_error(format!("its {rejection}"))),
+                _ => return Err(Untrusted::Chain(Box::new(rejection)).into()),
             }
         }
     }
@@ -141,10 +160,10 @@ impl PeerCheck {
             .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
         match key.verifies(algorithm, message, signed.signature()) {
             true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(untrusted_error(format!(
-                "its handshake was not signed with the key of its certificate {}",
-                name::format_name(fields.subject)
-            ))),
+            false => Err(Untrusted::Signature {
+                subject: name::format_name(fields.subject),
+            }
+            .into()),
         }
     }
 
@@ -245,16 +264,12 @@ impl ServerCertVerifier for ServerVerifier {
         let host = host.to_str();
         let fields = Fields::read(leaf).ok_or(CertificateError::BadEncoding)?;
         if self.checks_names && !fields.matches_host(&host) {
-            let names = Summary::parse(leaf).map_or_else(Vec::new, |summary| summary.names);
-            let names = match names.is_empty() {
-                true => "no host".to_owned(),
-                false => names.join(", "),
-            };
-            return Err(untrusted_error(format!(
-                "its certificate {} is not for {host}, but for {names}: use one of these, or make a certificate \
-                 with {host} in its subjectAltName",
-                name::format_name(fields.subject)
-            )));
+            return Err(Untrusted::OtherHost {
+                subject: name::format_name(fields.subject),
+                host: host.into_owned(),
+                names: Summary::parse(leaf).map_or_else(Vec::new, |summary| summary.names),
+            }
+            .into());
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -42,7 +42,7 @@ async fn accept(listener: &TcpListener, server: &Acceptor) -> Result<String, Str
     let (stream, _) = listener.accept().await.unwrap();
     match server.accept(&stream).await {
         Ok(accepted) => Ok(accepted.subject.unwrap()),
-        Err(Refusal::Failed(why)) => Err(why),
+        Err(Refusal::Failed(why)) => Err(why.to_string()),
         Err(other) => panic!("{other:?}"),
     }
 }
@@ -51,7 +51,7 @@ async fn accept(listener: &TcpListener, server: &Acceptor) -> Result<String, Str
 pub(crate) async fn shake_hands(server: &Acceptor, client: Settings) -> Result<String, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
-    let client = Connector::new("client", client)?;
+    let client = Connector::new("client", client).map_err(|error| error.to_string())?;
     let connect = client.connect("localhost", stream.unwrap());
     match tokio::join!(accept(&listener, server), connect) {
         (_, Err(error)) if error.to_string().contains("not trusted") => Err(error.to_string()),
@@ -173,6 +173,8 @@ async fn weak_certificates_need_the_key_for_a_migration() {
             );
         }
     }
-    let refusal = Connector::new("client", settings(&[&short], &root)).unwrap_err();
+    let refusal = Connector::new("client", settings(&[&short], &root))
+        .unwrap_err()
+        .to_string();
     assert!(refusal.contains("RSA key of 1024 bits"), "{refusal}");
 }

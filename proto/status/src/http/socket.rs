@@ -70,8 +70,7 @@ impl Socket {
                 });
             }
             Err(Refusal::Silent) => return None,
-            Err(Refusal::Crowded) => "too many TLS handshakes are under way".to_owned(),
-            Err(Refusal::Failed(why)) => why,
+            Err(refusal) => refusal.to_string(),
         };
         if https.acceptor.may_complain(peer, &why) {
             let port = stream.local_addr().map_or(0, |address| address.port());

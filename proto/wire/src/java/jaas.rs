@@ -64,6 +64,19 @@ pub enum JaasCause {
     SeveralModules,
 }
 
+/// A login module without the options that it needs. Each text continues a sentence about its section.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ModuleError {
+    #[error("has no username=\"...\" or no password=\"...\"")]
+    Password,
+    #[error(
+        "needs useKeyTab=true with keyTab=\"...\" and principal=\"...\", or useTicketCache=true, for Kerberos"
+    )]
+    KerberosClient,
+    #[error("needs useKeyTab=true with keyTab=\"...\" and principal=\"...\" for Kerberos")]
+    KerberosServer,
+}
+
 /// Weight of a login module's result (`LoginModuleControlFlag`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ControlFlag {

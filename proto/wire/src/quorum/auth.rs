@@ -24,6 +24,15 @@ pub struct AuthPacket {
     pub token: Bytes,
 }
 
+/// Bytes that are not a packet. Each text continues a sentence about the peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum AuthPacketError {
+    #[error("it sent something else than a login")]
+    OtherMagic,
+    #[error("a message of its login is too long")]
+    TooLong,
+}
+
 /// Whether these are the first bytes of a server that logs in.
 pub fn is_sasl(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC.to_be_bytes()[..4])
@@ -42,14 +51,14 @@ impl AuthPacket {
         out
     }
 
-    /// Takes a packet off the bytes, if it is whole. The error is the end of a sentence.
-    pub fn decode(bytes: &mut BytesMut) -> Result<Option<Self>, &'static str> {
+    /// Takes a packet off the bytes, if it is whole.
+    pub fn decode(bytes: &mut BytesMut) -> Result<Option<Self>, AuthPacketError> {
         if bytes.len() < HEAD {
             return Ok(None);
         }
         let mut head = &bytes[..HEAD];
         if head.get_u64() != MAGIC {
-            return Err("it sent something else than a login");
+            return Err(AuthPacketError::OtherMagic);
         }
         let status = match head.get_i32() {
             0 => AuthStatus::InProgress,
@@ -59,7 +68,7 @@ impl AuthPacket {
         // A token that is null has the length -1.
         let length = usize::try_from(head.get_i32()).unwrap_or(0);
         if length > MAX_TOKEN_BYTES {
-            return Err("a message of its login is too long");
+            return Err(AuthPacketError::TooLong);
         }
         if bytes.len() < HEAD + length {
             return Ok(None);

@@ -12,7 +12,7 @@ pub mod server_line;
 #[cfg(test)]
 mod tests;
 
-pub use auth::{AuthPacket, AuthStatus, is_sasl};
+pub use auth::{AuthPacket, AuthPacketError, AuthStatus, is_sasl};
 pub use config::{ConfigTextError, QuorumConfig};
 pub use election::{Notification, PeerState};
 pub use identities::Identities;

@@ -3,7 +3,7 @@
 
 use md5::{Digest, Md5};
 
-use super::{SaslError, constant_time_eq, lossy_text, private_error};
+use super::{DigestError, SaslError, constant_time_eq, lossy_text};
 
 pub const MECHANISM: &str = "DIGEST-MD5";
 
@@ -53,15 +53,10 @@ impl DigestServer {
 
     pub fn read(self, response: &[u8]) -> Result<Login, SaslError> {
         if response.len() > MAX_RESPONSE_BYTES {
-            return private_error("DIGEST-MD5: the client's response is too long");
+            return Err(DigestError::LongResponse.into());
         }
         let all = Directives::read(response)?;
-        let required = |name| {
-            all.get(name)?.map_or_else(
-                || private_error(format!("DIGEST-MD5: the client sent no {name}")),
-                Ok,
-            )
-        };
+        let required = |name| all.get(name)?.ok_or(DigestError::MissingDirective(name));
         let (user, cnonce, response) = (
             lossy_text(required("username")?).into_owned(),
             required("cnonce")?.to_owned(),
@@ -71,20 +66,20 @@ impl DigestServer {
             .get("charset")?
             .is_some_and(|charset| charset != b"utf-8")
         {
-            return private_error("DIGEST-MD5: the client sent an unknown charset");
+            return Err(DigestError::Charset.into());
         }
         if required("realm")? != self.service.host.as_bytes() {
-            return private_error("DIGEST-MD5: the client sent another realm");
+            return Err(DigestError::OtherRealm.into());
         }
         if required("nonce")? != self.nonce.as_bytes() {
-            return private_error("DIGEST-MD5: the client sent another nonce");
+            return Err(DigestError::OtherNonce.into());
         }
         if all.get("qop")?.is_some_and(|qop| qop != b"auth") {
-            return private_error("DIGEST-MD5: the client wants a protection that is not offered");
+            return Err(DigestError::ClientProtection.into());
         }
         let uri = lossy_text(required("digest-uri")?).into_owned();
         if !uri.eq_ignore_ascii_case(&self.service.uri()) {
-            return private_error("DIGEST-MD5: the client means another service");
+            return Err(DigestError::OtherService.into());
         }
         let authzid = all.get("authzid")?.map(<[u8]>::to_owned);
         let exchange = Exchange {
@@ -123,11 +118,11 @@ impl Login {
     /// Compares with the user's password, `None` for an unknown user. The bytes are the server's last message.
     pub fn check(&self, password: Option<&str>) -> Result<Vec<u8>, SaslError> {
         let Some(password) = password else {
-            return private_error("DIGEST-MD5: the user is unknown");
+            return Err(DigestError::UnknownUser.into());
         };
         let expected = self.exchange.digest("AUTHENTICATE", &self.user, password);
         if !constant_time_eq(expected.as_bytes(), &self.response) {
-            return private_error("DIGEST-MD5: the password is wrong");
+            return Err(DigestError::WrongPassword.into());
         }
         let answer = self.exchange.digest("", &self.user, password);
         Ok(format!("rspauth={answer}").into_bytes())
@@ -150,21 +145,19 @@ impl DigestClient {
         nonce: &str,
     ) -> Result<(DigestProof, Vec<u8>), SaslError> {
         if challenge.len() > MAX_CHALLENGE_BYTES {
-            return private_error("DIGEST-MD5: the server's challenge is too long");
+            return Err(DigestError::LongChallenge.into());
         }
         let all = Directives::read(challenge)?;
         if all.get("algorithm")? != Some(b"md5-sess") {
-            return private_error("DIGEST-MD5: the server wants another algorithm than md5-sess");
+            return Err(DigestError::Algorithm.into());
         }
         let offered = all.get("qop")?.unwrap_or(b"auth");
         let is_auth = |one: &[u8]| one.trim_ascii() == b"auth";
         if !offered.split(|b| *b == b',').any(is_auth) {
-            return private_error(
-                "DIGEST-MD5: the server wants a protection that is not supported",
-            );
+            return Err(DigestError::ServerProtection.into());
         }
         let Some(server_nonce) = all.get("nonce")? else {
-            return private_error("DIGEST-MD5: the server sent no nonce");
+            return Err(DigestError::NoNonce.into());
         };
         // Of several the first counts.
         let realm = lossy_text(all.first("realm").unwrap_or_default()).into_owned();
@@ -193,7 +186,7 @@ impl DigestClient {
         write_directive(&mut out, "authzid", user.as_bytes());
         out.pop();
         if out.len() > MAX_RESPONSE_BYTES {
-            return private_error("DIGEST-MD5: the user's name is too long");
+            return Err(DigestError::LongUser.into());
         }
         Ok((DigestProof(exchange.digest("", user, password)), out))
     }
@@ -212,11 +205,11 @@ impl DigestProof {
     /// Takes the server's last message.
     pub fn check(self, message: &[u8]) -> Result<(), SaslError> {
         if message.len() > MAX_CHALLENGE_BYTES {
-            return private_error("DIGEST-MD5: the server's last message is too long");
+            return Err(DigestError::LongProof.into());
         }
         match Directives::read(message)?.get("rspauth")? {
             Some(digest) if constant_time_eq(digest, self.0.as_bytes()) => Ok(()),
-            _ => private_error("DIGEST-MD5: the server does not know the password"),
+            _ => Err(DigestError::WrongProof.into()),
         }
     }
 }
@@ -281,8 +274,8 @@ fn latin_1(text: &str) -> Vec<u8> {
 struct Directives(Vec<(String, Vec<u8>)>);
 
 impl Directives {
-    fn read(message: &[u8]) -> Result<Self, SaslError> {
-        Self::parse(message).map_or_else(|| private_error("DIGEST-MD5: a message is malformed"), Ok)
+    fn read(message: &[u8]) -> Result<Self, DigestError> {
+        Self::parse(message).ok_or(DigestError::Malformed)
     }
 
     fn parse(message: &[u8]) -> Option<Self> {
@@ -335,9 +328,9 @@ impl Directives {
     }
 
     /// One that may stand only once.
-    fn get(&self, name: &str) -> Result<Option<&[u8]>, SaslError> {
+    fn get(&self, name: &'static str) -> Result<Option<&[u8]>, DigestError> {
         if self.0.iter().filter(|(known, _)| known == name).count() > 1 {
-            return private_error(format!("DIGEST-MD5: {name} was sent twice"));
+            return Err(DigestError::RepeatedDirective(name));
         }
         Ok(self.first(name))
     }

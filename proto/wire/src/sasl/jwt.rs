@@ -6,7 +6,8 @@ use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde_json::{Map, Value};
 
-use super::oauthbearer::{TokenRefusal, ValidToken};
+use super::TokenRefusal;
+use super::oauthbearer::ValidToken;
 
 /// With padding or without.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
@@ -21,6 +22,22 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
     LENIENT
         .decode(text.replace('+', "-").replace('/', "_"))
         .ok()
+}
+
+/// Fault of a token's signature.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum SignatureError {
+    #[error("The token has no signature")]
+    Missing,
+    #[error(
+        "The token is not signed with one of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 and EdDSA"
+    )]
+    Algorithm,
+    /// A newer key set may have the key.
+    #[error("The token is signed with a key that the identity provider does not publish")]
+    UnknownKey,
+    #[error("The signature of the token is wrong, or its RSA key has fewer than 2048 bits")]
+    Wrong,
 }
 
 /// A token whose signature is not verified yet.
@@ -45,7 +62,7 @@ impl<'a> Jwt<'a> {
                 signature: decode(signature)?,
             })
         };
-        read().ok_or_else(|| TokenRefusal::invalid("The token is not a JSON Web Token"))
+        read().ok_or(TokenRefusal::NotJwt)
     }
 
     /// A text of the header: `alg`, `kid`.
@@ -58,20 +75,37 @@ impl<'a> Jwt<'a> {
         self.time_ms("exp").ok().flatten()
     }
 
-    pub(super) fn refuse_critical_headers(&self) -> Result<(), String> {
+    pub(super) fn refuse_critical_headers(&self) -> Result<(), TokenRefusal> {
         match self.header.contains_key("crit") {
-            true => Err("The token has critical headers, which are not supported".to_owned()),
+            true => Err(TokenRefusal::CriticalHeaders),
             false => Ok(()),
         }
     }
 
-    fn time_ms(&self, claim: &str) -> Result<Option<i64>, String> {
+    fn time_ms(&self, claim: &'static str) -> Result<Option<i64>, TokenRefusal> {
         let Some(value) = self.claims.get(claim) else {
             return Ok(None);
         };
         match value.as_f64() {
             Some(seconds) if seconds >= 0.0 => Ok(Some((seconds * 1000.0) as i64)),
-            _ => Err(format!("The claim {claim} is not a time")),
+            _ => Err(TokenRefusal::NotTime(claim)),
+        }
+    }
+
+    /// Checks the claim `iss` against the value of `key`, if that is set.
+    pub(super) fn check_issuer(
+        &self,
+        key: &'static str,
+        expected: Option<&str>,
+    ) -> Result<(), TokenRefusal> {
+        let found = self.claims.get("iss").and_then(Value::as_str);
+        match expected {
+            Some(expected) if found != Some(expected) => Err(TokenRefusal::Issuer {
+                found: found.unwrap_or_default().to_owned(),
+                key,
+                expected: expected.to_owned(),
+            }),
+            _ => Ok(()),
         }
     }
 
@@ -98,82 +132,66 @@ pub struct ClaimRules {
 impl ClaimRules {
     /// Checks a token whose signature is verified. The reason of a refusal may quote its claims.
     pub fn check(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, TokenRefusal> {
-        let check = || -> Result<ValidToken, String> {
-            token.refuse_critical_headers()?;
-            self.check_parties(token)?;
-            self.check_scope(token)?;
-            Ok(ValidToken {
-                expires_ms: self.check_times(token, now_ms)?,
-                principal: self.principal(token)?,
-            })
-        };
-        check().map_err(TokenRefusal::invalid)
+        token.refuse_critical_headers()?;
+        self.check_parties(token)?;
+        self.check_scope(token)?;
+        Ok(ValidToken {
+            expires_ms: self.check_times(token, now_ms)?,
+            principal: self.principal(token)?,
+        })
     }
 
-    fn check_parties(&self, token: &Jwt<'_>) -> Result<(), String> {
+    fn check_parties(&self, token: &Jwt<'_>) -> Result<(), TokenRefusal> {
         let audiences = token.claim_strings("aud");
         let is_for_us = match self.audiences.is_empty() {
             true => token.claims.get("aud").is_none_or(Value::is_null),
             false => self.audiences.iter().any(|one| audiences.contains(&&**one)),
         };
         if !is_for_us {
-            return Err(format!(
-                "The token is for the audience {audiences:?}, and sasl.oauthbearer.expected.audience has {:?}",
-                self.audiences
-            ));
+            return Err(TokenRefusal::Audience {
+                found: audiences.into_iter().map(str::to_owned).collect(),
+                expected: self.audiences.clone(),
+            });
         }
-        let issuer = token.claims.get("iss").and_then(Value::as_str);
-        match &self.issuer {
-            Some(expected) if issuer != Some(expected.as_str()) => Err(format!(
-                "The token has the issuer {:?}, and sasl.oauthbearer.expected.issuer is {expected:?}",
-                issuer.unwrap_or_default()
-            )),
-            _ => Ok(()),
-        }
+        token.check_issuer("sasl.oauthbearer.expected.issuer", self.issuer.as_deref())
     }
 
-    fn check_scope(&self, token: &Jwt<'_>) -> Result<(), String> {
+    fn check_scope(&self, token: &Jwt<'_>) -> Result<(), TokenRefusal> {
         let scope = token.claim_strings(&self.scope_claim).into_iter();
         let mut scope: Vec<&str> = scope.map(str::trim).collect();
         scope.sort_unstable();
         if scope.first() == Some(&"") || scope.windows(2).any(|pair| pair[0] == pair[1]) {
-            let claim = &self.scope_claim;
-            return Err(format!(
-                "The claim {claim} has an empty or a repeated value"
-            ));
+            let claim = self.scope_claim.clone();
+            return Err(TokenRefusal::MalformedScope { claim });
         }
         Ok(())
     }
 
     /// Returns the end of the login.
-    fn check_times(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, String> {
-        let required = |claim: &str| {
-            let time = token.time_ms(claim)?;
-            time.ok_or_else(|| format!("The token has no claim {claim}"))
-        };
+    fn check_times(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, TokenRefusal> {
+        let required = |claim| token.time_ms(claim)?.ok_or(TokenRefusal::NoClaim(claim));
         let (expires, issued) = (required("exp")?, required("iat")?);
         let begins = token.time_ms("nbf")?.unwrap_or(0);
         let tolerated = expires.saturating_add(self.clock_skew_ms);
-        let problem = if expires < issued.max(begins) {
-            "The token expires before it is valid"
+        if expires < issued.max(begins) {
+            Err(TokenRefusal::NeverValid)
         } else if now_ms >= tolerated {
-            "The token has expired, by the clock of this broker"
+            Err(TokenRefusal::Expired)
         } else if now_ms.saturating_add(self.clock_skew_ms) < begins {
-            "The token is not valid yet, by the clock of this broker"
+            Err(TokenRefusal::NotYetValid)
         } else {
             // a session that has ended already would serve no request
-            return Ok(if now_ms < expires { expires } else { tolerated });
-        };
-        Err(problem.to_owned())
+            Ok(if now_ms < expires { expires } else { tolerated })
+        }
     }
 
-    fn principal(&self, token: &Jwt<'_>) -> Result<String, String> {
+    fn principal(&self, token: &Jwt<'_>) -> Result<String, TokenRefusal> {
         let name = token.claims.get(&self.principal_claim);
         match name.and_then(Value::as_str).map(crate::java::text::trim) {
-            None | Some("") => Err(format!(
-                "The token has no text in the claim {} (sasl.oauthbearer.sub.claim.name)",
-                self.principal_claim
-            )),
+            None | Some("") => Err(TokenRefusal::NoUser {
+                claim: self.principal_claim.clone(),
+                key: "sasl.oauthbearer.sub.claim.name",
+            }),
             Some(name) => Ok(name.to_owned()),
         }
     }

@@ -4,6 +4,7 @@
 //! client claims, and continues with the credential that the caller has looked up.
 
 pub mod digest_md5;
+mod error;
 pub mod jwt;
 pub mod oauthbearer;
 pub mod plain;
@@ -15,8 +16,10 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use subtle::ConstantTimeEq;
 
-pub use unsecured_jws::{UnsecuredLogin, UnsecuredValidator};
+pub use error::{BearerError, DigestError, SaslError, ScramError, TokenRefusal, UnsecuredRefusal};
+pub use unsecured_jws::{UnsecuredLogin, UnsecuredOptionError, UnsecuredValidator};
 
 /// Mechanisms of Kafka's listeners.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +27,7 @@ pub enum Mechanism {
     Plain,
     Scram(scram::Mechanism),
     OauthBearer,
-    /// Kerberos. Its exchange needs a library, and is in `service_common::kerberos`.
+    /// Kerberos. Its exchange needs a library, and is in `proto_security::kerberos`.
     Gssapi,
 }
 
@@ -53,25 +56,6 @@ impl Mechanism {
     }
 }
 
-/// Reasons for which an exchange ends without a login.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum SaslError {
-    /// Sent to the peer (Java: `SaslAuthenticationException`).
-    #[error("{0}")]
-    Public(Cow<'static, str>),
-    /// Only logged (Java: `SaslException`).
-    #[error("{0}")]
-    Private(Cow<'static, str>),
-}
-
-fn public_error<T>(text: impl Into<Cow<'static, str>>) -> Result<T, SaslError> {
-    Err(SaslError::Public(text.into()))
-}
-
-fn private_error<T>(text: impl Into<Cow<'static, str>>) -> Result<T, SaslError> {
-    Err(SaslError::Private(text.into()))
-}
-
 /// A nonce that every mechanism here can send, from bytes that have to be random.
 pub fn nonce(random: &[u8; 24]) -> String {
     STANDARD.encode(random)
@@ -79,8 +63,7 @@ pub fn nonce(random: &[u8; 24]) -> String {
 
 /// Compares in constant time for slices of one length.
 pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
-    let differences = a.iter().zip(b).fold(0, |all, (a, b)| all | (a ^ b));
-    a.len() == b.len() && std::hint::black_box(differences) == 0
+    a.ct_eq(b).into()
 }
 
 /// The message as text, as Java reads it: what is no UTF-8 becomes U+FFFD.
@@ -93,9 +76,7 @@ fn check_authzid(authzid: &str, user: &str) -> Result<(), SaslError> {
     if authzid.is_empty() || authzid == user {
         return Ok(());
     }
-    public_error(
-        "Authentication failed: Client requested an authorization id that is different from username",
-    )
+    Err(SaslError::OtherAuthzid)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! OAUTHBEARER (RFC 7628): the client shows a token, and a refused one costs another round trip. Mirrors Kafka's
 //! `OAuthBearerSaslClient`, `OAuthBearerSaslServer` and `OAuthBearerClientInitialResponse`.
 
-use super::{SaslError, lossy_text, private_error, public_error};
+use super::{BearerError, SaslError, TokenRefusal, lossy_text};
 
 pub const MECHANISM: &str = "OAUTHBEARER";
 
@@ -16,14 +16,13 @@ impl OauthClient {
     /// `extensions` are names of letters with values of visible ASCII. The bytes are the first message.
     pub fn new(token: &str, extensions: &[(&str, &str)]) -> Result<(Self, Vec<u8>), SaslError> {
         if !is_token(token) {
-            return private_error(
-                "The token is empty, or has other characters than those of base64",
-            );
+            return Err(BearerError::OwnToken.into());
         }
         let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
         for (name, value) in extensions {
             if *name == "auth" || !is_extension(name, value) {
-                return private_error(format!("Extension name {name} or its value is invalid"));
+                let name = (*name).to_owned();
+                return Err(BearerError::OwnExtension { name }.into());
             }
             message.extend([name, "=", value, "\u{1}"]);
         }
@@ -47,10 +46,9 @@ pub struct Bearer {
 
 impl Bearer {
     pub fn read(message: &[u8]) -> Result<Self, SaslError> {
-        const WRONG: &str = "Invalid OAUTHBEARER client first message";
         let message = lossy_text(message);
         let Some((authzid, pairs)) = split_message(&message) else {
-            return private_error(WRONG);
+            return Err(BearerError::Malformed.into());
         };
         let mut bearer = Self {
             token: String::new(),
@@ -64,22 +62,20 @@ impl Bearer {
                     "auth" => auth = Some(value),
                     _ => bearer.extensions.push((name.to_owned(), value.to_owned())),
                 },
-                _ => return private_error(WRONG),
+                _ => return Err(BearerError::Malformed.into()),
             }
         }
         let Some(auth) = auth else {
-            return private_error("Invalid OAUTHBEARER client first message: 'auth' not specified");
+            return Err(BearerError::NoAuth.into());
         };
         match auth.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
                 token.trim_start_matches(' ').clone_into(&mut bearer.token);
             }
-            _ => return private_error("Invalid scheme in OAUTHBEARER client first message"),
+            _ => return Err(BearerError::Scheme.into()),
         }
         if !is_token(&bearer.token) {
-            return private_error(
-                "Invalid OAUTHBEARER client first message: invalid 'auth' format",
-            );
+            return Err(BearerError::Token.into());
         }
         Ok(bearer)
     }
@@ -89,10 +85,10 @@ impl Bearer {
         if self.authzid.is_empty() || self.authzid == principal {
             return Ok(());
         }
-        public_error(format!(
-            "Authentication failed: Client requested an authorization id ({}) that is different from the token's principal name ({principal})",
-            self.authzid
-        ))
+        Err(SaslError::OtherAuthzidThanToken {
+            authzid: self.authzid.clone(),
+            principal: principal.to_owned(),
+        })
     }
 }
 
@@ -130,23 +126,12 @@ pub struct ValidToken {
     pub expires_ms: i64,
 }
 
-/// A server's reason to refuse a token.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenRefusal {
-    /// `invalid_token` or `insufficient_scope`
-    pub status: &'static str,
-    /// what the token would need
-    pub scope: Option<String>,
-    /// For the log. The client does not get it.
-    pub reason: String,
-}
-
 impl TokenRefusal {
-    pub fn invalid(reason: impl Into<String>) -> Self {
-        Self {
-            status: "invalid_token",
-            scope: None,
-            reason: reason.into(),
+    /// The error code of RFC 6750, section 3.1.
+    pub fn status(&self) -> &'static str {
+        match self {
+            Self::InsufficientScope { .. } => "insufficient_scope",
+            _ => "invalid_token",
         }
     }
 
@@ -155,16 +140,20 @@ impl TokenRefusal {
         self.json().into_bytes()
     }
 
-    fn json(&self) -> String {
-        let scope = self.scope.as_ref();
-        let scope = scope.map_or_else(String::new, |scope| format!(", \"scope\":\"{scope}\""));
-        format!("{{\"status\":\"{}\"{scope}}}", self.status)
+    pub(super) fn json(&self) -> String {
+        let scope = match self {
+            Self::InsufficientScope { required } => {
+                format!(", \"scope\":\"[{}]\"", required.join(", "))
+            }
+            _ => String::new(),
+        };
+        format!("{{\"status\":\"{}\"{scope}}}", self.status())
     }
 
     /// Takes what the client sends next: the confirmation, which ends the exchange with the error, or another token.
     pub fn handle_reply(self, message: &[u8]) -> Result<Bearer, SaslError> {
         if message == [SEPARATOR as u8] {
-            return public_error(self.json());
+            return Err(SaslError::TokenRefused(self));
         }
         Bearer::read(message)
     }

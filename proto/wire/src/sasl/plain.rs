@@ -1,6 +1,6 @@
 //! PLAIN (RFC 4616): user and password in one message. Mirrors Kafka's `PlainSaslServer`.
 
-use super::{SaslError, check_authzid, constant_time_eq, lossy_text, public_error};
+use super::{SaslError, check_authzid, constant_time_eq, lossy_text};
 
 pub const MECHANISM: &str = "PLAIN";
 
@@ -21,16 +21,13 @@ impl Login {
         let message = lossy_text(message);
         let parts: Vec<&str> = message.splitn(4, '\0').collect();
         let [authzid, user, password] = parts[..] else {
-            return public_error(format!(
-                "Invalid SASL/PLAIN response: expected 3 tokens, got {}",
-                parts.len()
-            ));
+            return Err(SaslError::PlainParts(parts.len()));
         };
         if user.is_empty() {
-            return public_error("Authentication failed: username not specified");
+            return Err(SaslError::NoUser);
         }
         if password.is_empty() {
-            return public_error("Authentication failed: password not specified");
+            return Err(SaslError::NoPassword);
         }
         Ok(Self {
             authzid: authzid.to_owned(),
@@ -49,7 +46,7 @@ impl Login {
         if !password
             .is_some_and(|known| constant_time_eq(known.as_bytes(), self.password.as_bytes()))
         {
-            return public_error("Authentication failed: Invalid username or password");
+            return Err(SaslError::WrongPassword);
         }
         check_authzid(&self.authzid, &self.user)?;
         Ok(self.user)

@@ -2,19 +2,19 @@
 //! for delegation tokens. Mirrors `ScramSaslClient`, `ScramSaslServer`, `ScramMessages` and `ScramFormatter`.
 
 use std::fmt;
+use std::num::NonZeroU32;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
-use sha2::{Digest, Sha256, Sha512};
+use ring::{digest, hmac, pbkdf2};
 
-use super::{SaslError, check_authzid, constant_time_eq, lossy_text, private_error};
+use super::{SaslError, ScramError, check_authzid, constant_time_eq, lossy_text};
 
 /// The extension of clients that log in with a delegation token's id and HMAC.
 const TOKEN_AUTH: &str = "tokenauth";
 
 /// Most iterations that a client computes for a server. Each costs a microsecond.
-const MAX_CLIENT_ITERATIONS: u32 = 1_000_000;
+pub(super) const MAX_CLIENT_ITERATIONS: u32 = 1_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mechanism {
@@ -56,48 +56,32 @@ impl Mechanism {
             .find(|mechanism| mechanism.code() == code)
     }
 
-    fn hash(self, data: &[u8]) -> Vec<u8> {
+    fn algorithms(self) -> (hmac::Algorithm, pbkdf2::Algorithm) {
         match self {
-            Self::Sha256 => Sha256::digest(data).to_vec(),
-            Self::Sha512 => Sha512::digest(data).to_vec(),
+            Self::Sha256 => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
+            Self::Sha512 => (hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
         }
+    }
+
+    fn hash(self, data: &[u8]) -> Vec<u8> {
+        let function = self.algorithms().0.digest_algorithm();
+        digest::digest(function, data).as_ref().to_vec()
     }
 
     /// HMAC with the mechanism's hash function.
     pub fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
-        match self {
-            Self::Sha256 => compute_mac(keyed_mac::<Hmac<Sha256>>(key), data),
-            Self::Sha512 => compute_mac(keyed_mac::<Hmac<Sha512>>(key), data),
-        }
+        let key = hmac::Key::new(self.algorithms().0, key);
+        hmac::sign(&key, data).as_ref().to_vec()
     }
 
-    /// `Hi` of RFC 5802: the password after many rounds of HMAC.
+    /// `Hi` of RFC 5802, which is PBKDF2 with the length of one hash. As in Java, 0 iterations are one.
     pub fn salted_password(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
-        let password = password.as_bytes();
-        match self {
-            Self::Sha256 => iterate_mac(&keyed_mac::<Hmac<Sha256>>(password), salt, iterations),
-            Self::Sha512 => iterate_mac(&keyed_mac::<Hmac<Sha512>>(password), salt, iterations),
-        }
+        let (mac, function) = self.algorithms();
+        let rounds = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
+        let mut salted = vec![0; mac.digest_algorithm().output_len()];
+        pbkdf2::derive(function, rounds, salt, password.as_bytes(), &mut salted);
+        salted
     }
-}
-
-fn keyed_mac<M: Mac + hmac::digest::KeyInit>(key: &[u8]) -> M {
-    <M as Mac>::new_from_slice(key).expect("HMAC takes keys of any length")
-}
-
-fn compute_mac<M: Mac>(mut mac: M, data: &[u8]) -> Vec<u8> {
-    mac.update(data);
-    mac.finalize().into_bytes().to_vec()
-}
-
-fn iterate_mac<M: Mac + Clone>(mac: &M, salt: &[u8], iterations: u32) -> Vec<u8> {
-    let mut round = compute_mac(mac.clone(), &[salt, &1_u32.to_be_bytes()].concat());
-    let mut result = round.clone();
-    for _ in 1..iterations {
-        round = compute_mac(mac.clone(), &round);
-        xor(&mut result, &round);
-    }
-    result
 }
 
 fn xor(to: &mut [u8], from: &[u8]) {
@@ -218,10 +202,7 @@ pub struct ClientFirst {
 
 impl ClientFirst {
     pub fn read(message: &[u8]) -> Result<Self, SaslError> {
-        Self::parse(&lossy_text(message)).map_or_else(
-            || private_error("Invalid SCRAM client first message format"),
-            Ok,
-        )
+        Ok(Self::parse(&lossy_text(message)).ok_or(ScramError::ClientFirst)?)
     }
 
     fn parse(message: &str) -> Option<Self> {
@@ -265,20 +246,19 @@ impl ClientFirst {
         server_nonce: &str,
     ) -> Result<(ScramServer, Vec<u8>), SaslError> {
         let Some(credential) = credential else {
-            return private_error(if self.is_token {
-                "Token Authentication failed: Invalid tokenId"
-            } else {
-                "Authentication failed: Invalid user credentials"
-            });
+            return Err(SaslError::Scram(match self.is_token {
+                true => ScramError::UnknownToken,
+                false => ScramError::UnknownUser,
+            }));
         };
         check_authzid(&self.authzid, &self.user)?;
         if credential.iterations < Mechanism::MIN_ITERATIONS {
-            return private_error(format!(
-                "Iterations {} is less than the minimum {} for {}",
-                credential.iterations,
-                Mechanism::MIN_ITERATIONS,
-                mechanism.name()
-            ));
+            let iterations = credential.iterations;
+            return Err(ScramError::StoredIterations {
+                iterations,
+                mechanism,
+            }
+            .into());
         }
         let nonce = format!("{}{server_nonce}", self.nonce);
         let salt = STANDARD.encode(&credential.salt);
@@ -308,11 +288,11 @@ impl ScramServer {
     pub fn finish(self, message: &[u8]) -> Result<Vec<u8>, SaslError> {
         let message = lossy_text(message);
         let Some((before, nonce, proof)) = parse_client_final(&message) else {
-            return private_error("Invalid SCRAM client final message format");
+            return Err(ScramError::ClientFinal.into());
         };
         // librdkafka 2.0 repeats its own part in front, and Apache's broker accepts that. The proof covers all of it.
         if !nonce.ends_with(&self.nonce) {
-            return private_error("Invalid client nonce in the final client message.");
+            return Err(ScramError::ClientNonce.into());
         }
         let (mechanism, credential) = (self.mechanism, self.credential);
         let messages = format!("{},{before}", self.messages);
@@ -321,7 +301,7 @@ impl ScramServer {
         let is_proved = proof.len() == client_key.len()
             && constant_time_eq(&mechanism.hash(&client_key), &credential.stored_key);
         if !is_proved {
-            return private_error("Invalid client credentials");
+            return Err(ScramError::ClientProof.into());
         }
         let signature = mechanism.hmac(&credential.server_key, messages.as_bytes());
         Ok(format!("v={}", STANDARD.encode(signature)).into_bytes())
@@ -373,17 +353,18 @@ impl ScramClient {
     pub fn prove(self, message: &[u8]) -> Result<(ScramProof, Vec<u8>), SaslError> {
         let message = lossy_text(message);
         let Some((nonce, salt, iterations)) = parse_server_first(&message) else {
-            return private_error("Invalid SCRAM server first message format");
+            return Err(ScramError::ServerFirst.into());
         };
         if !nonce.starts_with(&self.nonce) {
-            return private_error("Invalid server nonce: does not start with client nonce");
+            return Err(ScramError::ServerNonce.into());
         }
         if !(Mechanism::MIN_ITERATIONS..=MAX_CLIENT_ITERATIONS).contains(&iterations) {
-            return private_error(format!(
-                "Requested iterations {iterations} is not between the minimum {} for {} and {MAX_CLIENT_ITERATIONS}",
-                Mechanism::MIN_ITERATIONS,
-                self.mechanism.name()
-            ));
+            let mechanism = self.mechanism;
+            return Err(ScramError::RequestedIterations {
+                iterations,
+                mechanism,
+            }
+            .into());
         }
         let mechanism = self.mechanism;
         let salted = mechanism.salted_password(&self.password, &salt, iterations);
@@ -420,13 +401,14 @@ impl ScramProof {
     pub fn check(self, message: &[u8]) -> Result<(), SaslError> {
         let message = lossy_text(message);
         if let Some(error) = message.strip_prefix("e=") {
-            return private_error(format!("The server refused the login: {error}"));
+            let value = error.to_owned();
+            return Err(ScramError::Refused { value }.into());
         }
         let signature = Attributes::parse(&message).and_then(|mut parts| parts.take_base64("v"));
         match signature {
-            None => private_error("Invalid SCRAM server final message format"),
+            None => Err(ScramError::ServerFinal.into()),
             Some(signature) if constant_time_eq(&signature, &self.0) => Ok(()),
-            Some(_) => private_error("Invalid server signature in server final message"),
+            Some(_) => Err(ScramError::ServerSignature.into()),
         }
     }
 }

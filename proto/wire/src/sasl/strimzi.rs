@@ -3,8 +3,9 @@
 
 use serde_json::Value;
 
+use super::TokenRefusal;
 use super::jwt::Jwt;
-use super::oauthbearer::{TokenRefusal, ValidToken};
+use super::oauthbearer::ValidToken;
 use crate::java::text::trim;
 
 /// Requirements for claims. Unlike Kafka's they have no tolerance for clocks, and ignore `nbf`, `iat` and `scope`.
@@ -49,7 +50,7 @@ impl UserClaim {
         })
     }
 
-    fn user_in(&self, token: &Jwt<'_>) -> Result<Option<String>, String> {
+    fn user_in(&self, token: &Jwt<'_>) -> Result<Option<String>, TokenRefusal> {
         let mut names = self.path.iter();
         let outer = names.next().and_then(|name| token.claims.get(name));
         let name = match names.fold(outer, |value, name| value?.get(name)) {
@@ -58,7 +59,11 @@ impl UserClaim {
             Some(Value::String(text)) => text.clone(),
             Some(value) if value.is_i64() || value.is_boolean() => value.to_string(),
             // Strimzi makes all tokens with a null one user.
-            Some(_) => return Err(format!("The claim {} is not a name", self.path.join("."))),
+            Some(_) => {
+                return Err(TokenRefusal::NotName {
+                    claim: self.path.join("."),
+                });
+            }
         };
         Ok((!name.is_empty()).then(|| format!("{}{name}", self.prefix)))
     }
@@ -67,61 +72,55 @@ impl UserClaim {
 impl StrimziRules {
     /// Checks a token whose signature is verified. The reason of a refusal may quote its claims.
     pub fn check(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, TokenRefusal> {
-        let check = || {
-            token.refuse_critical_headers()?;
-            let expires_ms = token.expires_ms().ok_or("The token has no claim exp")?;
-            // Strimzi drops the fraction of a second.
-            let expires_ms = expires_ms - expires_ms % 1000;
-            if now_ms >= expires_ms {
-                return Err("The token has expired, by the clock of this broker".to_owned());
-            }
-            self.check_purpose(token)?;
-            Ok(ValidToken {
-                expires_ms,
-                principal: self.principal(token)?,
-            })
-        };
-        check().map_err(TokenRefusal::invalid)
+        token.refuse_critical_headers()?;
+        let expires_ms = token.expires_ms().ok_or(TokenRefusal::NoClaim("exp"))?;
+        // Strimzi drops the fraction of a second.
+        let expires_ms = expires_ms - expires_ms % 1000;
+        if now_ms >= expires_ms {
+            return Err(TokenRefusal::Expired);
+        }
+        self.check_purpose(token)?;
+        Ok(ValidToken {
+            expires_ms,
+            principal: self.principal(token)?,
+        })
     }
 
-    fn check_purpose(&self, token: &Jwt<'_>) -> Result<(), String> {
+    fn check_purpose(&self, token: &Jwt<'_>) -> Result<(), TokenRefusal> {
         let claim = |name: &str| token.claims.get(name);
-        let issuer = claim("iss").and_then(Value::as_str);
-        if let Some(expected) = self.issuer.as_deref().filter(|one| issuer != Some(one)) {
-            return Err(format!(
-                "The token has the issuer {:?}, and oauth.valid.issuer.uri is {expected:?}",
-                issuer.unwrap_or_default()
-            ));
-        }
+        token.check_issuer("oauth.valid.issuer.uri", self.issuer.as_deref())?;
         let kind = claim("typ").or_else(|| claim("token_type"));
         let kind = kind.and_then(Value::as_str).unwrap_or_default();
         if self.checks_type && kind != "Bearer" {
-            return Err(format!(
-                "The token has the type {kind:?}, and oauth.check.access.token.type asks for \"Bearer\""
-            ));
+            return Err(TokenRefusal::Type {
+                found: kind.to_owned(),
+            });
         }
         let audiences = match claim("aud") {
             Some(Value::String(text)) => text.split(' ').map(trim).collect(),
             _ => token.claim_strings("aud"),
         };
         match self.audience.as_deref() {
-            Some(expected) if !audiences.contains(&expected) => Err(format!(
-                "The token is for the audience {audiences:?}, and oauth.check.audience asks for {expected:?}"
-            )),
+            Some(expected) if !audiences.contains(&expected) => {
+                Err(TokenRefusal::StrimziAudience {
+                    found: audiences.into_iter().map(str::to_owned).collect(),
+                    expected: expected.to_owned(),
+                })
+            }
             _ => Ok(()),
         }
     }
 
-    fn principal(&self, token: &Jwt<'_>) -> Result<String, String> {
+    fn principal(&self, token: &Jwt<'_>) -> Result<String, TokenRefusal> {
         for claim in &self.user_claims {
             if let Some(user) = claim.user_in(token)? {
                 return Ok(user);
             }
         }
         let claims = self.user_claims.iter().map(|claim| claim.path.join("."));
-        Err(format!(
-            "The token has no text in the claim {} (oauth.username.claim)",
-            claims.collect::<Vec<_>>().join(" or ")
-        ))
+        Err(TokenRefusal::NoUser {
+            claim: claims.collect::<Vec<_>>().join(" or "),
+            key: "oauth.username.claim",
+        })
     }
 }

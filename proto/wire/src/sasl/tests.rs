@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::digest_md5::{DigestClient, DigestServer, Service};
-use super::oauthbearer::{Bearer, OauthClient, TokenRefusal};
+use super::oauthbearer::{Bearer, OauthClient};
 use super::scram::{ClientFirst, Mechanism, ScramClient, ScramCredential};
 use super::*;
 use crate::java::jaas::parse_value;
@@ -101,9 +101,9 @@ fn scram_refuses_what_java_refuses() {
     let answer = |first: &str, credential| read(first).answer(mechanism, credential, "s").map(drop);
     answer("n,a=a,n=a,r=b", Some(credential(4096))).unwrap();
     let other = answer("n,a=b,n=a,r=b", Some(credential(4096)));
-    assert!(matches!(other, Err(SaslError::Public(_))));
+    assert_eq!(other, Err(SaslError::OtherAuthzid));
     answer("n,,n=a,r=b", Some(credential(4095))).unwrap_err();
-    answer("n,,n=a,r=b", None).unwrap_err();
+    assert!(!answer("n,,n=a,r=b", None).unwrap_err().is_public());
 
     for challenge in [
         "r=other,s=c2FsdA==,i=4096",
@@ -134,7 +134,7 @@ fn plain_takes_user_and_password() {
         (b"\0a\0b\0", Some("b")),
     ] {
         let refused = login(message, password);
-        assert!(matches!(refused, Err(SaslError::Public(_))), "{message:?}");
+        assert!(refused.unwrap_err().is_public(), "{message:?}");
     }
 }
 
@@ -198,16 +198,15 @@ fn oauthbearer_shows_a_token_and_confirms_a_refusal() {
     );
     bearer.accept("a").unwrap();
 
-    let refusal = TokenRefusal {
-        status: "insufficient_scope",
-        scope: Some("[x, y]".to_owned()),
-        reason: String::new(),
+    let refusal = TokenRefusal::InsufficientScope {
+        required: vec!["x".to_owned(), "y".to_owned()],
     };
     let json = "{\"status\":\"insufficient_scope\", \"scope\":\"[x, y]\"}";
     assert_eq!(refusal.message(), json.as_bytes());
     let confirmed = client.answer(&refusal.message()).unwrap();
     let error = refusal.handle_reply(&confirmed).err().unwrap();
-    assert_eq!(error, SaslError::Public(json.into()));
+    assert!(error.is_public());
+    assert_eq!(error.to_string(), json);
     let (client, _) = OauthClient::new("a.b.", &[]).unwrap();
     assert!(client.answer(b"").is_none());
 
@@ -241,7 +240,7 @@ fn unsecured_tokens_are_checked_as_java_checks_them() {
         let checked = validator(options)
             .unwrap()
             .check(&token(NONE, claims), 10_000);
-        checked.map_err(|refusal| refusal.status)
+        checked.map_err(|refusal| refusal.status())
     };
     let checked = check("", r#"{"sub":"a","exp":10.5,"iat":10}"#).unwrap();
     assert_eq!((&*checked.principal, checked.expires_ms), ("a", 10_500));

@@ -6,8 +6,26 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
 use super::jwt::Jwt;
-use super::oauthbearer::{TokenRefusal, ValidToken};
+use super::oauthbearer::ValidToken;
+use super::{TokenRefusal, UnsecuredRefusal};
 use crate::java::jaas::LoginModule;
+
+/// An invalid option of a login module.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UnsecuredOptionError {
+    #[error(
+        "unsecuredValidatorRequiredScope takes words of visible ASCII without \" and \\, with blanks between them"
+    )]
+    Scope,
+    #[error("unsecuredValidatorAllowableClockSkewMs takes a number of milliseconds, 0 or more")]
+    ClockSkew,
+    #[error("the claim {claim} cannot be set: use unsecuredLoginLifetimeSeconds")]
+    ReservedClaim { claim: String },
+    #[error("each unsecuredLoginNumberClaim_ takes a number")]
+    NumberClaim,
+    #[error("unsecuredLoginLifetimeSeconds takes a whole number")]
+    Lifetime,
+}
 
 /// Requirements for tokens, from the options of the login module.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,8 +48,7 @@ impl Default for UnsecuredValidator {
 }
 
 impl UnsecuredValidator {
-    /// The error names the invalid option.
-    pub fn new(module: &LoginModule) -> Result<Self, String> {
+    pub fn new(module: &LoginModule) -> Result<Self, UnsecuredOptionError> {
         let option = |name: &str| {
             let value = module.option(&format!("unsecuredValidator{name}"));
             value.map(str::trim).filter(|value| !value.is_empty())
@@ -41,56 +58,49 @@ impl UnsecuredValidator {
         let scope = option("RequiredScope").unwrap_or_default();
         let is_scope = |b: u8| matches!(b, b'!' | b'#'..=b'[' | b']'..=b'~' | b' ');
         if !scope.bytes().all(is_scope) {
-            return Err(
-                "unsecuredValidatorRequiredScope takes words of visible ASCII without \" and \\, with blanks between them"
-                    .to_owned(),
-            );
+            return Err(UnsecuredOptionError::Scope);
         }
         Ok(Self {
             principal_claim: option("PrincipalClaimName").unwrap_or("sub").to_owned(),
             scope_claim: option("ScopeClaimName").unwrap_or("scope").to_owned(),
             required_scope: scope.split_whitespace().map(str::to_owned).collect(),
-            clock_skew_ms: clock_skew_ms.ok_or(
-                "unsecuredValidatorAllowableClockSkewMs takes a number of milliseconds, 0 or more",
-            )?,
+            clock_skew_ms: clock_skew_ms.ok_or(UnsecuredOptionError::ClockSkew)?,
         })
     }
 
     pub fn check(&self, token: &str, now_ms: i64) -> Result<ValidToken, TokenRefusal> {
         let claims = decode_claims(token)?;
-        let number = |name: &str| match claims.get(name) {
+        let claim = || self.principal_claim.clone();
+        let number = |name: &'static str| match claims.get(name) {
             None => Ok(None),
             Some(Value::Number(number)) => Ok(number.as_f64()),
-            Some(_) => invalid_token(format!("The '{name}' claim is no number")),
+            Some(_) => Err(UnsecuredRefusal::NotNumber(name)),
         };
         let principal = match claims.get(&self.principal_claim) {
             None => {
-                return invalid_token(format!("Required claim missing: {}", self.principal_claim));
+                return Err(UnsecuredRefusal::NoClaim { claim: claim() }.into());
             }
             Some(Value::Number(_) | Value::Array(_)) => {
-                return invalid_token(format!("The {} claim is no text", self.principal_claim));
+                return Err(UnsecuredRefusal::NotText { claim: claim() }.into());
             }
             Some(value) => as_text(value),
         };
         if principal.trim().is_empty() {
-            return invalid_token(format!(
-                "No principal name in JWT claim: {}",
-                self.principal_claim
-            ));
+            return Err(UnsecuredRefusal::NoUser { claim: claim() }.into());
         }
         let Some(expires) = number("exp")? else {
-            return invalid_token("No expiration time in JWT".to_owned());
+            return Err(UnsecuredRefusal::NoExpiry.into());
         };
         let issued = number("iat")?;
         let skew_ms = f64::from(self.clock_skew_ms);
         if issued.is_some_and(|issued| issued * 1000.0 > now_ms as f64 + skew_ms) {
-            return invalid_token("The token is from the future".to_owned());
+            return Err(UnsecuredRefusal::NotYetValid.into());
         }
         if now_ms as f64 - skew_ms >= expires * 1000.0 {
-            return invalid_token("The token has expired".to_owned());
+            return Err(UnsecuredRefusal::Expired.into());
         }
         if issued.is_some_and(|issued| expires <= issued) {
-            return invalid_token("The token expires before it was issued".to_owned());
+            return Err(UnsecuredRefusal::NeverValid.into());
         }
         self.check_scope(&claims)?;
         Ok(ValidToken {
@@ -104,7 +114,8 @@ impl UnsecuredValidator {
             None => Vec::new(),
             Some(Value::Array(all)) => all.iter().map(as_text).collect(),
             Some(Value::Number(_)) => {
-                return invalid_token(format!("The {} claim is no text", self.scope_claim));
+                let claim = self.scope_claim.clone();
+                return Err(UnsecuredRefusal::NotText { claim }.into());
             }
             // one text is one element to Java, whatever blanks it has
             Some(one) => vec![as_text(one)],
@@ -113,10 +124,8 @@ impl UnsecuredValidator {
         if self.required_scope.iter().all(has) {
             return Ok(());
         }
-        Err(TokenRefusal {
-            status: "insufficient_scope",
-            scope: Some(format!("[{}]", self.required_scope.join(", "))),
-            reason: "A required scope is missing in the token".to_owned(),
+        Err(TokenRefusal::InsufficientScope {
+            required: self.required_scope.clone(),
         })
     }
 }
@@ -130,17 +139,11 @@ fn as_text(value: &Value) -> String {
     }
 }
 
-fn invalid_token<T>(reason: String) -> Result<T, TokenRefusal> {
-    Err(TokenRefusal::invalid(reason))
-}
-
 /// `HEADER.CLAIMS.`, both JSON in base64.
 fn decode_claims(token: &str) -> Result<Map<String, Value>, TokenRefusal> {
     let token = Jwt::read(token)?;
     if token.header("alg") != Some("none") || !token.signature.is_empty() {
-        return invalid_token(
-            "The token is signed, and only unsigned ones are accepted here".to_owned(),
-        );
+        return Err(UnsecuredRefusal::Signed.into());
     }
     Ok(token.claims)
 }
@@ -154,8 +157,8 @@ pub struct UnsecuredLogin {
 }
 
 impl UnsecuredLogin {
-    /// Returns `None` if no option has the principal. The error names the invalid option.
-    pub fn new(module: &LoginModule) -> Result<Option<Self>, String> {
+    /// Returns `None` if no option has the principal.
+    pub fn new(module: &LoginModule) -> Result<Option<Self>, UnsecuredOptionError> {
         let mut claims = Map::new();
         for (option, text) in module.options() {
             let claim = option.strip_prefix("unsecuredLogin");
@@ -163,15 +166,14 @@ impl UnsecuredLogin {
                 continue;
             };
             if ["iat", "exp"].contains(&name) {
-                return Err(format!(
-                    "the claim {name} cannot be set: use unsecuredLoginLifetimeSeconds"
-                ));
+                let claim = name.to_owned();
+                return Err(UnsecuredOptionError::ReservedClaim { claim });
             }
             let value = match kind {
                 "String" => Value::from(text),
                 "Number" => match text.trim().parse::<f64>() {
                     Ok(number) if number.is_finite() => Value::from(number),
-                    _ => return Err("each unsecuredLoginNumberClaim_ takes a number".to_owned()),
+                    _ => return Err(UnsecuredOptionError::NumberClaim),
                 },
                 "List" => Value::from(list(text)),
                 _ => continue,
@@ -180,8 +182,7 @@ impl UnsecuredLogin {
         }
         let lifetime = module.option("unsecuredLoginLifetimeSeconds");
         let lifetime = lifetime.unwrap_or("3600").trim().parse();
-        let lifetime_seconds =
-            lifetime.map_err(|_| "unsecuredLoginLifetimeSeconds takes a whole number")?;
+        let lifetime_seconds = lifetime.map_err(|_| UnsecuredOptionError::Lifetime)?;
         let name = module.option("unsecuredLoginPrincipalClaimName");
         let name = name.map(str::trim).filter(|name| !name.is_empty());
         let principal = claims.get(name.unwrap_or("sub")).and_then(Value::as_str);

@@ -38,7 +38,8 @@ impl Port {
 
 /// Reads the stores and binds the port. The error names the cause and the remedy.
 pub async fn bind(admin: &Admin) -> Result<Port, String> {
-    let acceptor = admin.tls.as_ref().map(|tls| tls.acceptor()).transpose()?;
+    let acceptor = admin.tls.as_ref().map(|tls| tls.acceptor()).transpose();
+    let acceptor = acceptor.map_err(|error| error.to_string())?;
     let (address, port) = (&admin.address, admin.port);
     match proto_runtime::net::listen::bind_host(address, port).await {
         Ok(listener) => Ok(Port { listener, acceptor }),

@@ -196,7 +196,8 @@ fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
     for warning in start::folder_warnings(config) {
         println!("warning: {warning}.");
     }
-    if let Err(error) = check_certificates(config).and_then(|()| start::check_keytabs(config)) {
+    let check_keytabs = |()| start::check_keytabs(config).map_err(|error| error.to_string());
+    if let Err(error) = check_certificates(config).and_then(check_keytabs) {
         print_error(&error);
         return ExitCode::from(UNEXPECTED);
     }
@@ -224,7 +225,7 @@ fn check(arguments: &[String], flags: JvmFlags) -> ExitCode {
 
 /// Prints this server's certificates, and what is wrong with them.
 fn check_certificates(config: &Config) -> Result<(), String> {
-    if let Some(servers) = PeerTls::new(config)? {
+    if let Some(servers) = PeerTls::new(config).map_err(|error| error.to_string())? {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .build();
@@ -251,7 +252,7 @@ fn check_certificates(config: &Config) -> Result<(), String> {
             Err(why) => println!("warning: {why}. The server runs without that port."),
         }
     }
-    let Some(secure) = Secure::new(config)? else {
+    let Some(secure) = Secure::new(config).map_err(|error| error.to_string())? else {
         return Ok(());
     };
     print_warnings(config.tls.settings.store_notes());
@@ -451,9 +452,9 @@ fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCod
         .enable_all()
         .build();
     let answer = match (config::load(Path::new(file), flags), runtime) {
-        (Ok((config, _)), Ok(runtime)) => {
-            runtime.block_on(secure::send_four_letter_word(&config, word))
-        }
+        (Ok((config, _)), Ok(runtime)) => runtime
+            .block_on(secure::send_four_letter_word(&config, word))
+            .map_err(|error| error.to_string()),
         (Err(error), _) => Err(error.to_string()),
         (_, Err(error)) => Err(error.to_string()),
     };

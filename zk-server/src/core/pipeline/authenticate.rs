@@ -9,7 +9,7 @@ use proto::zk::response::ReplyHeader;
 use proto_security::kerberos::{KerberosError, MAX_TOKEN_BYTES, ServerStep};
 
 use super::reply;
-use crate::auth::sasl::{LoginFailure, LoginStep};
+use crate::auth::sasl::{LoginError, LoginFailure, LoginStep};
 use crate::auth::{Identity, Proof};
 use crate::core::io::{Output, Ticket};
 use crate::core::{Event, Server};
@@ -124,14 +124,14 @@ impl Server {
                 let step = exchange.step(token);
                 let step = step.map_err(|error| LoginFailure {
                     user,
-                    why: error.why,
+                    why: LoginError::Kerberos(Box::new(error)),
                 });
                 return self.continue_kerberos(slot, xid, step, out);
             }
             (LoginStep::Challenged, None) => logins.check(id, token),
             (LoginStep::Checking | LoginStep::Ended, _) => Err(LoginFailure {
                 user: None,
-                why: "a connection has one login only".to_owned(),
+                why: LoginError::SecondLogin,
             }),
         };
         match result {
@@ -157,7 +157,7 @@ impl Server {
         }
         let step = result.map_err(|error| LoginFailure {
             user: None,
-            why: error.why,
+            why: LoginError::Kerberos(Box::new(error)),
         });
         self.continue_kerberos(slot, xid, step, out);
     }

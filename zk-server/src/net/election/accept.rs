@@ -206,7 +206,8 @@ async fn first_message(
         peer_auth::hosts_of(&state.active, state.proposed.as_ref())
     };
     let tls = net.settings.tls.as_deref();
-    let Some(mut stream) = peer_tls::secure_incoming(tls, &hosts, stream).await? else {
+    let secured = peer_tls::secure_incoming(tls, &hosts, stream).await;
+    let Some(mut stream) = secured.map_err(|error| error.to_string())? else {
         return Ok(None);
     };
     loop {
@@ -214,7 +215,9 @@ async fn first_message(
             if is_own_probe(net, &stream, remote, &initial) {
                 return Ok(None);
             }
-            peer_auth::accept_login(net.settings.auth.as_deref(), hosts, &mut stream, read).await?;
+            peer_auth::accept_login(net.settings.auth.as_deref(), hosts, &mut stream, read)
+                .await
+                .map_err(|error| error.to_string())?;
             return Ok(Some((stream, initial)));
         }
         match stream.read_buf(read).await {

@@ -53,6 +53,7 @@ pub(super) async fn run(
             connect_timeout,
         )
         .await
+        .map_err(|error| error.to_string())
     };
     if let Err(why) = greeting.await {
         let reason = format!("{remote}: {why}");

@@ -59,7 +59,7 @@ pub(super) async fn run_outgoing(net: Arc<QuorumNet>, link: Arc<Link>, server: i
         Ok(mut stream) => {
             let (auth, limit) = (settings.auth.as_deref(), settings.connect_timeout);
             if let Err(why) = peer_auth::log_in(auth, &host, &mut stream, limit).await {
-                return finish(&net, &core, &link, Err(why));
+                return finish(&net, &core, &link, Err(why.to_string()));
             }
             let socket = stream.socket();
             let peer = socket.peer_addr().map_or(String::new(), |a| a.to_string());
@@ -135,12 +135,13 @@ async fn first_packet(
     stream: TcpStream,
     buf: &mut BytesMut,
 ) -> Result<Option<(Duplex, QuorumPacket)>, String> {
-    let Some(mut stream) =
-        peer_tls::secure_incoming(settings.tls.as_deref(), &hosts, stream).await?
-    else {
+    let secured = peer_tls::secure_incoming(settings.tls.as_deref(), &hosts, stream).await;
+    let Some(mut stream) = secured.map_err(|error| error.to_string())? else {
         return Ok(None);
     };
-    peer_auth::accept_login(settings.auth.as_deref(), hosts, &mut stream, buf).await?;
+    peer_auth::accept_login(settings.auth.as_deref(), hosts, &mut stream, buf)
+        .await
+        .map_err(|error| error.to_string())?;
     loop {
         match QuorumPacket::decode(buf, LONGEST_FIRST) {
             Ok(Some(packet)) => return Ok(Some((stream, packet))),

@@ -117,13 +117,10 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
     config.read_only = arguments.read_only;
     config.expire_when_silent = true;
     config.tls = tls.map(Arc::new);
-    settings
-        .login
-        .apply(&mut config)
-        .map_err(|message| Failure {
-            message,
-            code: INVALID_INVOCATION,
-        })?;
+    settings.login.apply(&mut config).map_err(|error| Failure {
+        message: error.to_string(),
+        code: INVALID_INVOCATION,
+    })?;
     // Java's client continues without a login, too.
     if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section_warning()) {
         err!("{missing}");

@@ -110,6 +110,8 @@ impl TlsProperties {
             ..Settings::default()
         };
         let rule = HostRule::apache(!self.forbids_lookups);
-        Connector::for_zookeeper("zkCli.sh", settings, rule).map(Some)
+        Connector::for_zookeeper("zkCli.sh", settings, rule)
+            .map(Some)
+            .map_err(|error| error.to_string())
     }
 }

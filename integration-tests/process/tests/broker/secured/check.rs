@@ -92,7 +92,12 @@ fn mapping_rule_uses_named_groups_and_refuses_unknown_ones() {
     let user = rule("${name}.$1\\$").unwrap().apply("CN=alice,O=lab");
     assert_eq!(user.as_deref(), Some("alice.alice$"));
     for wrong in ["${other}", "$name", "${name"] {
-        assert!(rule(wrong).unwrap_err().contains("names no group"));
+        assert!(
+            rule(wrong)
+                .unwrap_err()
+                .to_string()
+                .contains("names no group")
+        );
     }
 }
 
@@ -110,6 +115,78 @@ fn check_broker(dir: &Path, lines: &str) -> Finished {
     let mut check = Command::new(binary("broker"));
     check.arg("--check").arg(&file);
     run(check, b"")
+}
+
+/// A store whose password is `right`, and the certificate of its authority.
+fn stores(dir: &Path) -> (String, String) {
+    let authority = Authority::new(dir);
+    authority.certify("own", "/CN=own", "DNS:localhost", 99);
+    let paths = [
+        authority.pkcs12("own", "right", ""),
+        authority.path("ca.pem"),
+    ];
+    paths.map(|path| path.display().to_string()).into()
+}
+
+/// Asserts that `--check` names the last line of a configuration, which has a key that cannot be used.
+fn assert_last_line_is_named(program: &str, file: &Path, lines: &str) {
+    std::fs::write(file, lines).unwrap();
+    let (key, _) = lines.lines().last().unwrap().split_once('=').unwrap();
+    let place = format!("line {}: {key}: ", lines.lines().count());
+    let mut check = Command::new(binary(program));
+    check.arg("--check").arg(file);
+    let done = run(check, b"");
+    let printed = done.stdout + &done.stderr;
+    assert!(printed.contains(&place), "{lines}\n{printed}");
+}
+
+#[test]
+fn fault_in_a_store_of_the_broker_names_the_line_of_its_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, authority) = stores(dir.path());
+    let start = format!(
+        "zookeeper.connect=localhost:2181\nlisteners=PLAINTEXT://localhost:9092,SSL://localhost:9093\n\
+         ssl.keystore.location={store}\nssl.truststore.location={authority}"
+    );
+    for lines in [
+        "ssl.keystore.password=wrong",
+        "ssl.keystore.password=right\nlistener.name.ssl.ssl.keystore.password=wrong",
+        "ssl.keystore.password=right\nssl.key.password=wrong",
+        "ssl.keystore.password=right\nssl.crl.location=/no/such.crl",
+        "ssl.keystore.password=right\nlistener.name.ssl.ssl.truststore.location=/no/such.pem",
+    ] {
+        let file = dir.path().join("server.properties");
+        assert_last_line_is_named("broker", &file, &format!("{start}\n{lines}"));
+    }
+}
+
+#[test]
+fn fault_in_a_store_of_zookeeper_names_the_line_of_its_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, authority) = stores(dir.path());
+    std::fs::write(dir.path().join("myid"), "1").unwrap();
+    let members = "sslQuorum=true\nserver.1=127.0.0.1:2888:3888\nserver.2=127.0.0.2:2888:3888";
+    for (port, prefix) in [
+        ("secureClientPort=2281", "ssl"),
+        (members, "ssl.quorum"),
+        (
+            "admin.enableServer=true\nadmin.forceHttps=true",
+            "ssl.quorum",
+        ),
+    ] {
+        let start = format!(
+            "dataDir={}\nclientPort=2181\ntickTime=2000\ninitLimit=5\nsyncLimit=2\n{port}\n\
+             {prefix}.keyStore.location={store}\n{prefix}.trustStore.location={authority}",
+            dir.path().display()
+        );
+        for lines in [
+            format!("{prefix}.keyStore.password=wrong"),
+            format!("{prefix}.keyStore.password=right\n{prefix}.crl.location=/no/such.crl"),
+        ] {
+            let file = dir.path().join("zoo.cfg");
+            assert_last_line_is_named("zk-server", &file, &format!("{start}\n{lines}"));
+        }
+    }
 }
 
 #[test]

@@ -13,11 +13,12 @@ use x509_parser::prelude::{
 use super::link::{Link, extension};
 use super::names::Name;
 use super::path::Path;
+use super::rejection::{ListFault, Obstacle};
 use super::signature::Algorithm;
 use super::{Cause, Rejection, WeakAlgorithms};
 use crate::tls::der::{SEQUENCE, format_oid};
-use crate::tls::format_date;
 use crate::tls::name::format_name;
+use crate::tls::{NotCrl, format_date};
 
 /// Java's allowance for clocks that differ.
 const MAX_SKEW_SECONDS: i64 = 15 * 60;
@@ -34,7 +35,7 @@ pub struct Crl {
     /// times of revocation, by serial number
     revoked: HashMap<Vec<u8>, i64>,
     /// the certificates that the list is for, or the reason why it is for none
-    scope: Result<Scope, String>,
+    scope: Result<Scope, ListFault>,
     algorithm: Result<Algorithm, Cause>,
     signed: Vec<u8>,
     signature: Vec<u8>,
@@ -57,27 +58,26 @@ enum Point {
 }
 
 /// The list at a distribution point, or the reason why there is none.
-pub(in crate::tls) type Fetched = Result<Arc<Crl>, String>;
+pub(in crate::tls) type Fetched = Result<Arc<Crl>, Obstacle>;
 /// Looks up a URL. `None` asks the caller to fetch it.
 pub(in crate::tls) type Points<'a> = &'a dyn Fn(&str) -> Option<Fetched>;
 
 impl Crl {
-    /// Reads one list or several, in DER or PEM. An error continues a sentence that begins with `place`.
-    pub fn read_all(place: &str, bytes: &[u8]) -> Result<Vec<Self>, String> {
-        let malformed = || "is not a list of revoked certificates (CRL) in PEM or DER".to_owned();
+    /// Reads one list or several, in DER or PEM. `place` names them in messages.
+    pub fn read_all(place: &str, bytes: &[u8]) -> Result<Vec<Self>, NotCrl> {
         let mut lists = Vec::new();
         let mut rest = bytes;
         while rest.first() == Some(&SEQUENCE) {
             let list;
-            (rest, list) = CertificateRevocationList::from_der(rest).map_err(|_| malformed())?;
+            (rest, list) = CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
             lists.push(Self::new(place, &list));
         }
         for der in CertificateRevocationListDer::pem_slice_iter(rest) {
-            let der = der.map_err(|_| malformed())?;
-            let (_, list) = CertificateRevocationList::from_der(&der).map_err(|_| malformed())?;
+            let der = der.map_err(|_| NotCrl)?;
+            let (_, list) = CertificateRevocationList::from_der(&der).map_err(|_| NotCrl)?;
             lists.push(Self::new(place, &list));
         }
-        (!lists.is_empty()).then_some(lists).ok_or_else(malformed)
+        (!lists.is_empty()).then_some(lists).ok_or(NotCrl)
     }
 
     fn new(place: &str, list: &CertificateRevocationList<'_>) -> Self {
@@ -116,41 +116,40 @@ impl Crl {
         ))
     }
 
-    /// Whether the list can vouch for `link`. An error continues a sentence about the list.
+    /// Whether the list can vouch for `link`.
     fn check(
         &self,
         link: &Link<'_>,
         issuer: &Link<'_>,
         weak: WeakAlgorithms,
         now: i64,
-    ) -> Result<(), String> {
-        let algorithm = self.algorithm.as_ref().map_err(Cause::to_string)?;
+    ) -> Result<(), ListFault> {
+        let algorithm = self.algorithm.as_ref().map_err(Cause::clone)?;
         if self.issuer != link.issuer {
-            return Err(format!(
-                "is of another authority than {}",
-                link.issuer_text()
-            ));
+            return Err(ListFault::OtherIssuer {
+                issuer: link.issuer_text(),
+            });
         }
         if self.signer.get().is_none_or(|key| key != issuer.key_der()) {
             let key = issuer.key().ok();
             if !key.is_some_and(|key| key.verifies(*algorithm, &self.signed, &self.signature)) {
-                return Err(format!("was not signed by {}", issuer.subject_text()));
+                return Err(ListFault::BadSignature {
+                    issuer: issuer.subject_text(),
+                });
             }
             self.signer.get_or_init(|| issuer.key_der().to_vec());
         }
-        let strength = algorithm.check_strength(weak);
-        strength.map_err(|cause| cause.to_string())?;
-        let next_update = self.next_update.ok_or("has no nextUpdate")?;
+        algorithm.check_strength(weak)?;
+        let next_update = self.next_update.ok_or(ListFault::NoNextUpdate)?;
         if now - MAX_SKEW_SECONDS > next_update {
-            let day = format_date(next_update);
-            return Err(format!("is out of date since {day}: renew it"));
+            return Err(ListFault::Expired { next_update });
         }
         if now + MAX_SKEW_SECONDS < self.this_update {
-            return Err("is not valid yet: compare the clocks".to_owned());
+            return Err(ListFault::NotYetValid);
         }
-        match self.scope.as_ref()?.has(link) {
+        match self.scope.as_ref().map_err(ListFault::clone)?.has(link) {
             true => Ok(()),
-            false => Err("is for other certificates (issuingDistributionPoint)".to_owned()),
+            false => Err(ListFault::OtherScope),
         }
     }
 
@@ -180,7 +179,7 @@ impl Scope {
     }
 }
 
-fn read_scope(list: &CertificateRevocationList<'_>) -> Result<Scope, String> {
+fn read_scope(list: &CertificateRevocationList<'_>) -> Result<Scope, ListFault> {
     const DELTA_INDICATOR: [u8; 3] = [0x55, 0x1d, 27];
     let mut scope = Scope::default();
     for extension in list.extensions() {
@@ -188,7 +187,7 @@ fn read_scope(list: &CertificateRevocationList<'_>) -> Result<Scope, String> {
         match extension.parsed_extension() {
             ParsedExtension::IssuingDistributionPoint(point) => {
                 if point.only_some_reasons.is_some() || point.only_contains_attribute_certs {
-                    return Err("has only a part of the revoked certificates".to_owned());
+                    return Err(ListFault::Partial);
                 }
                 scope = Scope {
                     points: point.distribution_point.as_ref().map(read_points),
@@ -196,9 +195,9 @@ fn read_scope(list: &CertificateRevocationList<'_>) -> Result<Scope, String> {
                     is_for_authorities_only: point.only_contains_ca_certs,
                 };
             }
-            _ if oid == DELTA_INDICATOR => return Err("is a delta CRL".to_owned()),
+            _ if oid == DELTA_INDICATOR => return Err(ListFault::Delta),
             _ if extension.critical => {
-                return Err(Cause::CriticalExtension(format_oid(oid)).to_string());
+                return Err(Cause::CriticalExtension(format_oid(oid)).into());
             }
             _ => {}
         }
@@ -254,19 +253,16 @@ impl Lists<'_> {
                     || extension!(signer, KeyUsage).is_none_or(|usage| usage.crl_sign());
                 match may_sign {
                     true => self.check_link(link, signer),
-                    false => Err(Cause::RevocationUnknown(format!(
-                        "the keyUsage of {} does not have cRLSign",
-                        signer.subject_text()
-                    ))),
+                    false => Err(Cause::RevocationUnknown(vec![Obstacle::NoCrlSign {
+                        signer: signer.subject_text(),
+                    }])),
                 }
             });
             let is_known = |verdict: &_| !matches!(verdict, Err(Cause::RevocationUnknown(_)));
             let verdict = match verdicts.next() {
                 Some(first) if is_known(&first) => first,
                 Some(first) => verdicts.find(is_known).unwrap_or(first),
-                None => Err(Cause::RevocationUnknown(
-                    "its issuer is not known".to_owned(),
-                )),
+                None => Err(Cause::RevocationUnknown(vec![Obstacle::UnknownIssuer])),
             };
             verdict.map_err(|cause| path.reject(link, cause))?;
         }
@@ -276,7 +272,10 @@ impl Lists<'_> {
     fn check_link(&self, link: &Link<'_>, issuer: &Link<'_>) -> Result<(), Cause> {
         let check = |list: &Crl| {
             let checked = list.check(link, issuer, self.weak, self.now);
-            checked.map_err(|why| format!("the list in {} {why}", list.place))
+            checked.map_err(|fault| Obstacle::List {
+                place: list.place.clone(),
+                fault,
+            })
         };
         let (mut obstacles, mut is_covered) = (Vec::new(), false);
         for list in self.stored.iter().filter(|list| list.issuer == link.issuer) {
@@ -293,7 +292,10 @@ impl Lists<'_> {
         }
         if let (Some(list), true) = (self.stored.first(), obstacles.is_empty()) {
             let issuer = link.issuer_text();
-            obstacles.push(format!("{} has no list of {issuer}", list.place));
+            obstacles.push(Obstacle::NoList {
+                place: list.place.clone(),
+                issuer,
+            });
         }
         if let Some(look_up) = self.points {
             let before = obstacles.len();
@@ -306,9 +308,9 @@ impl Lists<'_> {
                 }
             }
             if obstacles.len() == before {
-                obstacles.push("it has no URL of a list in crlDistributionPoints".to_owned());
+                obstacles.push(Obstacle::NoUrl);
             }
         }
-        Err(Cause::RevocationUnknown(obstacles.join(", and ")))
+        Err(Cause::RevocationUnknown(obstacles))
     }
 }

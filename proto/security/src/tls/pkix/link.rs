@@ -27,7 +27,7 @@ macro_rules! extension {
             })
     };
 }
-pub(super) use extension;
+pub(in crate::tls) use extension;
 
 /// Characters of a name that a message shows.
 const MAX_SHOWN_CHARS: usize = 400;

@@ -27,9 +27,11 @@ pub use crl::Crl;
 use crl::Lists;
 pub(super) use crl::{Fetched, Points};
 use link::Link;
+pub(super) use link::extension;
 use names::Name;
 use path::Path;
-pub use rejection::{Cause, Rejection};
+pub use rejection::{Cause, Feature, Rejection};
+pub(super) use rejection::{FetchError, Obstacle};
 
 /// Certificates that a peer may send, as in Java.
 const MAX_LINKS: usize = 10;
@@ -68,7 +70,7 @@ impl WeakAlgorithms {
     pub const KAFKA_KEY: &'static str = "ssl.allow.weak.certificates";
     pub const ZOOKEEPER_KEY: &'static str = "ssl.allowWeakCertificates";
 
-    fn admit(self, what: String) -> Result<(), Cause> {
+    fn admit(self, what: Feature) -> Result<(), Cause> {
         let key = self.key;
         (self.are_allowed.then_some(())).ok_or(Cause::Weak { what, key })
     }

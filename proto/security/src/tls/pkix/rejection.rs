@@ -1,9 +1,13 @@
 //! Reasons for which a chain of certificates is refused, and their words.
 
 use std::fmt;
+use std::time::Duration;
+
+use hyper::StatusCode;
 
 use super::Usage;
-use crate::tls::format_date;
+use crate::SharedError;
+use crate::tls::{FileError, NotCrl, format_date};
 
 /// A refused chain. The text begins with `certificate CN=...`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,11 +55,11 @@ pub enum Cause {
     #[error(
         "{what}, which is too weak: replace it, or set {key}=true on each program that checks it, until it is replaced"
     )]
-    Weak { what: String, key: &'static str },
+    Weak { what: Feature, key: &'static str },
     #[error("{0}, which is not safe: replace it")]
-    Broken(String),
+    Broken(Feature),
     #[error("{0}, which is not supported: replace it")]
-    Unsupported(String),
+    Unsupported(Feature),
     #[error("may not sign certificates: its basicConstraints do not have CA:TRUE")]
     NotAuthority,
     #[error("may not sign certificates: its keyUsage does not have keyCertSign")]
@@ -82,11 +86,107 @@ pub enum Cause {
     AnyPolicyMapped,
     #[error("was revoked on {}, according to {place}", format_date(*.since))]
     Revoked { since: i64, place: String },
-    #[error("cannot be checked for revocation: {0}")]
-    RevocationUnknown(String),
+    #[error("cannot be checked for revocation: {}", join(.0))]
+    RevocationUnknown(Vec<Obstacle>),
     /// The caller fetches the list and asks again.
     #[error("cannot be checked for revocation: {url} was not fetched")]
     ListNotFetched { url: String },
+}
+
+/// An algorithm or a key for which a certificate is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Feature {
+    #[error("is signed with {0}")]
+    Signature(&'static str),
+    #[error("is signed with RSA-PSS with unusual hash functions")]
+    UnusualPss,
+    #[error("is signed with SHA-3 or another algorithm of NIST ({oid})")]
+    NistSignature { oid: String },
+    #[error("is signed with the algorithm {oid}")]
+    OtherSignature { oid: String },
+    #[error("has an RSA key of {bits} bits")]
+    RsaKey { bits: usize },
+    #[error("has a DSA key")]
+    DsaKey,
+    #[error("has a key on another curve than P-256, P-384 and P-521")]
+    OtherCurve,
+    #[error("has a key of the type {oid}")]
+    OtherKey { oid: String },
+}
+
+/// A reason for which no list vouches for a certificate.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("its issuer is not known")]
+    UnknownIssuer,
+    #[error("the keyUsage of {signer} does not have cRLSign")]
+    NoCrlSign { signer: String },
+    #[error("{place} has no list of {issuer}")]
+    NoList { place: String, issuer: String },
+    #[error("it has no URL of a list in crlDistributionPoints")]
+    NoUrl,
+    #[error("the list in {place} {fault}")]
+    List { place: String, fault: ListFault },
+    #[error("{url} cannot be fetched: {error}")]
+    Fetch { url: String, error: FetchError },
+    #[error("the fetch of {url} was interrupted")]
+    Interrupted { url: String },
+    #[error("{0} other distribution points are in use")]
+    TooManyUrls(usize),
+}
+
+fn join(obstacles: &[Obstacle]) -> String {
+    let texts: Vec<String> = obstacles.iter().map(Obstacle::to_string).collect();
+    texts.join(", and ")
+}
+
+/// The fault of a list of revoked certificates. Each text continues a sentence about that list.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ListFault {
+    /// A rule for certificates applies to lists too.
+    #[error(transparent)]
+    Rule(#[from] Cause),
+    #[error("is of another authority than {issuer}")]
+    OtherIssuer { issuer: String },
+    #[error("was not signed by {issuer}")]
+    BadSignature { issuer: String },
+    #[error("has no nextUpdate")]
+    NoNextUpdate,
+    #[error("is out of date since {}: renew it", format_date(*.next_update))]
+    Expired { next_update: i64 },
+    #[error("is not valid yet: compare the clocks")]
+    NotYetValid,
+    #[error("is for other certificates (issuingDistributionPoint)")]
+    OtherScope,
+    #[error("has only a part of the revoked certificates")]
+    Partial,
+    #[error("is a delta CRL")]
+    Delta,
+}
+
+/// Failure of the fetch of a distribution point.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FetchError {
+    #[error("only http: and file: are supported")]
+    Scheme,
+    #[error("the URL is malformed")]
+    MalformedUrl,
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Request(SharedError),
+    #[error(transparent)]
+    Task(SharedError),
+    #[error("no answer within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("the answer is {0}")]
+    Status(StatusCode),
+    #[error("it redirects to {url}, which is not an http: URL")]
+    RedirectScheme { url: String },
+    #[error("it redirects more than {0} times")]
+    TooManyRedirects(usize),
+    #[error("it {0}")]
+    Content(NotCrl),
 }
 
 impl std::error::Error for Rejection {}

@@ -9,7 +9,7 @@ use x509_parser::prelude::{AlgorithmIdentifier, FromDer, SubjectPublicKeyInfo};
 use x509_parser::public_key::RSAPublicKey;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
 
-use super::{Cause, WeakAlgorithms};
+use super::{Cause, Feature, WeakAlgorithms};
 use crate::tls::der::format_oid;
 
 const MIN_RSA_BITS: usize = 2048;
@@ -117,8 +117,7 @@ impl Algorithm {
     }
 
     pub(super) fn read(identifier: &AlgorithmIdentifier<'_>) -> Result<Self, Cause> {
-        let broken = |name| Err(Cause::Broken(format!("is signed with {name}")));
-        let unsupported = |name: &str| Cause::Unsupported(format!("is signed with {name}"));
+        let broken = |name| Err(Cause::Broken(Feature::Signature(name)));
         Ok(match format_oid(identifier.algorithm.as_bytes()).as_str() {
             "1.2.840.113549.1.1.2" => return broken("MD2"),
             "1.2.840.113549.1.1.4" => return broken("MD5"),
@@ -130,8 +129,9 @@ impl Algorithm {
             "1.2.840.113549.1.1.11" => Self::Pkcs1(Hash::Sha256),
             "1.2.840.113549.1.1.12" => Self::Pkcs1(Hash::Sha384),
             "1.2.840.113549.1.1.13" => Self::Pkcs1(Hash::Sha512),
-            "1.2.840.113549.1.1.10" => Self::read_pss(identifier)
-                .ok_or_else(|| unsupported("RSA-PSS with unusual hash functions"))?,
+            "1.2.840.113549.1.1.10" => {
+                Self::read_pss(identifier).ok_or(Cause::Unsupported(Feature::UnusualPss))?
+            }
             "1.2.840.10045.4.1" => Self::Ecdsa(Hash::Sha1),
             "1.2.840.10045.4.3.1" => Self::Ecdsa(Hash::Sha224),
             "1.2.840.10045.4.3.2" => Self::Ecdsa(Hash::Sha256),
@@ -140,11 +140,15 @@ impl Algorithm {
             "1.3.101.112" => Self::Ed25519,
             "1.3.101.113" => Self::Ed448,
             other if other.starts_with("2.16.840.1.101.3.4.3.") => {
-                return Err(unsupported(&format!(
-                    "SHA-3 or another algorithm of NIST ({other})"
-                )));
+                return Err(Cause::Unsupported(Feature::NistSignature {
+                    oid: other.to_owned(),
+                }));
             }
-            other => return Err(unsupported(&format!("the algorithm {other}"))),
+            other => {
+                return Err(Cause::Unsupported(Feature::OtherSignature {
+                    oid: other.to_owned(),
+                }));
+            }
         })
     }
 
@@ -164,7 +168,7 @@ impl Algorithm {
             Self::Pkcs1(hash) | Self::Pss { hash, .. } | Self::Ecdsa(hash)
                 if hash == Hash::Sha1 =>
             {
-                weak.admit("is signed with SHA-1".to_owned())
+                weak.admit(Feature::Signature("SHA-1"))
             }
             _ => Ok(()),
         }
@@ -194,15 +198,15 @@ impl<'a> PublicKey<'a> {
                     Some("1.2.840.10045.3.1.7") => Ok(Self::Ec(Curve::P256, bits)),
                     Some("1.3.132.0.34") => Ok(Self::Ec(Curve::P384, bits)),
                     Some("1.3.132.0.35") => Ok(Self::Ec(Curve::P521, bits)),
-                    _ => unsupported(
-                        "has a key on another curve than P-256, P-384 and P-521".to_owned(),
-                    ),
+                    _ => unsupported(Feature::OtherCurve),
                 }
             }
             "1.3.101.112" => Ok(Self::Ed25519(bits)),
             "1.3.101.113" => Ok(Self::Ed448(bits)),
-            "1.2.840.10040.4.1" => Err(Cause::Broken("has a DSA key".to_owned())),
-            other => unsupported(format!("has a key of the type {other}")),
+            "1.2.840.10040.4.1" => Err(Cause::Broken(Feature::DsaKey)),
+            other => unsupported(Feature::OtherKey {
+                oid: other.to_owned(),
+            }),
         }
     }
 
@@ -292,12 +296,12 @@ impl<'a> PublicKey<'a> {
 }
 
 pub(in crate::tls) fn check_rsa_size(bits: usize, weak: WeakAlgorithms) -> Result<(), Cause> {
-    let what = || format!("has an RSA key of {bits} bits");
+    let what = Feature::RsaKey { bits };
     match bits {
-        ..MIN_WEAK_RSA_BITS => Err(Cause::Broken(what())),
-        MIN_WEAK_RSA_BITS..MIN_RSA_BITS => weak.admit(what()),
+        ..MIN_WEAK_RSA_BITS => Err(Cause::Broken(what)),
+        MIN_WEAK_RSA_BITS..MIN_RSA_BITS => weak.admit(what),
         MIN_RSA_BITS..=MAX_RSA_BITS => Ok(()),
-        _ => Err(Cause::Unsupported(what())),
+        _ => Err(Cause::Unsupported(what)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::java::jaas::LoginModule;
+use crate::java::jaas::{LoginModule, ModuleError};
 use crate::sasl::digest_md5::{DigestClient, DigestProof, Service};
 use crate::sasl::nonce;
 
@@ -41,14 +41,14 @@ impl fmt::Debug for Login {
 }
 
 impl Login {
-    /// Reads a login module. The error is the end of a sentence about its section.
-    pub fn from_module(module: &LoginModule) -> Result<Self, &'static str> {
+    /// Reads a login module.
+    pub fn from_module(module: &LoginModule) -> Result<Self, ModuleError> {
         match (module.option("username"), module.option("password")) {
             (Some(user), Some(password)) => Ok(Self {
                 user: user.to_owned(),
                 password: password.to_owned(),
             }),
-            _ => Err("has no username=\"...\" or no password=\"...\""),
+            _ => Err(ModuleError::Password),
         }
     }
 
@@ -63,13 +63,24 @@ impl Login {
     }
 }
 
+/// Failure of a login. Each mechanism has its own enum, and that of Kerberos is in another crate.
+pub type ExchangeError = Box<dyn std::error::Error + Send + Sync>;
+
+#[derive(Debug, thiserror::Error)]
+enum DigestRefusal {
+    #[error("the server has no JAAS file with users, or wants no login")]
+    NoChallenge,
+    #[error("the server refuses the user {user} or its password")]
+    Password { user: String },
+}
+
 /// A client's side of one login. No call waits.
 pub trait Exchange: fmt::Debug + Send + Sync {
     /// Takes the server's token, which is empty in the first call. Returns the next token, or none after the login.
-    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, String>;
+    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, ExchangeError>;
 
-    /// Describes a refusal by the server.
-    fn refusal(&self) -> String;
+    /// The error for a refusal by the server.
+    fn refusal(&self) -> ExchangeError;
 }
 
 #[derive(Debug)]
@@ -82,28 +93,26 @@ struct DigestExchange {
 }
 
 impl Exchange for DigestExchange {
-    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, ExchangeError> {
         if !std::mem::replace(&mut self.has_begun, true) {
             return Ok(Some(Vec::new()));
         }
         if let Some(proof) = self.proof.take() {
-            return proof
-                .check(token)
-                .map(|()| None)
-                .map_err(|why| why.to_string());
+            proof.check(token)?;
+            return Ok(None);
         }
         if token.is_empty() {
-            return Err("the server has no JAAS file with users, or wants no login".to_owned());
+            return Err(DigestRefusal::NoChallenge.into());
         }
         let (service, Login { user, password }) = (Service::CLIENTS, &self.login);
         let answer = DigestClient { service }.answer_challenge(token, user, password, &self.nonce);
-        let (proof, response) = answer.map_err(|why| why.to_string())?;
+        let (proof, response) = answer?;
         self.proof = Some(proof);
         Ok(Some(response))
     }
 
-    fn refusal(&self) -> String {
-        let user = &self.login.user;
-        format!("the server refuses the user {user} or its password")
+    fn refusal(&self) -> ExchangeError {
+        let user = self.login.user.clone();
+        DigestRefusal::Password { user }.into()
     }
 }

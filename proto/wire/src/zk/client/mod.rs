@@ -23,7 +23,7 @@ pub mod watches;
 
 pub use call::{Call, Calls, Error, OwnedAcl, WatcherType};
 pub use connect_string::{Chroot, ConnectString, ConnectStringError, Server};
-pub use login::{Exchange, Login};
+pub use login::{Exchange, ExchangeError, Login};
 pub use multi::{Op, OpResult};
 pub use session::Session;
 pub use types::{Config, Credentials, Event, SessionState, States, WatchedEvent};

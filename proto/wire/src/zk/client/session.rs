@@ -561,12 +561,12 @@ impl Session {
                 let body = Some(&response[..]).to_vec();
                 self.queue.send(OpCode::Sasl, &body, Then::Login);
             }
-            Err(why) => self.fail_login(&why),
+            Err(why) => self.fail_login(&*why),
         }
     }
 
     /// Ends the session with `AuthFailed`.
-    pub fn fail_login(&mut self, why: &str) {
+    pub fn fail_login(&mut self, why: &dyn std::error::Error) {
         self.login_failure = Some(format!("the login by SASL failed: {why}"));
         self.finish(States::AuthFailed, SessionState::AuthFailed);
     }

@@ -17,14 +17,16 @@ pub(super) fn in_table_order(items: impl Iterator<Item = (i32, String)>) -> Vec<
 
 #[cfg(test)]
 mod tests {
+    use proto::java::text::hash_code;
+
     use super::*;
 
     #[test]
     fn buckets_follow_the_hash_of_java() {
-        assert_eq!(hash("Aa"), hash("BB"));
-        assert_eq!(hash("polygenelubricants"), i32::MIN);
         let order = |names: &[&str]| {
-            let items = names.iter().map(|name| (hash(name), (*name).to_owned()));
+            let items = names
+                .iter()
+                .map(|name| (hash_code(name), (*name).to_owned()));
             in_table_order(items).concat()
         };
         // 'a' is 97, the second of 16 buckets; 'p' is 112, the first

@@ -152,7 +152,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
     let access = &config.access;
     let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
     let seed = getrandom::u64().map_or_else(
-        |_| super::clock::wall_ms(),
+        |_| proto_runtime::process::clock::now_ms(),
         |seed| i64::from_ne_bytes(seed.to_ne_bytes()),
     );
     Settings {
@@ -246,7 +246,7 @@ pub fn folder_warnings(config: &Config) -> Vec<String> {
         } else {
             continue;
         };
-        let folder = folder.display();
+        let folder = proto_security::secrets::shown_value(key, &folder.to_string_lossy());
         warnings.push(format!("{key}={folder} {why}: choose a folder that lasts"));
     }
     warnings
@@ -292,9 +292,9 @@ fn advice_for(kind: ErrorKind) -> &'static str {
     }
 }
 
-pub(super) fn unexpected_error(message: String) -> StartError {
+pub(super) fn unexpected_error(error: impl ToString) -> StartError {
     StartError {
-        message,
+        message: error.to_string(),
         exit_code: 1,
     }
 }

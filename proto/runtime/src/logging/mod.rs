@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "writes log files")]
 
 mod config;
+mod hidden;
 mod rotate;
 mod targets;
 mod tool;
@@ -13,7 +14,6 @@ use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto::escape;
 use tracing::field::{Field, Visit};
@@ -21,11 +21,13 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 pub use config::{ConfigError, Console, LogConfig};
+pub use hidden::{hide, without_hidden};
 use rotate::RotatingFile;
 pub use tool::init_for_tool;
 
 use self::targets::published_name;
 use crate::format::local_time::LocalTime;
+use crate::process::clock::now_ms;
 
 /// Lines with this target go to the console too when it is to show only what matters at start.
 pub const STARTUP: &str = "startup";
@@ -191,11 +193,7 @@ fn write_line(
     metadata: &Metadata<'_>,
     event: &Event<'_>,
 ) -> fmt::Result {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let millis = now.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    });
-    let (time, level) = (LocalTime::from_millis(millis), metadata.level().as_str());
+    let (time, level) = (LocalTime::from_millis(now_ms()), metadata.level().as_str());
     match pattern {
         Pattern::ZooKeeper { myid, class } => {
             let thread = std::thread::current();
@@ -238,6 +236,9 @@ impl Visit for Fields<'_> {
             "message" => write!(self.0, "{value:?}"),
             name => write!(self.0, " {name}={value:?}"),
         };
+        if let Cow::Owned(shown) = without_hidden(&self.0[start..]) {
+            self.0.replace_range(start.., &shown);
+        }
         if let Cow::Owned(escaped) = escape::line_except(&self.0[start..], &['\t']) {
             self.0.replace_range(start.., &escaped);
         }

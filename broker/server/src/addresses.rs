@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use broker_common::clock::now_ms;
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
-use broker_common::zk::json::{BrokerInfo, LeaseTerms, Standing};
+use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
@@ -59,7 +59,7 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
         timestamp_ms: now_ms(),
         lease: config.lease_ms().map(|ms| LeaseTerms {
             ms,
-            standing: Standing::Held,
+            mark: LeaseMark::Held,
         }),
     })
 }
@@ -328,12 +328,12 @@ mod tests {
             localhost_warning(&config).unwrap_or_default()
         };
         for host in ["localhost", "127.0.1.1", "[::1]"] {
-            let told = warning("127.0.0.1:1,pi-2:2181/kafka", host);
+            let line = warning("127.0.0.1:1,pi-2:2181/kafka", host);
             let begin =
                 format!("f, line 2: listeners=PLAINTEXT://{host}:9092: brokers and clients on");
             assert!(
-                told.starts_with(&begin) && told.contains("such as pi-2,"),
-                "{told}"
+                line.starts_with(&begin) && line.contains("such as pi-2,"),
+                "{line}"
             );
             assert_eq!(warning("localhost:2181,127.0.0.1:2182", host), "");
         }

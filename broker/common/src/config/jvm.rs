@@ -104,7 +104,7 @@ mod tests {
             "{notes:?}"
         );
         assert!(notes[1].contains("metrics.http.port") && notes[1].contains("64 MB"));
-        assert!(!notes[1].contains("login.config"), "that one counts");
+        assert!(!notes[1].contains("login.config"), "that one applies");
         assert!(notes[2].starts_with("JMX_PORT: ") && notes[2].contains("metrics.http.port"));
     }
 }

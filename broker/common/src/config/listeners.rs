@@ -108,7 +108,9 @@ pub fn default_protocol_map() -> ProtocolMap {
 /// Reads `NAME://host:port`.
 pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String> {
     let malformed = || {
-        format!("{text} is no listener: write NAME://host:port, as in PLAINTEXT://localhost:9092")
+        format!(
+            "{text} is not a listener: write NAME://host:port, as in PLAINTEXT://localhost:9092"
+        )
     };
     let (name, address) = text.split_once("://").ok_or_else(malformed)?;
     let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;
@@ -122,7 +124,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
     }
     let is_number = !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit());
     let port = port.parse().map_err(|_| match is_number {
-        true => format!("{text} is no listener: {port} is no port, the largest is 65535"),
+        true => format!("{text} is not a listener: {port} is not a port, the largest is 65535"),
         false => malformed(),
     })?;
     let name = name.to_uppercase();
@@ -147,7 +149,7 @@ fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
     let mut map = ProtocolMap::new();
     for entry in text.split(',').map(trim).filter(|entry| !entry.is_empty()) {
         let (name, protocol) = entry.rsplit_once(':').ok_or_else(|| {
-            settings.invalid_value_error(KEY, format!("{entry} is no NAME:PROTOCOL pair"))
+            settings.invalid_value_error(KEY, format!("{entry} is not a NAME:PROTOCOL pair"))
         })?;
         let protocol =
             SecurityProtocol::from_name(&trim(protocol).to_uppercase()).ok_or_else(|| {

@@ -50,7 +50,7 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
     for server in &servers {
         let wrong = |c: char| !(c.is_alphanumeric() || ".-_:[]%".contains(c));
         if server.contains(wrong) {
-            let problem = format!("{server} is not host:port (commas stand between servers)");
+            let problem = format!("{server} is not host:port (commas separate the servers)");
             return Err(settings.invalid_value_error(KEY, problem));
         }
         let port = server
@@ -63,7 +63,9 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
     }
     let chroot = chroot.trim_end_matches('/');
     if chroot.contains("//") {
-        return Err(settings.invalid_value_error(KEY, format!("{chroot} is no valid chroot path")));
+        return Err(
+            settings.invalid_value_error(KEY, format!("{chroot} is not a valid chroot path"))
+        );
     }
     Ok(servers.join(",") + chroot)
 }

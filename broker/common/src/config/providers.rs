@@ -1,4 +1,4 @@
-//! Values that stand elsewhere, such as `${env:KAFKA_DATA}` and `${file:/run/secrets/kafka:id}`, by the providers that
+//! Values that are kept elsewhere, such as `${env:KAFKA_DATA}` and `${file:/run/secrets/kafka:id}`, by the providers that
 //! `config.providers` names. The only part of `config/` that reads files and variables. Mirrors
 //! org.apache.kafka.common.config.ConfigTransformer and the classes of its package provider.
 #![allow(
@@ -65,7 +65,7 @@ impl Providers {
             let pattern = get(&key("param.allowlist.pattern"));
             let names = pattern.map(JavaRegex::anchored);
             let names = names.transpose().map_err(|error| {
-                let why = format!("it is no regular expression: {error}");
+                let why = format!("it is not a regular expression: {error}");
                 (key("param.allowlist.pattern"), why)
             })?;
             let provider = Provider {
@@ -106,7 +106,7 @@ struct Variable<'a> {
     key: &'a str,
 }
 
-/// The first variable, with what stands before and behind it.
+/// The first variable, with the text before and after it.
 fn next_variable(text: &str) -> Option<(&str, Variable<'_>, &str)> {
     let mut from = 0;
     loop {
@@ -126,13 +126,13 @@ fn next_variable(text: &str) -> Option<(&str, Variable<'_>, &str)> {
     }
 }
 
-/// A sentence for a value that still has a variable: it is taken as it stands there.
+/// A sentence for a value that still has a variable: it is taken as it is.
 pub fn unresolved_variable_warning(value: &str) -> Option<String> {
     let (before, variable, after) = next_variable(value)?;
     let text = &value[before.len()..value.len() - after.len()];
     let provider = variable.provider;
     Some(format!(
-        "nothing stands for {text}, so it is taken as it is: {KEY}={provider} and {KEY}.{provider}.class name who gives \
+        "there is no value for {text}, so it is taken as it is: {KEY}={provider} and {KEY}.{provider}.class name who gives \
          the value, and it must have {}",
         variable.key
     ))
@@ -258,7 +258,7 @@ mod tests {
         assert!(all.expand("${env:a:b}").is_err());
         let why = unresolved_variable_warning("/a/${env:DATA}").unwrap();
         assert!(
-            why.starts_with("nothing stands for ${env:DATA}, so"),
+            why.starts_with("there is no value for ${env:DATA}, so"),
             "{why}"
         );
         assert_eq!(unresolved_variable_warning("${x} $HOME"), None);

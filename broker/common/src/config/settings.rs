@@ -295,7 +295,7 @@ impl Settings {
             }
             let now = now.as_deref().or(key.default).unwrap_or_default();
             if AT_START.contains(&key.name) || LISTENER_KEYS.contains(&key.name) {
-                lines.push(format!("{name}={now} counts from the next start on"));
+                lines.push(format!("{name}={now} applies from the next start on"));
             } else if key.status == Status::Protection {
                 lines.push(format!("{name} is read only at a start"));
             } else if let Some(note) = key.status.no_effect_reason() {
@@ -311,7 +311,7 @@ impl Settings {
         let repeated = self.file.repeated().iter();
         for repeated in repeated.filter(|one| !self.may_be_secret(&one.key)) {
             warnings.push(format!(
-                "{}, line {}: {} is given again in line {}, which is the one that counts",
+                "{}, line {}: {} is given again in line {}, which is the one that applies",
                 self.file.source(),
                 repeated.ignored,
                 repeated.key,
@@ -545,14 +545,14 @@ mod tests {
         ]);
         let next = before.with_dynamic(changed, BTreeMap::new());
         let lines = [
-            "background.threads=20 counts from the next start on",
+            "background.threads=20 applies from the next start on",
             "log.preallocate has no effect: it gives new files their full size at once, which helps on Windows and does \
              nothing for the file systems of Linux",
         ];
         assert_eq!(next.deferred_change_notes(&before), lines);
         assert!(next.deferred_change_notes(&next).is_empty());
         let back = [
-            "background.threads=10 counts from the next start on",
+            "background.threads=10 applies from the next start on",
             lines[1],
         ];
         assert_eq!(before.deferred_change_notes(&next), back);
@@ -610,7 +610,7 @@ mod tests {
             "line 1: /a;/b is one folder to log.dirs: commas stand between several",
             "line 2: as in Java, the quotes are part of broker.rack",
             "line 3: this line has a no-break space (U+00A0)",
-            "line 4: nothing stands for ${env:X}",
+            "line 4: there is no value for ${env:X}",
         ] {
             assert!(
                 warnings.iter().any(|text| text.contains(part)),

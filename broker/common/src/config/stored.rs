@@ -19,7 +19,7 @@ pub const SECRET: &str = "password.encoder.secret";
 const PROVIDERS: &str = "config.providers";
 const OLD_SECRET: &str = "password.encoder.old.secret";
 
-/// Keys that say which listeners a broker has. They count only in the znode of one broker.
+/// Keys that say which listeners a broker has. They apply only in the znode of one broker.
 pub(super) const LISTENER_KEYS: [&str; 3] = [
     "listeners",
     "advertised.listeners",
@@ -199,7 +199,7 @@ impl KafkaConfig {
                 let why = match is_in_clear {
                     true => "it is not encrypted, so delete it and choose a new password",
                     false if needs_listener(name) => "it needs listener.name.NAME. in front",
-                    false => "it counts only in server.properties",
+                    false => "it applies only in server.properties",
                 };
                 warnings.push(format!("the stored {name} has no effect: {why}"));
                 continue;
@@ -239,7 +239,7 @@ impl KafkaConfig {
         if has_providers && settings.names().into_iter().any(has_variable) {
             return Err(refuse(
                 PROVIDERS,
-                "providers count only in server.properties, so write their keys there",
+                "providers apply only in server.properties, so write their keys there",
             ));
         }
         self.access = AccessRules::read(settings)?;

@@ -240,7 +240,7 @@ impl TopicConfig {
             let problem = keys::topic_key(name)?.key.parse(text).err()?;
             let instead = match safe_retention_value(name) {
                 Some(_) => "it deletes nothing until it is corrected",
-                None => "the broker's value counts until it is corrected",
+                None => "the broker's value applies until it is corrected",
             };
             Some(format!("{name}={text}: {problem}; {instead}"))
         })

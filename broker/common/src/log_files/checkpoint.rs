@@ -27,7 +27,7 @@ pub fn parse_lines<T>(
     };
     let count: usize = count
         .parse()
-        .map_err(|_| format!("line 2: {count:?} is no number of entries"))?;
+        .map_err(|_| format!("line 2: {count:?} is not a number of entries"))?;
     let mut entries = Vec::new();
     for (i, line) in lines.enumerate() {
         let fields: Vec<&str> = line.split_whitespace().collect();

@@ -126,7 +126,7 @@ mod tests {
     fn command_allows_one_operation_and_is_safe_to_paste() {
         let mut authorizer = Authorizer::default();
         let alice = Principal::user("alice");
-        let told = |authorizer: &Authorizer, resource_type, name| {
+        let message = |authorizer: &Authorizer, resource_type, name| {
             let user = (&alice, "10.0.0.1");
             grant_advice(
                 authorizer,
@@ -147,12 +147,12 @@ mod tests {
             (ResourceType::Cluster, Resource::CLUSTER, "--cluster"),
         ] {
             assert_eq!(
-                told(&authorizer, resource_type, name),
+                message(&authorizer, resource_type, name),
                 format!("{add} {options}")
             );
         }
         for name in ["*", "", "a\nb"] {
-            assert!(!told(&authorizer, ResourceType::Group, name).contains("--add"));
+            assert!(!message(&authorizer, ResourceType::Group, name).contains("--add"));
         }
         let anonymous = Principal::anonymous();
         let group = (ResourceType::Group, "g");
@@ -174,6 +174,6 @@ mod tests {
         authorizer.acls.set(&prefix, vec![denies]);
         let removes = "--remove --deny-principal 'User:*' --deny-host '*' --operation All --topic p \
                        --resource-pattern-type prefixed";
-        assert!(told(&authorizer, ResourceType::Topic, "pt").ends_with(removes));
+        assert!(message(&authorizer, ResourceType::Topic, "pt").ends_with(removes));
     }
 }

@@ -56,7 +56,7 @@ impl PrincipalRules {
     }
 }
 
-/// The rule in front, `None` for an empty one, and what stands behind it.
+/// The rule in front, `None` for an empty one, and the text after it.
 fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
     if text.starts_with(',') {
         return Ok((None, text));

@@ -65,12 +65,12 @@ pub struct BrokerInfo {
 pub struct LeaseTerms {
     /// 0: as long as its session
     pub ms: u64,
-    pub standing: Standing,
+    pub mark: LeaseMark,
 }
 
 /// The mark that other brokers put on a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum LeaseMark {
     Held,
     /// the broker cannot renew its lease until it has removed the mark
     Suspected,
@@ -79,13 +79,13 @@ pub enum Standing {
 }
 
 impl BrokerInfo {
-    pub fn standing(&self) -> Standing {
-        self.lease.map_or(Standing::Held, |lease| lease.standing)
+    pub fn mark(&self) -> LeaseMark {
+        self.lease.map_or(LeaseMark::Held, |lease| lease.mark)
     }
 
-    pub fn with_standing(&self, standing: Standing) -> Self {
+    pub fn with_mark(&self, mark: LeaseMark) -> Self {
         Self {
-            lease: self.lease.map(|lease| LeaseTerms { standing, ..lease }),
+            lease: self.lease.map(|lease| LeaseTerms { mark, ..lease }),
             ..self.clone()
         }
     }
@@ -117,10 +117,10 @@ impl BrokerInfo {
         }
         if let Some(lease) = self.lease {
             json["lease_ms"] = lease.ms.into();
-            match lease.standing {
-                Standing::Held => {}
-                Standing::Suspected => json["standing"] = "suspected".into(),
-                Standing::Replaced => json["standing"] = "replaced".into(),
+            match lease.mark {
+                LeaseMark::Held => {}
+                LeaseMark::Suspected => json["standing"] = "suspected".into(),
+                LeaseMark::Replaced => json["standing"] = "replaced".into(),
             }
         }
         to_bytes(&json)
@@ -141,10 +141,10 @@ impl BrokerInfo {
             Some(Value::Number(n)) => n.as_i64().unwrap_or(-1),
             _ => -1,
         };
-        let standing = match json.get("standing").and_then(Value::as_str) {
-            Some("suspected") => Standing::Suspected,
-            Some("replaced") => Standing::Replaced,
-            _ => Standing::Held,
+        let mark = match json.get("standing").and_then(Value::as_str) {
+            Some("suspected") => LeaseMark::Suspected,
+            Some("replaced") => LeaseMark::Replaced,
+            _ => LeaseMark::Held,
         };
         let lease_ms = json.get("lease_ms").and_then(Value::as_u64);
         Ok(Self {
@@ -152,7 +152,7 @@ impl BrokerInfo {
             jmx_port: json.get("jmx_port").and_then(int).unwrap_or(-1),
             rack: json.get("rack").and_then(Value::as_str).map(str::to_owned),
             timestamp_ms: timestamp,
-            lease: lease_ms.map(|ms| LeaseTerms { ms, standing }),
+            lease: lease_ms.map(|ms| LeaseTerms { ms, mark }),
         })
     }
 

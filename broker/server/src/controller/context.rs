@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, Standing};
+use broker_common::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, LeaseMark};
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::Uuid;
 
@@ -95,7 +95,7 @@ impl ClusterState {
 
     /// Notes which brokers ZooKeeper has, and returns those that are not replaced.
     pub(super) fn set_registrations(&mut self, mut all: Vec<LiveBroker>) -> Vec<LiveBroker> {
-        let is_replaced = |broker: &LiveBroker| broker.info.standing() == Standing::Replaced;
+        let is_replaced = |broker: &LiveBroker| broker.info.mark() == LeaseMark::Replaced;
         self.registered = all.iter().map(|broker| broker.id).collect();
         let replaced = all.iter().filter(|broker| is_replaced(broker));
         self.replaced = replaced.map(|broker| broker.id).collect();

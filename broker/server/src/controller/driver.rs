@@ -17,7 +17,7 @@ use proto_status::history;
 use tracing::{info, warn};
 
 use super::machine::Rules;
-use super::request::{Figures, IsrAnswer, ShutdownAnswer};
+use super::request::{ControllerMetrics, IsrAnswer, ShutdownAnswer};
 use super::transport::BrokerTransport;
 use super::writer::Writer;
 use super::znodes::{
@@ -34,7 +34,7 @@ pub enum ControlLoss {
     Fenced,
     /// no other would be obeyed by the brokers that know a later epoch
     #[error(
-        "/controller_epoch holds {0:?}, which is no epoch: write the last one there, which the line \
+        "/controller_epoch holds {0:?}, which is not an epoch: write the last one there, which the line \
          \"elected, epoch\" of the last controller's log has"
     )]
     NoEpoch(String),
@@ -69,20 +69,20 @@ pub struct ActiveController<W> {
 
 impl<W> ActiveController<W> {
     /// `events` wait in the queue, and requests in the `channels`, by broker.
-    pub(crate) fn metrics(&self, events: usize, channels: Vec<(i32, usize)>) -> Figures {
-        let mut figures = Figures {
+    pub(crate) fn metrics(&self, events: usize, channels: Vec<(i32, usize)>) -> ControllerMetrics {
+        let mut values = ControllerMetrics {
             events,
             channels,
-            ..Figures::default()
+            ..ControllerMetrics::default()
         };
         for replicas in self.controller.topics_in_deletion() {
             let away = replicas.iter().filter(|live| !**live).count();
-            figures.topics_to_delete += 1;
-            figures.topics_ineligible += usize::from(away > 0);
-            figures.replicas_to_delete += replicas.len();
-            figures.replicas_ineligible += away;
+            values.topics_to_delete += 1;
+            values.topics_ineligible += usize::from(away > 0);
+            values.replicas_to_delete += replicas.len();
+            values.replicas_ineligible += away;
         }
-        figures
+        values
     }
 
     pub(crate) fn transport(&self) -> &W {

@@ -93,8 +93,8 @@ pub async fn withdraw(
     let mut offers: BTreeMap<_, _> = offers.into_iter().collect();
     // a write whose answer was lost must be seen
     retry(|| client.sync(paths::TOPICS)).await?;
-    let doomed = children(client, paths::DELETE_TOPICS, false).await?;
-    offers.retain(|tp, _| !doomed.iter().any(|topic| *topic == *tp.topic));
+    let deleting = children(client, paths::DELETE_TOPICS, false).await?;
+    offers.retain(|tp, _| !deleting.iter().any(|topic| *topic == *tp.topic));
     let live = children(client, paths::BROKER_IDS, false).await?;
     let live: Vec<i32> = live.iter().filter_map(|id| id.parse().ok()).collect();
     let names = offers.keys().map(|tp| (tp.topic.to_string(), tp.partition));

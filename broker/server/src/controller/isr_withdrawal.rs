@@ -210,9 +210,9 @@ fn topic_and_index(tp: &TopicPartition) -> (String, i32) {
 
 /// Every partition that has a state, but none of a topic that is being deleted.
 async fn all_partitions(client: &ZkClient) -> Result<Vec<(String, i32)>, Error> {
-    let doomed = children(client, paths::DELETE_TOPICS, false).await?;
+    let deleting = children(client, paths::DELETE_TOPICS, false).await?;
     let mut topics = children(client, paths::TOPICS, false).await?;
-    topics.retain(|topic| !doomed.contains(topic));
+    topics.retain(|topic| !deleting.contains(topic));
     let parents: Vec<String> = topics
         .iter()
         .map(|topic| paths::partitions(topic))

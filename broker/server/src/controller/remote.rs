@@ -100,7 +100,7 @@ impl Remote {
         events: mpsc::Sender<Event>,
     ) {
         let mut unanswered = None;
-        // once for each trouble, which may last
+        // one warning for each outage, however long it lasts
         let mut warned = false;
         loop {
             let is_needed = unanswered.is_some() || !queue.is_empty();

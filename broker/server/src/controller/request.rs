@@ -55,7 +55,9 @@ pub(crate) enum ControllerRequest {
         answer: oneshot::Sender<Result<Block, ErrorCode>>,
     },
     /// metrics of the controller; zeros where this is not it
-    Figures { answer: oneshot::Sender<Figures> },
+    Metrics {
+        answer: oneshot::Sender<ControllerMetrics>,
+    },
 }
 
 /// An answer for each partition, in the order of the question.
@@ -67,9 +69,9 @@ pub(crate) type ShutdownAnswer = Result<Vec<TopicPartition>, ErrorCode>;
 /// The answer to a leader, proposal by proposal: the partition's state as it is now, with its version.
 pub(crate) type IsrAnswer = Result<Vec<Result<(LeaderAndIsr, i32), ErrorCode>>, ErrorCode>;
 
-/// Metrics of a controller at one moment.
+/// Current metrics of a controller.
 #[derive(Debug, Default)]
-pub(crate) struct Figures {
+pub(crate) struct ControllerMetrics {
     pub(crate) topics_to_delete: usize,
     /// those with a replica whose broker is away
     pub(crate) topics_ineligible: usize,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use broker_common::config::{EndPoint, SecurityProtocol};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::{
-    Assignment, BrokerInfo, LeaderAndIsr, LeaseTerms, Standing, TopicAssignment,
+    Assignment, BrokerInfo, LeaderAndIsr, LeaseMark, LeaseTerms, TopicAssignment,
 };
 use proto::kafka::{ErrorCode, Uuid};
 
@@ -34,7 +34,7 @@ fn broker(id: i32) -> LiveBroker {
         timestamp_ms: 0,
         lease: Some(LeaseTerms {
             ms: 0,
-            standing: Standing::Held,
+            mark: LeaseMark::Held,
         }),
     };
     LiveBroker {
@@ -48,7 +48,7 @@ fn broker(id: i32) -> LiveBroker {
 fn registrations(ids: &[i32], replaced: Option<i32>) -> Vec<LiveBroker> {
     let mut all: Vec<LiveBroker> = ids.iter().map(|id| broker(*id)).collect();
     for one in all.iter_mut().filter(|one| Some(one.id) == replaced) {
-        one.info = one.info.with_standing(Standing::Replaced);
+        one.info = one.info.with_mark(LeaseMark::Replaced);
     }
     all
 }
@@ -364,11 +364,11 @@ fn a_broker_that_returns_at_once_keeps_what_only_it_has() {
 #[test]
 fn a_broker_that_fell_behind_is_sent_everything_again() {
     let mut world = World::new(&[0, 1]);
-    for name in ["t", "doomed"] {
+    for name in ["t", "deleted"] {
         let replicas: &[&[i32]] = &[&[1], &[0]];
         world.on(Event::Topic(name.into(), Some((topic(replicas), 0))));
     }
-    world.on(Event::Deletions(vec!["doomed".into()]));
+    world.on(Event::Deletions(vec!["deleted".into()]));
     world.take();
     world.on(Event::Behind(1));
     let effects = world.take();

@@ -252,15 +252,15 @@ impl Writer {
             let path = format!("{above}/{partition}");
             async move {
                 let names = children(&self.client, &path, false).await?;
-                let mut doomed: Vec<String> =
+                let mut to_delete: Vec<String> =
                     names.iter().map(|name| format!("{path}/{name}")).collect();
-                doomed.push(path);
-                Ok::<_, Error>(doomed)
+                to_delete.push(path);
+                Ok::<_, Error>(to_delete)
             }
         });
-        let mut doomed = try_join_bounded(below.collect()).await?.concat();
-        doomed.push(above);
-        Ok(doomed)
+        let mut to_delete = try_join_bounded(below.collect()).await?.concat();
+        to_delete.push(above);
+        Ok(to_delete)
     }
 
     /// All of `ops` or none, and only while this is the controller.

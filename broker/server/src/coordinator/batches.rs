@@ -23,7 +23,7 @@ const BATCH_MAX: usize = 64 << 20;
 pub(super) fn warn_of_damage(topic: &str, partition: i32, offset: i64, what: &RecordsError) {
     warn!(
         "{topic}-{partition} is damaged at offset {offset}: {what}. What was written there is left out, and what was \
-         written before it counts"
+         written before it applies"
     );
 }
 

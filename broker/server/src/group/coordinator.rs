@@ -173,8 +173,8 @@ impl GroupCoordinator {
         self.ctx.reply(token, Reply::Commit(vec![error; count]));
     }
 
-    /// Whether a producer's transaction is open in the partition of this group, and the moment of the answer. Where it is
-    /// not, the transaction's coordinator has to say that it may begin there.
+    /// Whether a producer's transaction is open in the partition of this group, and the number of transactions that have
+    /// ended so far. Where it is not open, the transaction's coordinator has to say that it may begin there.
     pub fn txn_status(&self, group_id: &str, producer_id: i64) -> Result<(bool, u64), ErrorCode> {
         let partition = self.check_group(group_id, true)?;
         let is_open = self.open.contains(&(partition, producer_id));
@@ -184,11 +184,11 @@ impl GroupCoordinator {
     /// Whether the producer's transaction is still open. A commit after its end would belong to a transaction that never
     /// ends.
     fn is_txn_open(&mut self, partition: i32, committer: Option<Committer>) -> bool {
-        let Some((id, moment)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
+        let Some((id, end_count)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
         else {
             return true;
         };
-        let is_open = !self.ends.has_after(moment, partition, id);
+        let is_open = !self.ends.has_after(end_count, partition, id);
         if is_open {
             self.open.insert((partition, id));
         }

@@ -200,8 +200,8 @@ pub struct Identity {
 #[derive(Debug, Clone, Copy)]
 pub struct Committer {
     pub producer: Producer,
-    /// a moment of `GroupCoordinator::txn_status`, when its transaction was open in the group's partition; `None`: the
-    /// status has not been queried
+    /// the count from `GroupCoordinator::txn_status` at which its transaction was open in the group's partition; `None`:
+    /// the status has not been queried
     pub open_at: Option<u64>,
 }
 

@@ -565,7 +565,7 @@ fn is_numeric(key: &Key) -> bool {
         )
 }
 
-/// Where listeners are listed by name. Another address for a name counts from the next start on.
+/// Where listeners are listed by name. Another address for a name applies from the next start on.
 const LISTENERS: [&str; 2] = ["listeners", "advertised.listeners"];
 
 fn text_of(settings: &Settings, key: &Key) -> String {

@@ -253,7 +253,7 @@ impl Login {
     ) -> Result<Step, Refusal> {
         let mut decoder = Decoder::new(&message);
         let header = RequestHeader::read(&mut decoder).map_err(|_| {
-            silent_refusal("its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)")
+            silent_refusal("its first message is not a request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)")
         })?;
         match (header.api_key, stage) {
             (ApiKey::ApiVersions, Stage::Start) => {

@@ -86,7 +86,7 @@ pub(super) async fn verify(
         let header = BatchHeader::parse(&item.records).ok().flatten();
         (item.partition.clone(), header)
     });
-    let standing = broker
+    let statuses = broker
         .shards()
         .run_on_each(wanted.collect(), move |hosted, header| {
             Ok(
@@ -96,10 +96,10 @@ pub(super) async fn verify(
                 },
             )
         });
-    let standing = standing.await.unwrap_or_default();
+    let statuses = statuses.await.unwrap_or_default();
     let is_outside = |at: usize| {
         producers[at].is_some()
-            && matches!(standing.get(at), Some(Ok(ProducerTxnStatus::Outside(_))))
+            && matches!(statuses.get(at), Some(Ok(ProducerTxnStatus::Outside(_))))
     };
     let unknown = items.iter().enumerate().filter(|(at, _)| is_outside(*at));
     let unknown: Vec<TopicPartition> = unknown.map(|(_, item)| item.partition.clone()).collect();
@@ -129,8 +129,8 @@ pub(super) async fn verify(
             check_verified(codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR))?;
         }
         // where there is no log, the append says so
-        if let Some(Ok(standing)) = standing.get(at) {
-            item.provided = AppendCondition::InTransaction(producer.id, *standing);
+        if let Some(Ok(status)) = statuses.get(at) {
+            item.provided = AppendCondition::InTransaction(producer.id, *status);
         }
         Ok(item)
     };

@@ -100,12 +100,12 @@ async fn commit_verified(
     if let Some(committer) = commit.producer.as_mut().filter(|_| verifies) {
         let producer = committer.producer;
         let group = &commit.group_id;
-        let (standing, partition) = coordinator.with_machine(|machine, _| {
-            let standing = machine.txn_status(group, producer.id);
-            (standing, machine.partition_for(group))
+        let (status, partition) = coordinator.with_machine(|machine, _| {
+            let status = machine.txn_status(group, producer.id);
+            (status, machine.partition_for(group))
         });
         // without one, the commit itself gets the reason
-        if let (Ok((is_open, moment)), Some(partition)) = (standing, partition) {
+        if let (Ok((is_open, end_count)), Some(partition)) = (status, partition) {
             let at = [TopicPartition::new(OFFSETS_TOPIC, partition)];
             let code = match is_open {
                 true => ErrorCode::NONE,
@@ -124,7 +124,7 @@ async fn commit_verified(
             if code != ErrorCode::NONE {
                 return vec![commit_error(code); commit.offsets.len()];
             }
-            committer.open_at = Some(moment);
+            committer.open_at = Some(end_count);
         }
     }
     let reply =

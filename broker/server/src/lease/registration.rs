@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use broker_common::zk::access::{get, retry};
-use broker_common::zk::json::{BrokerInfo, Standing};
+use broker_common::zk::json::{BrokerInfo, LeaseMark};
 use broker_common::zk::paths;
 use broker_storage::mutants::{self, Mutant};
 use proto::zk::ErrorCode;
@@ -37,10 +37,10 @@ pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Rene
             return Ok(Renewal::Missing);
         }
         let found = BrokerInfo::decode(&data.unwrap_or_default());
-        match found.map_or(Standing::Held, |found| found.standing()) {
-            Standing::Held => return Ok(Renewal::Held(stat.czxid)),
-            Standing::Replaced => return Ok(Renewal::Replaced),
-            Standing::Suspected => {}
+        match found.map_or(LeaseMark::Held, |found| found.mark()) {
+            LeaseMark::Held => return Ok(Renewal::Held(stat.czxid)),
+            LeaseMark::Replaced => return Ok(Renewal::Replaced),
+            LeaseMark::Suspected => {}
         }
         match client
             .set_data(&path, Some(&info.encode()), stat.version)
@@ -88,15 +88,15 @@ pub async fn replace(
     let Some((info, mut stat)) = read(client, &path, epoch).await? else {
         return Ok(false);
     };
-    if info.standing() == Standing::Replaced {
+    if info.mark() == LeaseMark::Replaced {
         return Ok(true);
     }
     if !mutants::is_active(Mutant::ReplaceWithoutChallenge) {
-        if info.standing() == Standing::Held {
-            mark(client, &path, &info, Standing::Suspected, &stat).await?;
+        if info.mark() == LeaseMark::Held {
+            write_mark(client, &path, &info, LeaseMark::Suspected, &stat).await?;
             // another watcher's mark serves as well
             match read(client, &path, epoch).await? {
-                Some((now, marked)) if now.standing() != Standing::Held => stat = marked,
+                Some((now, marked)) if now.mark() != LeaseMark::Held => stat = marked,
                 _ => return Ok(false),
             }
         }
@@ -107,10 +107,10 @@ pub async fn replace(
     }
     // the versions of a later registration begin again
     if required_wait_ms().is_some() && read(client, &path, epoch).await?.is_some() {
-        mark(client, &path, &info, Standing::Replaced, &stat).await?;
+        write_mark(client, &path, &info, LeaseMark::Replaced, &stat).await?;
     }
     let now = read(client, &path, epoch).await?;
-    Ok(now.is_some_and(|(now, _)| now.standing() == Standing::Replaced))
+    Ok(now.is_some_and(|(now, _)| now.mark() == LeaseMark::Replaced))
 }
 
 /// The registration, if it has this broker epoch and announces a lease.
@@ -125,15 +125,15 @@ async fn read(
     Ok(node.filter(|(info, _)| info.lease.is_some()))
 }
 
-/// Writes a standing, unless the registration has changed since `read_as`.
-async fn mark(
+/// Writes a mark, unless the registration has changed since `read_as`.
+async fn write_mark(
     client: &ZkClient,
     path: &str,
     info: &BrokerInfo,
-    standing: Standing,
+    mark: LeaseMark,
     read_as: &Stat,
 ) -> Result<(), Error> {
-    let data = info.with_standing(standing).encode();
+    let data = info.with_mark(mark).encode();
     match retry(|| client.set_data(path, Some(&data), read_as.version)).await {
         Err(e) if !is_conflict(&e) => Err(e),
         _ => Ok(()),

@@ -110,14 +110,14 @@ pub(crate) fn with_dynamic(config: &KafkaConfig, layers: [TopicOverrides; 2]) ->
 pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOverrides) {
     let Some(name) = entity.strip_prefix("ips/") else {
         for line in broker.quotas.set(entity, config) {
-            warn!("/config/{entity}: {line} is no number and has no effect");
+            warn!("/config/{entity}: {line} is not a number and has no effect");
         }
         return;
     };
     let text = config.get(CONNECTION_RATE);
     let rate = text.and_then(|text| text.trim().parse().ok());
     if text.is_some() && rate.is_none() {
-        warn!("/config/{entity}: {CONNECTION_RATE} is no number and has no effect");
+        warn!("/config/{entity}: {CONNECTION_RATE} is not a number and has no effect");
     }
     if name == paths::DEFAULT_ENTITY {
         broker.quotas.change_addresses(|all| all.set_default(rate));

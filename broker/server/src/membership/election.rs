@@ -10,7 +10,7 @@ use tracing::info;
 use super::controller_watch::DeadController;
 use crate::controller::driver::ControlLoss;
 
-/// The result of standing for election.
+/// The result of an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ElectionResult {
     /// another broker is the controller

@@ -515,11 +515,11 @@ impl ClusterMembership {
         active: Option<&mut ActiveController<Channels>>,
         events: usize,
     ) -> Result<(), ControlLoss> {
-        if let ControllerRequest::Figures { answer } = command {
-            let figures = active
+        if let ControllerRequest::Metrics { answer } = command {
+            let values = active
                 .as_ref()
                 .map(|rule| rule.metrics(events, rule.transport().queued_counts()));
-            let _ = answer.send(figures.unwrap_or_default());
+            let _ = answer.send(values.unwrap_or_default());
             return Ok(());
         }
         let Some(rule) = active else {
@@ -556,7 +556,7 @@ impl ClusterMembership {
                 broker_epoch,
                 answer,
             } => drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await)),
-            ControllerRequest::Figures { .. } => {}
+            ControllerRequest::Metrics { .. } => {}
         }
         Ok(())
     }

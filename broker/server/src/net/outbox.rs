@@ -312,7 +312,7 @@ impl Outbox {
 /// The log hands out regions whose file is a [`std::fs::File`].
 fn file_of(region: &Region) -> io::Result<Arc<File>> {
     let file = region.file.clone().downcast::<File>();
-    file.map_err(|_| io::Error::other("a region of something that is no file"))
+    file.map_err(|_| io::Error::other("a region of something that is not a file"))
 }
 
 fn send(stream: &TcpStream, file: &File, position: u64, len: usize) -> io::Result<usize> {

@@ -19,7 +19,7 @@ use arc_swap::ArcSwap;
 pub use addresses::Addresses;
 pub use broker_common::quota::{CONNECTION_RATE, Kind, text};
 pub use table::{Client, Table};
-pub use usage::{Figures, Usage, Windows};
+pub use usage::{QuotaMetrics, Usage, Windows};
 
 /// A broker's quotas.
 #[derive(Debug)]

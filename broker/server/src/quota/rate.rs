@@ -1,5 +1,5 @@
-//! Rate over a sliding window of seconds: sums over windows of time that make a rate, and a bucket that fills with
-//! time. The formulas are Java's, since operators know what a limit does there. Mirrors SampledStat, Rate, Avg and
+//! Two measures of usage: a rate over a sliding window of seconds, and a token bucket.
+//! The formulas are Java's, since operators know what a limit does there. Mirrors SampledStat, Rate, Avg and
 //! TokenBucket of org.apache.kafka.common.metrics.stats, and kafka.utils.QuotaUtils.
 
 /// The measured period: `samples` samples of `length_ms` each.

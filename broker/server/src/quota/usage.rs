@@ -41,7 +41,7 @@ pub struct Usage {
 
 /// Metrics of the clients that share a quota.
 #[derive(Debug, PartialEq)]
-pub struct Figures {
+pub struct QuotaMetrics {
     pub kind: Kind,
     pub user: String,
     pub client: String,
@@ -163,7 +163,7 @@ impl Usage {
         account.waits.record(ms as f64, now_ms);
     }
 
-    pub fn metrics(&mut self, now_ms: u64) -> Vec<Figures> {
+    pub fn metrics(&mut self, now_ms: u64) -> Vec<QuotaMetrics> {
         let mut all = Vec::new();
         for kind in Kind::ALL {
             let window = self.window(kind);
@@ -172,7 +172,7 @@ impl Usage {
                     let client = Client { user, id };
                     let limit = self.table.limit(kind, client);
                     let limit = limit.filter(|_| kind == Kind::ControllerMutation);
-                    all.push(Figures {
+                    all.push(QuotaMetrics {
                         kind,
                         user: user.clone(),
                         client: id.clone(),
@@ -293,9 +293,9 @@ mod tests {
             let client = Client { user: "u", id: &id };
             usage.record(Kind::Produce, client, 1.0, n / 100);
         }
-        let figures = usage.metrics(0);
-        assert!(figures.len() <= MAX_TRACKED_CLIENTS, "{}", figures.len());
+        let clients = usage.metrics(0);
+        assert!(clients.len() <= MAX_TRACKED_CLIENTS, "{}", clients.len());
         let last = (3 * MAX_TRACKED_CLIENTS - 1).to_string();
-        assert!(figures.iter().any(|one| one.client == last));
+        assert!(clients.iter().any(|one| one.client == last));
     }
 }

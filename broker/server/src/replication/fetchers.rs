@@ -1,5 +1,5 @@
-//! Assignment of followed partitions to fetchers: for each leader num.replica.fetchers fetchers, and
-//! each partition in one of them. Mirrors kafka.server.ReplicaFetcherManager.
+//! Assignment of followed partitions to fetchers. Each leader gets `num.replica.fetchers` of them, and each partition
+//! is in one. Mirrors kafka.server.ReplicaFetcherManager.
 //!
 //! A fetcher looks for its leader's address itself, so a leader that the metadata does not know yet is followed once it
 //! does. (Java leaves such a partition alone until the controller sends it again.)

@@ -47,7 +47,7 @@ pub(crate) async fn wait_until_replaced(
     }
 }
 
-/// Keeps a connection to the broker, and reports its fate to the detector.
+/// Keeps a connection to the broker, and reports its answers and its end to the detector.
 async fn observe(
     point: &EndPoint,
     config: &KafkaConfig,

@@ -69,7 +69,7 @@ const TOGETHER_BYTES: u64 = 4 << 20;
 /// The recovery of a segment of this size is worth a line in the log.
 const LOGGED_RECOVERY_BYTES: u64 = 16 << 20;
 
-/// No sound batch follows: why, or the rest is no whole one.
+/// No sound batch follows: why, or the rest is not a whole one.
 struct Stop(Option<RecordsError>);
 
 /// The next valid batches from `position` on, and the reason if they are the last ones. Where all that was written is
@@ -93,7 +93,7 @@ fn read_valid_batches(
     Ok((found, None))
 }
 
-/// The next batch, if it is sound; `None` at the end or where the rest is no whole batch. What lies before
+/// The next batch, if it is sound; `None` at the end or where the rest is not a whole batch. What lies before
 /// `whole_before` and does not end there was written as a whole.
 fn next_valid_batch(
     scanner: &mut Scanner<'_>,
@@ -181,7 +181,7 @@ impl Log {
             poisoned: false,
             room: Room::default(),
             last_flush_ms: now_ms,
-            doomed: Vec::new(),
+            files_to_delete: Vec::new(),
             dir_changed: true,
             lineage: Lineage::default(),
             cleaned_to: None,
@@ -436,7 +436,7 @@ impl Log {
             done += 1;
             if cut > 0 {
                 tracing::warn!(
-                    "[{}] Segment {} ended in {cut} bytes that are no whole batch or follow a damaged one; the log now ends at offset {}",
+                    "[{}] Segment {} ended in {cut} bytes that are not a whole batch or follow a damaged one; the log now ends at offset {}",
                     self.name,
                     segment.base_offset,
                     end.offset

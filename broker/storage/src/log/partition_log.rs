@@ -75,7 +75,7 @@ pub struct Log {
     pub(super) room: Room,
     pub(super) last_flush_ms: i64,
     /// renamed to `.deleted`, to be removed by others
-    pub(super) doomed: Vec<FileToDelete>,
+    pub(super) files_to_delete: Vec<FileToDelete>,
     /// files came or went since the directory was last synced
     pub(super) dir_changed: bool,
     /// what its tickets know it by
@@ -275,12 +275,12 @@ impl Log {
     /// transaction is open.
     pub fn begin_verification(&mut self, header: &BatchHeader) -> ProducerTxnStatus {
         let id = header.producer_id;
-        let standing = self.txn_status(id);
-        if standing != ProducerTxnStatus::InTransaction {
+        let status = self.txn_status(id);
+        if status != ProducerTxnStatus::InTransaction {
             let (epoch, first) = (header.producer_epoch, header.base_sequence);
             self.producers.begin_verification(id, epoch, first);
         }
-        standing
+        status
     }
 
     /// A new leader records where its epoch begins.
@@ -612,8 +612,8 @@ impl Log {
         self.segments.iter_mut().for_each(|s| s.set_dir(dir));
         self.producers.set_dir(dir);
         self.epoch_file.set_dir(dir);
-        for doomed in &mut self.doomed {
-            doomed.path = dir.join(doomed.path.file_name().unwrap_or_default());
+        for old in &mut self.files_to_delete {
+            old.path = dir.join(old.path.file_name().unwrap_or_default());
         }
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
             self.dir_changed = true;

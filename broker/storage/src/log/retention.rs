@@ -219,13 +219,13 @@ impl Log {
     pub(super) fn schedule_deletion(&mut self, segment: Segment) -> io::Result<()> {
         let delay = self.config.file_delete_delay_ms;
         for path in segment.mark_deleted()? {
-            self.doomed.push(FileToDelete::new(path, delay));
+            self.files_to_delete.push(FileToDelete::new(path, delay));
         }
         Ok(())
     }
 
     /// Files to be removed when their delay is over.
     pub fn take_files_to_delete(&mut self) -> Vec<FileToDelete> {
-        std::mem::take(&mut self.doomed)
+        std::mem::take(&mut self.files_to_delete)
     }
 }

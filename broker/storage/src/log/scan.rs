@@ -73,7 +73,7 @@ impl<'a> Scanner<'a> {
         Ok(&self.chunk[(self.position - self.chunk_at) as usize..])
     }
 
-    /// The next batch's header and position; `None` at the end or where the rest is no whole batch.
+    /// The next batch's header and position; `None` at the end or where the rest is not a whole batch.
     pub(super) fn next_header(&mut self) -> Result<Option<(u64, BatchHeader)>, ScanError> {
         if self.position >= self.end {
             return Ok(None);

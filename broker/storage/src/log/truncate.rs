@@ -21,12 +21,12 @@ impl Log {
             self.truncate_fully(offset, now_ms)?;
             return Ok(true);
         }
-        let mut doomed = Vec::new();
+        let mut removed = Vec::new();
         while self.segments.len() > 1 && self.segments[self.segments.len() - 1].base_offset > offset
         {
-            doomed.extend(self.segments.pop_back());
+            removed.extend(self.segments.pop_back());
         }
-        for segment in doomed {
+        for segment in removed {
             let base = segment.base_offset;
             let done = self
                 .schedule_deletion(segment)
@@ -78,7 +78,7 @@ impl Log {
                 return created;
             }
             // the old files have the inodes that the new ones need
-            self.doomed.drain(..).for_each(|old| old.remove());
+            self.files_to_delete.drain(..).for_each(|old| old.remove());
             Segment::create(&self.dir, offset, now_ms)
         });
         let segment = match opened {

@@ -1,8 +1,7 @@
 //! Counters and timers of the broker.
 //!
 //! `requests`, `topics`, `listeners` and `meters` are counters that the data path adds to: atomics, no locks.
-//! `export` puts them under the names that Kafka's MBeans have behind the JMX exporter, together
-//! with what is read from their owners at that moment; `serve` is the HTTP endpoint.
+//! The server's module `monitor` exports them under the names that Kafka's MBeans have behind the JMX exporter.
 
 mod listeners;
 mod meters;

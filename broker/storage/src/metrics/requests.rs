@@ -348,12 +348,12 @@ mod tests {
         ] {
             assert!(timed(uncounted).is_none());
         }
-        let figures = metrics.api_metrics();
-        assert_eq!(figures.len(), 1);
-        assert_eq!(figures[0].request, "Produce");
-        assert_eq!(figures[0].versions, [(9, 2), (11, 1)]);
-        assert_eq!(figures[0].count, 3);
-        assert!((figures[0].parts[REQUEST_BYTES_PART].sum - 15.0).abs() < 1e-9);
+        let apis = metrics.api_metrics();
+        assert_eq!(apis.len(), 1);
+        assert_eq!(apis[0].request, "Produce");
+        assert_eq!(apis[0].versions, [(9, 2), (11, 1)]);
+        assert_eq!(apis[0].count, 3);
+        assert!((apis[0].parts[REQUEST_BYTES_PART].sum - 15.0).abs() < 1e-9);
     }
 
     #[test]
@@ -376,10 +376,10 @@ mod tests {
         };
         produce.mark_ready(start + ms(100), account);
         metrics.record_request(&produce, start + ms(100));
-        let figures = metrics.api_metrics();
-        let names: Vec<_> = figures.iter().map(|f| f.request).collect();
+        let apis = metrics.api_metrics();
+        let names: Vec<_> = apis.iter().map(|f| f.request).collect();
         assert_eq!(names, ["Produce", "FetchConsumer", "Fetch"]);
-        let sums = |at: usize| -> Vec<f64> { figures[at].parts.iter().map(|p| p.sum).collect() };
+        let sums = |at: usize| -> Vec<f64> { apis[at].parts.iter().map(|p| p.sum).collect() };
         let (converted, temporary, throttled) = (0.0, 0.0, 0.0);
         assert_eq!(sums(1)[..7], [512.0, 2.0, 10.0, 490.0, 3.0, 7.0, 5.0]);
         assert_eq!(sums(1)[7..], [converted, temporary, throttled]);

@@ -99,8 +99,8 @@ impl Follower {
         }
     }
 
-    fn is_caught_up(&self, log_end: i64, moment: &LagInputs<'_>) -> bool {
-        self.log_end == log_end || moment.now_ms - self.caught_up_ms <= moment.max_lag_ms
+    fn is_caught_up(&self, log_end: i64, inputs: &LagInputs<'_>) -> bool {
+        self.log_end == log_end || inputs.now_ms - self.caught_up_ms <= inputs.max_lag_ms
     }
 }
 
@@ -274,10 +274,10 @@ impl Leader {
 
     /// Up to where records are committed: all that may be in sync have them. A replica that is about to join
     /// holds it back too, or it would run after the high watermark for ever.
-    pub fn high_watermark(&self, log_end: i64, moment: &LagInputs<'_>) -> i64 {
+    pub fn high_watermark(&self, log_end: i64, inputs: &LagInputs<'_>) -> i64 {
         let counts = |f: &&Follower| {
             self.isr.maximal_contains(f.id)
-                || f.has_room && f.is_caught_up(log_end, moment) && moment.is_alive(f.id)
+                || f.has_room && f.is_caught_up(log_end, inputs) && inputs.is_alive(f.id)
         };
         let behind = self.followers.iter().filter(|f| f.log_end < log_end);
         behind
@@ -321,7 +321,7 @@ impl Leader {
         &mut self,
         replica: i32,
         high_watermark: i64,
-        moment: &LagInputs<'_>,
+        inputs: &LagInputs<'_>,
     ) -> Option<IsrChange> {
         let follower = self.followers.iter().find(|f| f.id == replica)?;
         let least = match mutants::is_active(Mutant::JoinBeforeEpochStart) {
@@ -332,7 +332,7 @@ impl Leader {
         };
         let has_all = follower.log_end >= least;
         let joins =
-            has_all && self.isr.may_join(replica, moment.now_ms) && moment.is_alive(replica);
+            has_all && self.isr.may_join(replica, inputs.now_ms) && inputs.is_alive(replica);
         joins.then(|| {
             self.isr
                 .propose(ChangeKind::Join(replica), self.id, self.epoch)
@@ -399,14 +399,14 @@ impl Leader {
 
     /// Proposes to remove lagging followers from the ISR: those that are behind for too long leave
     /// the ISR.
-    pub fn propose_shrink(&mut self, log_end: i64, moment: &LagInputs<'_>) -> Option<IsrChange> {
+    pub fn propose_shrink(&mut self, log_end: i64, inputs: &LagInputs<'_>) -> Option<IsrChange> {
         if !self.isr.is_settled() {
             return None;
         }
         let isr = self.isr.committed();
         let lagging = self.followers.iter().filter(|f| isr.contains(&f.id));
-        let lagging = lagging.filter(|f| !f.is_caught_up(log_end, moment));
-        let lagging: Vec<_> = lagging.map(|f| f.lag(log_end, moment.now_ms)).collect();
+        let lagging = lagging.filter(|f| !f.is_caught_up(log_end, inputs));
+        let lagging: Vec<_> = lagging.map(|f| f.lag(log_end, inputs.now_ms)).collect();
         (!lagging.is_empty()).then(|| {
             self.isr
                 .propose(ChangeKind::Leave(lagging), self.id, self.epoch)

@@ -404,11 +404,11 @@ impl Thread {
     ) -> Result<(), CleanError> {
         file::sync_dir(&survey.dir)?;
         let survey = survey.clone();
-        let told = self.shards.blocking_run_on(partition, move |hosted| {
+        let reported = self.shards.blocking_run_on(partition, move |hosted| {
             hosted.log.record_cleaned(&survey, end);
             Ok(())
         });
-        told.map_err(|_| CleanError::GivenUp)
+        reported.map_err(|_| CleanError::GivenUp)
     }
 
     fn log_stats(

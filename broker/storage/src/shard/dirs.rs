@@ -87,7 +87,7 @@ impl MetaProperties {
                 "cluster.id" => meta.cluster_id = Some(value.to_owned()),
                 "broker.id" => {
                     let id = value.parse().map_err(|_| {
-                        StartError::Meta(format!("{name}: broker.id={value} is no number"))
+                        StartError::Meta(format!("{name}: broker.id={value} is not a number"))
                     })?;
                     meta.broker_id = Some(id);
                 }

@@ -270,7 +270,7 @@ fn jobs_for_dir(
 /// those that take long.
 struct Progress {
     total: usize,
-    told: Mutex<Instant>,
+    logged_at: Mutex<Instant>,
 }
 
 impl Progress {
@@ -278,18 +278,21 @@ impl Progress {
     const REPORTED_LOAD_TIME: Duration = Duration::from_secs(1);
 
     fn new(total: usize) -> Self {
-        let told = Mutex::new(Instant::now());
-        Self { total, told }
+        let logged_at = Mutex::new(Instant::now());
+        Self { total, logged_at }
     }
 
     fn should_log(&self, took: Duration, done: usize) -> bool {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self
+            .logged_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let tells = self.total <= Self::REPORTED_LOG_COUNT
             || took >= Self::REPORTED_LOAD_TIME
-            || told.elapsed() >= Self::REPORTED_LOAD_TIME
+            || logged_at.elapsed() >= Self::REPORTED_LOAD_TIME
             || done == self.total;
         if tells {
-            *told = Instant::now();
+            *logged_at = Instant::now();
         }
         tells
     }

@@ -490,8 +490,8 @@ impl Partition {
             return Ok(());
         };
         let live = self.context.live.load();
-        let moment = lag_inputs(&self.context, &live);
-        if let Err(stranger) = leader.record_fetch(&position, end, moment.now_ms) {
+        let inputs = lag_inputs(&self.context, &live);
+        if let Err(stranger) = leader.record_fetch(&position, end, inputs.now_ms) {
             return Err(LogError::NotAReplica {
                 partition: self.name.to_string(),
                 broker: position.replica,
@@ -500,8 +500,8 @@ impl Partition {
             });
         }
         let change = match room.filter(|room| leader.is_barred(position.replica, room)) {
-            Some(room) => leader.propose_full_shrink(&room, moment.now_ms),
-            None => leader.propose_expand(position.replica, self.log.high_watermark(), &moment),
+            Some(room) => leader.propose_full_shrink(&room, inputs.now_ms),
+            None => leader.propose_expand(position.replica, self.log.high_watermark(), &inputs),
         };
         self.context.send_isr_change(&self.name, change);
         self.raise_high_watermark();
@@ -519,10 +519,10 @@ impl Partition {
             return false;
         }
         let live = self.context.live.load();
-        let moment = lag_inputs(&self.context, &live);
-        leader.discount_pause(pause_ms, moment.now_ms);
-        let leave = leader.propose_shrink(self.log.log_end(), &moment);
-        let leave = leave.or_else(|| leader.propose_full_shrink(&room, moment.now_ms));
+        let inputs = lag_inputs(&self.context, &live);
+        leader.discount_pause(pause_ms, inputs.now_ms);
+        let leave = leader.propose_shrink(self.log.log_end(), &inputs);
+        let leave = leave.or_else(|| leader.propose_full_shrink(&room, inputs.now_ms));
         self.context.send_isr_change(&self.name, leave);
         // one that was about to join may have held it back
         self.raise_high_watermark();

@@ -22,7 +22,7 @@ use super::shards::Shards;
 use crate::log::LogConfig;
 
 /// Between two lines that say what is left.
-const TOLD_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The logs that are not ready yet.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct Recovery {
 struct State {
     logs: BTreeMap<TopicPartition, PendingLog>,
     threads: Vec<JoinHandle<()>>,
-    told: Instant,
+    logged_at: Instant,
     is_over: bool,
 }
 
@@ -56,7 +56,7 @@ impl Default for Recovery {
         let state = State {
             logs: BTreeMap::new(),
             threads: Vec::new(),
-            told: Instant::now(),
+            logged_at: Instant::now(),
             is_over: false,
         };
         Self {
@@ -147,8 +147,8 @@ impl Recovery {
         };
         log.to_check = log.to_check.saturating_sub(bytes);
         let goes_on = !log.is_unwanted;
-        if state.told.elapsed() >= TOLD_EVERY {
-            state.told = Instant::now();
+        if state.logged_at.elapsed() >= PROGRESS_LOG_INTERVAL {
+            state.logged_at = Instant::now();
             tracing::info!(
                 "Recovering logs: {} partitions with {} MB to be checked are left, the others are served",
                 state.logs.len(),

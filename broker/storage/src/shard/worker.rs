@@ -540,10 +540,10 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
 
 /// Files to be removed go to the control thread.
 fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
-    let doomed = log.take_files_to_delete();
-    if !doomed.is_empty() {
+    let files_to_delete = log.take_files_to_delete();
+    if !files_to_delete.is_empty() {
         // Without the thread they stay until the next start.
-        let _ = events.send(Event::RemoveFiles(doomed));
+        let _ = events.send(Event::RemoveFiles(files_to_delete));
     }
 }
 

@@ -147,7 +147,7 @@ fn threads_come_and_go_while_records_are_written() {
     set(&mut admin, "log.preallocate", "true");
     wait_until("lines about what does nothing now", || {
         let log = process.log();
-        log.contains("background.threads=20 counts from the next start on")
+        log.contains("background.threads=20 applies from the next start on")
             && log.contains("log.preallocate has no effect: it gives new files")
     });
 }

@@ -161,7 +161,7 @@ fn there_is_no_controller_without_the_last_epoch() {
     zk(&server, &["set", "/controller_epoch", "junk"]);
     zk(&server, &["delete", "/controller"]);
     wait_until("the broker to say why nobody rules", || {
-        let message = "/controller_epoch holds \"junk\", which is no epoch";
+        let message = "/controller_epoch holds \"junk\", which is not an epoch";
         process.log().contains(message)
     });
     zk(&server, &["set", "/controller_epoch", "7"]);

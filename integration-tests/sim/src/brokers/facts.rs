@@ -190,7 +190,7 @@ pub enum Seen<'a> {
 
 /// State of a record for readers of committed ones. All others are theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum RecordState {
     Open,
     Committed,
     Aborted,
@@ -202,7 +202,7 @@ pub enum Fate {
 #[derive(Debug, Default)]
 pub struct Transaction {
     /// the outcome that its producer received, and when
-    pub told: Option<(bool, u64)>,
+    pub outcome: Option<(bool, u64)>,
     /// what it came to in each partition
     pub ends: BTreeMap<TopicPartition, bool>,
     /// records that its producer knows to be there
@@ -242,14 +242,14 @@ pub struct Facts {
     pub transactions: BTreeMap<u64, Transaction>,
     pub open: BTreeMap<(TopicPartition, i64), Open>,
     /// of records of transactions
-    pub fates: BTreeMap<TopicPartition, BTreeMap<i64, Fate>>,
+    pub record_states: BTreeMap<TopicPartition, BTreeMap<i64, RecordState>>,
     /// records of open transactions that a consumer of committed ones got, or passed over
     pub read_early: BTreeMap<TopicPartition, BTreeMap<i64, bool>>,
 }
 
 impl Facts {
-    pub fn fate(&self, partition: &TopicPartition, offset: i64) -> Option<Fate> {
-        self.fates.get(partition)?.get(&offset).copied()
+    pub fn record_state(&self, partition: &TopicPartition, offset: i64) -> Option<RecordState> {
+        self.record_states.get(partition)?.get(&offset).copied()
     }
 
     /// The first record of a transaction that is open.
@@ -271,7 +271,7 @@ impl Facts {
                 now,
             } => {
                 let transaction = self.transactions.entry(*number).or_default();
-                transaction.told = Some((*commit, *now));
+                transaction.outcome = Some((*commit, *now));
             }
             Seen::Acknowledged {
                 partition,
@@ -289,7 +289,8 @@ impl Facts {
                 offsets,
                 records,
             } => {
-                let open = |offset: &i64| self.fate(partition, *offset) == Some(Fate::Open);
+                let open =
+                    |offset: &i64| self.record_state(partition, *offset) == Some(RecordState::Open);
                 let is_read = |offset| records.iter().any(|(read, _)| *read == offset);
                 let early: Vec<i64> = offsets.clone().filter(open).collect();
                 let early = early.into_iter().map(|offset| (offset, is_read(offset)));
@@ -308,11 +309,11 @@ impl Facts {
                     numbers: BTreeSet::new(),
                     since: *now,
                 });
-                let fates = self.fates.entry((*partition).clone()).or_default();
+                let record_states = self.record_states.entry((*partition).clone()).or_default();
                 for (offset, entry) in *records {
                     open.offsets.push(*offset);
                     open.numbers.extend(self.numbers.get(&entry.value));
-                    fates.insert(*offset, Fate::Open);
+                    record_states.insert(*offset, RecordState::Open);
                 }
             }
             Seen::Ends {
@@ -321,17 +322,17 @@ impl Facts {
                 offset,
                 commit,
             } => {
-                let fates = self.fates.entry((*partition).clone()).or_default();
-                fates.insert(*offset, Fate::Marker);
+                let record_states = self.record_states.entry((*partition).clone()).or_default();
+                record_states.insert(*offset, RecordState::Marker);
                 let place = ((*partition).clone(), *producer);
                 let Some(open) = self.open.remove(&place) else {
                     return;
                 };
-                let fate = match commit {
-                    true => Fate::Committed,
-                    false => Fate::Aborted,
+                let record_state = match commit {
+                    true => RecordState::Committed,
+                    false => RecordState::Aborted,
                 };
-                fates.extend(open.offsets.iter().map(|offset| (*offset, fate)));
+                record_states.extend(open.offsets.iter().map(|offset| (*offset, record_state)));
                 for number in open.numbers {
                     let transaction = self.transactions.entry(number).or_default();
                     transaction.ends.insert((*partition).clone(), *commit);

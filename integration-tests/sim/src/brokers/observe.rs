@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, Standing};
+use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark};
 use broker_common::zk::paths;
 use broker_storage::shard::Role;
 use proto::records::{Batches, EndTxnMarker};
@@ -315,11 +315,11 @@ impl World {
                 .data
                 .as_ref()
                 .and_then(|data| BrokerInfo::decode(data).ok());
-            let standing = info.map(|info| info.standing());
-            self.log(|| format!("broker {id} is marked as {standing:?}"));
-            match standing {
-                Some(Standing::Replaced) => self.observe_replacement(broker, lives),
-                Some(Standing::Held) => self.coverage.happened("suspected broker objected"),
+            let mark = info.map(|info| info.mark());
+            self.log(|| format!("broker {id} is marked as {mark:?}"));
+            match mark {
+                Some(LeaseMark::Replaced) => self.observe_replacement(broker, lives),
+                Some(LeaseMark::Held) => self.coverage.happened("suspected broker objected"),
                 _ => {}
             }
             return;
@@ -465,12 +465,12 @@ impl World {
         }
         // those of the last moments have no markers yet
         let before = self.now.saturating_sub(6 * SECOND);
-        let told = self.facts.transactions.iter().filter(|(_, known)| {
-            let told = known.told.as_ref();
-            told.is_some_and(|(_, when)| *when < before)
+        let ended = self.facts.transactions.iter().filter(|(_, known)| {
+            let outcome = known.outcome.as_ref();
+            outcome.is_some_and(|(_, when)| *when < before)
         });
-        let told: Vec<u64> = told.map(|(number, _)| *number).collect();
-        for number in told {
+        let ended: Vec<u64> = ended.map(|(number, _)| *number).collect();
+        for number in ended {
             self.see(&Seen::Rests { number });
         }
         let internal = 1 + usize::from(self.plan.transactional > 0);

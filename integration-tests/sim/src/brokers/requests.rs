@@ -1,4 +1,4 @@
-//! Routes what arrives at a simulated broker to the part that it is for: requests, answers, and the fate of connections.
+//! Routes what arrives at a simulated broker to the part that it is for: requests, answers, and changes of connections.
 
 use broker::replication::sim::LeaderAnswer;
 use broker_common::names::TopicPartition;

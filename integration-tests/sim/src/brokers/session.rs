@@ -22,7 +22,7 @@ use broker::membership::registration::{Registration, register};
 use broker_common::config::{EndPoint, SecurityProtocol};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::retry;
-use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseTerms, Standing};
+use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark, LeaseTerms};
 use broker_common::zk::paths;
 use proto::kafka::{ErrorCode, Uuid};
 use proto::zk::client::connect_string::{Chroot, Server};
@@ -314,7 +314,7 @@ impl Member {
     }
 
     pub(super) fn info(&self) -> BrokerInfo {
-        let (ms, standing) = (self.lease_ms, Standing::Held);
+        let (ms, mark) = (self.lease_ms, LeaseMark::Held);
         BrokerInfo {
             end_points: vec![EndPoint {
                 name: "PLAINTEXT".into(),
@@ -325,7 +325,7 @@ impl Member {
             jmx_port: -1,
             rack: None,
             timestamp_ms: 0,
-            lease: Some(LeaseTerms { ms, standing }),
+            lease: Some(LeaseTerms { ms, mark }),
         }
     }
 

@@ -184,13 +184,14 @@ impl World {
             id: header.producer_id,
             epoch: header.producer_epoch,
         };
-        let stands = move |hosted: &mut Partition| Ok(hosted.log.begin_verification(&header));
-        let standing = process.shard.run_on(&item.partition, stands);
-        if let Ok(standing) = standing {
-            item.provided = AppendCondition::InTransaction(producer.id, standing);
+        let begin_verification =
+            move |hosted: &mut Partition| Ok(hosted.log.begin_verification(&header));
+        let status = process.shard.run_on(&item.partition, begin_verification);
+        if let Ok(status) = status {
+            item.provided = AppendCondition::InTransaction(producer.id, status);
         }
         // where there is no log, the append says so
-        if !matches!(standing, Ok(ProducerTxnStatus::Outside(_))) {
+        if !matches!(status, Ok(ProducerTxnStatus::Outside(_))) {
             return self.append(node, item, true, Appender::Client(asker));
         }
         let known = process.image.partition(TRANSACTIONS, 0);

@@ -181,7 +181,7 @@ impl World {
         }
         link.by_hand.submit_pending_calls(&mut link.session, now);
         let (mut dials, mut hangs_up, mut inputs, mut is_busy) = (false, false, Vec::new(), false);
-        let mut told = Vec::new();
+        let mut notifications = Vec::new();
         loop {
             link.by_hand.publish_status(&link.session);
             let Some(event) = link.session.poll_event() else {
@@ -189,7 +189,7 @@ impl World {
             };
             is_busy = true;
             if self.trace && matches!(event, Event::State(_) | Event::Watch(_)) {
-                told.push(format!("{event:?}"));
+                notifications.push(format!("{event:?}"));
             }
             match event {
                 Event::Dial(_) => (dials, hangs_up) = (true, true),
@@ -217,7 +217,7 @@ impl World {
             link.conn = None;
             link.input.clear();
         }
-        for event in told {
+        for event in notifications {
             let owner = owner.map(|(node, _)| node + 1);
             self.log(|| format!("session {id} of broker {owner:?}: {event}"));
         }

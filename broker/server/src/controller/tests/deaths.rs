@@ -40,7 +40,7 @@ fn suspicion_changes_nothing() {
     world.create("t", &[&[1, 0]]);
     world.take();
     let mut suspected = broker(1);
-    suspected.info = suspected.info.with_standing(Standing::Suspected);
+    suspected.info = suspected.info.with_mark(LeaseMark::Suspected);
     world.on(Event::Brokers(vec![broker(0), suspected]));
     assert!(world.take().is_empty());
 }

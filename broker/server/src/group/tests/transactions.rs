@@ -93,7 +93,7 @@ fn non_member_commits_no_offsets() {
 #[test]
 fn a_commit_behind_the_end_of_its_transaction_is_refused() {
     let mut w = World::quick();
-    let (is_open, moment) = w.coordinator.txn_status("g", PRODUCER.id).unwrap();
+    let (is_open, end_count) = w.coordinator.txn_status("g", PRODUCER.id).unwrap();
     assert!(!is_open);
     let late = |w: &mut World| {
         let request = CommitRequest {
@@ -102,7 +102,7 @@ fn a_commit_behind_the_end_of_its_transaction_is_refused() {
             member: Identity::default(),
             producer: Some(Committer {
                 producer: PRODUCER,
-                open_at: Some(moment),
+                open_at: Some(end_count),
             }),
             offsets: vec![(TopicPartition::new("t", 0), CommittedOffset::from_offset(1))],
         };

@@ -14,8 +14,8 @@ pub(super) fn export_cleaner<'a>(
     dirs: impl Iterator<Item = &'a Path> + Clone,
     out: &mut MetricsBuilder,
 ) {
-    let figures = broker.shards().cleaner_metrics();
-    let last = figures.last.iter();
+    let cleaner = broker.shards().cleaner_metrics();
+    let last = cleaner.last.iter();
     let most = |values: &mut dyn Iterator<Item = f64>| values.fold(0.0, f64::max).floor();
     let (read, written) = last.clone().fold((0, 0), |(read, written), (stats, _)| {
         (read + stats.read, written + stats.written)
@@ -39,22 +39,22 @@ pub(super) fn export_cleaner<'a>(
         (
             "logcleaner_max_compaction_delay_secs",
             "Seconds by which a log is compacted later than max.compaction.lag.ms asks for",
-            seconds(figures.max_delay),
+            seconds(cleaner.max_delay),
         ),
         (
             "logcleaner_deadthreadcount",
             "Threads of log.cleaner.threads that do not run",
-            count_of(figures.dead_threads),
+            count_of(cleaner.dead_threads),
         ),
         (
             "logcleanermanager_max_dirty_percent",
             "Share of the dirtiest log that was not compacted yet",
-            (100.0 * figures.max_dirty_ratio).floor(),
+            (100.0 * cleaner.max_dirty_ratio).floor(),
         ),
         (
             "logcleanermanager_time_since_last_run_ms",
             "Milliseconds since somebody last looked for logs to be compacted",
-            (1000.0 * figures.since_last_run.as_secs_f64()).floor(),
+            (1000.0 * cleaner.since_last_run.as_secs_f64()).floor(),
         ),
     ] {
         out.add_gauge(&format!("kafka_log_{name}"), help, value);
@@ -72,7 +72,7 @@ pub(super) fn export_cleaner<'a>(
         ),
     ] {
         let of_dir = |dir: &Path| {
-            let of = figures.uncleanable.get(dir).copied().unwrap_or_default();
+            let of = cleaner.uncleanable.get(dir).copied().unwrap_or_default();
             // quoted, as in the name of Java's MBean
             Metric::gauge(value(of)).with_label("logDirectory", &format!("\"{}\"", dir.display()))
         };
@@ -82,7 +82,7 @@ pub(super) fn export_cleaner<'a>(
     out.add_counter(
         "kafka_utils_throttler_cleaner_io_count",
         "Bytes that compaction has read and written",
-        figures.io_bytes,
+        cleaner.io_bytes,
     );
 }
 

@@ -50,8 +50,8 @@ pub(super) fn export_partitions(
     out: &mut MetricsBuilder,
 ) {
     let image = broker.metadata.load_full();
-    let led = known.iter().filter_map(|(at, figures)| {
-        let in_sync = figures.in_sync?;
+    let led = known.iter().filter_map(|(at, values)| {
+        let in_sync = values.in_sync?;
         let known = image.partition(&at.topic, at.partition);
         Some(PartitionMetrics {
             topic: &at.topic,
@@ -60,7 +60,7 @@ pub(super) fn export_partitions(
             preferred: known.and_then(|known| known.replicas.first().copied()),
             replicas: in_sync.replicas,
             in_sync: in_sync.in_sync,
-            offsets: Some((figures.start, figures.high_watermark)),
+            offsets: Some((values.start, values.high_watermark)),
         })
     });
     let mut all: Vec<PartitionMetrics<'_>> = led.collect();
@@ -75,7 +75,7 @@ fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = Partition
         let partitions = topic.partitions.values();
         partitions.map(move |partition| (&*topic.name, &**partition))
     });
-    let figures = |(topic, known): (_, &PartitionImage)| PartitionMetrics {
+    let to_metrics = |(topic, known): (_, &PartitionImage)| PartitionMetrics {
         topic,
         partition: known.index,
         leader: -1,
@@ -89,7 +89,7 @@ fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = Partition
         offsets: None,
     };
     each.filter(|(_, known)| !image.nodes.contains_key(&known.leader))
-        .map(figures)
+        .map(to_metrics)
 }
 
 /// Exported values of a partition, where they are known.

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::{MetricsBuilder, count_of};
-use crate::controller::request::{ControllerRequest, Figures};
+use crate::controller::request::{ControllerMetrics, ControllerRequest};
 use crate::service::Broker;
 
 /// A controller that waits for ZooKeeper must not keep Prometheus waiting.
@@ -47,18 +47,18 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
     );
     let asked = match broker.is_controller() {
         true => query_controller(broker).await,
-        false => Some(Figures::default()),
+        false => Some(ControllerMetrics::default()),
     };
-    let Some(figures) = asked else {
+    let Some(values) = asked else {
         return;
     };
-    export_deletions(&figures, out);
-    export_queues(&figures, out);
+    export_deletions(&values, out);
+    export_queues(&values, out);
 }
 
-async fn query_controller(broker: &Arc<Broker>) -> Option<Figures> {
+async fn query_controller(broker: &Arc<Broker>) -> Option<ControllerMetrics> {
     let (answer, answered) = oneshot::channel();
-    let command = ControllerRequest::Figures { answer };
+    let command = ControllerRequest::Metrics { answer };
     timeout(CONTROLLER_TIMEOUT, async {
         broker.membership.send(command).await.ok()?;
         answered.await.ok()
@@ -121,27 +121,27 @@ fn export_cluster(broker: &Broker, out: &mut MetricsBuilder) {
     );
 }
 
-fn export_deletions(figures: &Figures, out: &mut MetricsBuilder) {
+fn export_deletions(values: &ControllerMetrics, out: &mut MetricsBuilder) {
     for (name, help, value) in [
         (
             "topicstodeletecount",
             "Topics that are being deleted",
-            figures.topics_to_delete,
+            values.topics_to_delete,
         ),
         (
             "topicsineligibletodeletecount",
             "Topics whose deletion waits for a broker that is away",
-            figures.topics_ineligible,
+            values.topics_ineligible,
         ),
         (
             "replicastodeletecount",
             "Replicas that are being deleted",
-            figures.replicas_to_delete,
+            values.replicas_to_delete,
         ),
         (
             "replicasineligibletodeletecount",
             "Replicas whose deletion waits for their broker",
-            figures.replicas_ineligible,
+            values.replicas_ineligible,
         ),
     ] {
         let name = format!("kafka_controller_kafkacontroller_{name}");
@@ -149,13 +149,13 @@ fn export_deletions(figures: &Figures, out: &mut MetricsBuilder) {
     }
 }
 
-fn export_queues(figures: &Figures, out: &mut MetricsBuilder) {
+fn export_queues(values: &ControllerMetrics, out: &mut MetricsBuilder) {
     out.add_gauge(
         "kafka_controller_controllereventmanager_eventqueuesize",
         "Events that wait for the controller",
-        count_of(figures.events),
+        count_of(values.events),
     );
-    let each = figures.channels.iter().map(|(broker, waiting)| {
+    let each = values.channels.iter().map(|(broker, waiting)| {
         Metric::gauge(count_of(*waiting)).with_label("broker_id", &broker.to_string())
     });
     out.add_gauges(
@@ -166,6 +166,6 @@ fn export_queues(figures: &Figures, out: &mut MetricsBuilder) {
     out.add_gauge(
         "kafka_controller_controllerchannelmanager_totalqueuesize",
         "Requests of the controller that wait for brokers",
-        count_of(figures.channels.iter().map(|(_, waiting)| waiting).sum()),
+        count_of(values.channels.iter().map(|(_, waiting)| waiting).sum()),
     );
 }

@@ -63,8 +63,8 @@ pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBui
                 in_sync: hosted.isr_status(),
             })
         });
-        if let Ok(Ok(figures)) = asked.await {
-            known.push((partition, figures));
+        if let Ok(Ok(values)) = asked.await {
+            known.push((partition, values));
         }
     }
     export_logs(&known, out);
@@ -129,7 +129,7 @@ fn export_logs(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder
     let mut family = |name: &str, help: &str, value: &dyn Fn(&LogMetrics) -> f64| {
         let metrics = known
             .iter()
-            .map(|(at, figures)| partition_gauge(value(figures), &at.topic, at.partition));
+            .map(|(at, values)| partition_gauge(value(values), &at.topic, at.partition));
         out.add_gauges(&format!("kafka_log_log_{name}"), help, metrics.collect());
     };
     family("size", "Bytes of a partition's log", &|f| to_f64(f.size));
@@ -166,11 +166,11 @@ fn export_replicas(
     out: &mut MetricsBuilder,
 ) {
     export_per_partition(known, out);
-    let led = known.iter().filter_map(|(_, figures)| figures.in_sync);
+    let led = known.iter().filter_map(|(_, values)| values.in_sync);
     let count = |is: fn(&InSync) -> bool| led.clone().filter(is).count();
-    let producers = known.iter().map(|(_, figures)| figures.producers).sum();
-    let offline = known.iter().filter(|(_, figures)| figures.failed).count();
-    let held_up = known.iter().filter(|(_, figures)| figures.is_held_up);
+    let producers = known.iter().map(|(_, values)| values.producers).sum();
+    let offline = known.iter().filter(|(_, values)| values.failed).count();
+    let held_up = known.iter().filter(|(_, values)| values.is_held_up);
     for (name, help, value) in [
         (
             "leadercount",
@@ -240,8 +240,8 @@ fn export_replicas(
 fn export_per_partition(known: &[(&TopicPartition, LogMetrics)], out: &mut MetricsBuilder) {
     let flag = |is: bool| f64::from(u8::from(is));
     let mut family = |name: &str, help: &str, value: &dyn Fn(&InSync) -> f64| {
-        let metrics = known.iter().map(|(at, figures)| {
-            let value = figures.in_sync.as_ref().map_or(0.0, value);
+        let metrics = known.iter().map(|(at, values)| {
+            let value = values.in_sync.as_ref().map_or(0.0, value);
             partition_gauge(value, &at.topic, at.partition)
         });
         let name = format!("kafka_cluster_partition_{name}");
@@ -270,8 +270,8 @@ fn export_per_partition(known: &[(&TopicPartition, LogMetrics)], out: &mut Metri
         "1: led here with just min.insync.replicas in sync",
         &|s| flag(is_at_min(s)),
     );
-    let lags = known.iter().map(|(at, figures)| {
-        let lag = to_f64(u64::try_from(figures.unstable).unwrap_or(0));
+    let lags = known.iter().map(|(at, values)| {
+        let lag = to_f64(u64::try_from(values.unstable).unwrap_or(0));
         partition_gauge(lag, &at.topic, at.partition)
     });
     out.add_gauges(

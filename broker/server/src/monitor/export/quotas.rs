@@ -4,47 +4,47 @@
 use proto_runtime::metrics::telemetry::Metric;
 
 use super::MetricsBuilder;
-use crate::quota::{Figures, Kind};
+use crate::quota::{Kind, QuotaMetrics};
 use crate::service::Broker;
 
-/// Kind, name of the figure, what it is, and where it is found.
-type Figure = (
+/// Kind, name of the gauge, what it is, and where it is found.
+type Gauge = (
     &'static [Kind],
     &'static str,
     &'static str,
-    fn(&Figures) -> f64,
+    fn(&QuotaMetrics) -> f64,
 );
 
-const FIGURES: [Figure; 5] = [
+const GAUGES: [Gauge; 5] = [
     (
         &[Kind::Produce, Kind::Fetch],
         "byte_rate",
         "Bytes a second of a user or client",
-        |figures| figures.rate,
+        |usage| usage.rate,
     ),
     (
         &[Kind::Request],
         "request_time",
         "Hundredths of a thread's time that a user or client takes",
-        |figures| figures.rate,
+        |usage| usage.rate,
     ),
     (
         &[Kind::ControllerMutation],
         "mutation_rate",
         "Partitions a second that a user or client makes or deletes",
-        |figures| figures.rate,
+        |usage| usage.rate,
     ),
     (
         &[Kind::ControllerMutation],
         "tokens",
         "Partitions that a user or client may still make or delete at once",
-        |figures| figures.tokens,
+        |usage| usage.tokens,
     ),
     (
         &Kind::ALL,
         "throttle_time",
         "Milliseconds that a user or client was held back, on average",
-        |figures| figures.throttle_time,
+        |usage| usage.throttle_time,
     ),
 ];
 
@@ -54,14 +54,14 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder) {
     }
     let now_ms = broker.uptime_ms();
     let all = broker.quotas.with_usage(|usage| usage.metrics(now_ms));
-    for (kinds, name, help, figure) in FIGURES {
-        let found = all.iter().filter(|figures| kinds.contains(&figures.kind));
-        let metrics = found.filter_map(|figures| {
-            let value = Some(figure(figures)).filter(|value| !value.is_nan())?;
+    for (kinds, name, help, value_of) in GAUGES {
+        let found = all.iter().filter(|usage| kinds.contains(&usage.kind));
+        let metrics = found.filter_map(|usage| {
+            let value = Some(value_of(usage)).filter(|value| !value.is_nan())?;
             let metric = Metric::gauge(value)
-                .with_label("resource", &format!("{:?}", figures.kind))
-                .with_label("user", &figures.user)
-                .with_label("clientId", &figures.client);
+                .with_label("resource", &format!("{:?}", usage.kind))
+                .with_label("user", &usage.user)
+                .with_label("clientId", &usage.client);
             Some(metric)
         });
         out.add_gauges(

@@ -23,13 +23,13 @@ const HELP: [&str; PARTS.len()] = [
 ];
 
 pub(super) fn export_requests(broker: &Broker, out: &mut MetricsBuilder) {
-    let figures = broker.metrics.requests.api_metrics();
+    let apis = broker.metrics.requests.api_metrics();
     let mut counts = Vec::new();
-    for figures in &figures {
-        for (version, count) in &figures.versions {
+    for api in &apis {
+        for (version, count) in &api.versions {
             counts.push(
                 Metric::counter(to_f64(*count))
-                    .with_label("request", figures.request)
+                    .with_label("request", api.request)
                     .with_label("version", &version.to_string()),
             );
         }
@@ -37,14 +37,14 @@ pub(super) fn export_requests(broker: &Broker, out: &mut MetricsBuilder) {
     let help = "Requests by API and version";
     out.add_counters(&format!("{PREFIX}_requests_total"), help, counts);
     for (at, (part, help)) in PARTS.iter().zip(HELP).enumerate() {
-        let histograms: Vec<Histogram> = figures
+        let histograms: Vec<Histogram> = apis
             .iter()
-            .filter(|figures| has_part(figures.request, at))
-            .map(|figures| Histogram {
-                labels: vec![("request", figures.request.to_owned())],
-                count: to_f64(figures.count),
-                sum: figures.parts[at].sum,
-                quantiles: figures.parts[at].quantiles,
+            .filter(|api| has_part(api.request, at))
+            .map(|api| Histogram {
+                labels: vec![("request", api.request.to_owned())],
+                count: to_f64(api.count),
+                sum: api.parts[at].sum,
+                quantiles: api.parts[at].quantiles,
             })
             .collect();
         out.add_histogram(&format!("{PREFIX}_{part}"), help, &histograms);

@@ -339,10 +339,10 @@ impl History {
         for (at, known) in &self.partitions {
             assert_eq!(known.open, None, "a transaction hangs in {at:?}");
         }
-        for (number, (ends, told)) in self.ends.iter().enumerate() {
+        for (number, (ends, acknowledged)) in self.ends.iter().enumerate() {
             assert!(ends.len() <= 1, "transaction {number} is torn");
-            if let (Some(told), Some(end)) = (told, ends.first()) {
-                assert_eq!(told, end, "transaction {number}");
+            if let (Some(acknowledged), Some(end)) = (acknowledged, ends.first()) {
+                assert_eq!(acknowledged, end, "transaction {number}");
             }
         }
     }
@@ -359,12 +359,13 @@ fn transactions_are_whole_whatever_fails() {
         }
         history.heal();
         history.judge();
-        let told = |commit| {
+        let count_acknowledged = |commit| {
             let ends = history.ends.iter();
-            ends.filter(|(_, told)| *told == Some(commit)).count()
+            ends.filter(|(_, acknowledged)| *acknowledged == Some(commit))
+                .count()
         };
-        committed += told(true);
-        aborted += told(false);
+        committed += count_acknowledged(true);
+        aborted += count_acknowledged(false);
         // a coordinator that reloads the log has the same state
         let before = IDS.map(|id| history.coordinator.describe(id));
         history.lead();

@@ -504,7 +504,11 @@ fn whole_batch<'a>(
     match found {
         Ok(Some((_, batch))) => Ok(Some(batch)),
         Ok(None) if position == sealed.size => Ok(None),
-        Ok(None) => Err(damage_error(sealed, position, "the rest is no whole batch")),
+        Ok(None) => Err(damage_error(
+            sealed,
+            position,
+            "the rest is not a whole batch",
+        )),
         Err(ScanError::Io(e)) => Err(e.into()),
         Err(ScanError::Records(why)) => Err(damage_error(sealed, position, why)),
     }

@@ -136,10 +136,10 @@ impl Log {
         let at = replaced.start;
         let old: Vec<_> = self.segments.drain(replaced).collect();
         let bases: Vec<i64> = old.iter().map(|s| s.base_offset).collect();
-        let doomed = old
+        let scheduled = old
             .into_iter()
             .try_for_each(|old| self.schedule_deletion(old));
-        let done = doomed.and_then(|()| segment.rename(""));
+        let done = scheduled.and_then(|()| segment.rename(""));
         self.segments.insert(at, segment);
         done?;
         self.producers

@@ -126,9 +126,9 @@ fn renamed_log_syncs_and_removes_its_files() {
     for job in jobs {
         log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }
-    let doomed = log.take_files_to_delete();
-    assert!(!doomed.is_empty());
-    doomed.iter().for_each(FileToDelete::remove);
+    let files_to_delete = log.take_files_to_delete();
+    assert!(!files_to_delete.is_empty());
+    files_to_delete.iter().for_each(FileToDelete::remove);
     let names = std::fs::read_dir(&after).unwrap();
     let mut names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     assert!(!names.any(|name| name.ends_with(".deleted")));

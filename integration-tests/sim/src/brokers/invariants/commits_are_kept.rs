@@ -11,8 +11,8 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
         return Verdict::Silent;
     };
     let (done, sent) = (*done_before, facts.offset.1);
-    let told = offset.unwrap_or(0);
-    match (done..=sent).contains(&told) {
+    let fetched = offset.unwrap_or(0);
+    match (done..=sent).contains(&fetched) {
         true => Verdict::Holds,
         false => Verdict::Broken(format!(
             "a group has committed {done}, was about to commit {sent}, and is told {offset:?}"

@@ -2,7 +2,7 @@
 
 use broker_common::names::TopicPartition;
 
-use super::{Facts, Fate, Seen, Verdict};
+use super::{Facts, RecordState, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let Seen::Rests { number } = seen else {
@@ -11,17 +11,17 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let Some(known) = facts.transactions.get(number) else {
         return Verdict::Silent;
     };
-    let Some((true, _)) = known.told else {
+    let Some((true, _)) = known.outcome else {
         return Verdict::Silent;
     };
     let is_lost = |(partition, offset): &&(TopicPartition, i64)| {
-        facts.fate(partition, *offset) != Some(Fate::Committed)
+        facts.record_state(partition, *offset) != Some(RecordState::Committed)
     };
     match known.acknowledged.iter().find(is_lost) {
         None => Verdict::Holds,
         Some((partition, offset)) => Verdict::Broken(format!(
             "transaction {number} is committed, and its record at {offset} of {partition} is {:?}",
-            facts.fate(partition, *offset)
+            facts.record_state(partition, *offset)
         )),
     }
 }

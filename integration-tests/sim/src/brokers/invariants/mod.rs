@@ -28,7 +28,7 @@ mod transactions_are_whole;
 mod truncation_is_told;
 mod writes_are_fenced;
 
-use super::facts::{Entry, Facts, Fate, Seen};
+use super::facts::{Entry, Facts, RecordState, Seen};
 use super::scenarios::UNCLEAN;
 use crate::Verdict;
 

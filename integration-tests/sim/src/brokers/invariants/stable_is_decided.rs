@@ -1,7 +1,7 @@
 //! StableIsDecided: a consumer of committed records gets all of them and no other. Where it reads before the transaction's end
 //! is on all that are in sync, it got what that end says: the coordinator has decided before it is written anywhere.
 
-use super::{Facts, Fate, Seen, Verdict};
+use super::{Facts, RecordState, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     match seen {
@@ -13,16 +13,16 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             let mut read = records.iter().map(|(offset, _)| *offset).peekable();
             for offset in offsets.clone() {
                 let is_read = read.next_if_eq(&offset).is_some();
-                let is_theirs = match facts.fate(partition, offset) {
-                    None | Some(Fate::Committed) => true,
-                    Some(Fate::Aborted | Fate::Marker) => false,
-                    Some(Fate::Open) => continue,
+                let is_theirs = match facts.record_state(partition, offset) {
+                    None | Some(RecordState::Committed) => true,
+                    Some(RecordState::Aborted | RecordState::Marker) => false,
+                    Some(RecordState::Open) => continue,
                 };
                 if is_read != is_theirs {
                     let verb = if is_read { "gets" } else { "passes over" };
                     return Verdict::Broken(format!(
                         "a consumer of committed records {verb} {offset} of {partition}, which is {:?}",
-                        facts.fate(partition, offset)
+                        facts.record_state(partition, offset)
                     ));
                 }
             }

@@ -28,12 +28,12 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
             else {
                 return Verdict::Holds;
             };
-            let told = known.told.map(|(commit, _)| commit);
+            let outcome = known.outcome.map(|(commit, _)| commit);
             match known
                 .ends
                 .values()
                 .copied()
-                .chain(told)
+                .chain(outcome)
                 .find(|end| end != commit)
             {
                 None => Verdict::Holds,

@@ -3,6 +3,7 @@
 //! kafka.admin.AdminUtils.assignReplicasToBrokers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hash;
 
 use indexmap::IndexSet;
 
@@ -162,27 +163,27 @@ fn assign_rack_aware(
     assignment
 }
 
-impl Assignment {
+impl<Id: Copy + Eq + Hash> Assignment<Id> {
     pub fn is_being_reassigned(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
     /// The replicas that it began with.
-    pub fn original_replicas(&self) -> Vec<i32> {
+    pub fn original_replicas(&self) -> Vec<Id> {
         without(&self.replicas, &self.adding)
     }
 
     /// The replicas that it ends with.
-    pub fn target_replicas(&self) -> Vec<i32> {
+    pub fn target_replicas(&self) -> Vec<Id> {
         without(&self.replicas, &self.removing)
     }
 
     /// The way to `target`, which comes first, from where this one began. A broker that it names again counts once, as
     /// nothing has checked what tools write into ZooKeeper.
-    pub fn reassigned_to(&self, target: &[i32]) -> Self {
+    pub fn reassigned_to(&self, target: &[Id]) -> Self {
         let origin = self.original_replicas();
-        let target: IndexSet<i32> = target.iter().copied().collect();
-        let target: Vec<i32> = target.into_iter().collect();
+        let target: IndexSet<Id> = target.iter().copied().collect();
+        let target: Vec<Id> = target.into_iter().collect();
         let mut replicas = target.clone();
         replicas.extend(without(&origin, &target));
         Self {
@@ -193,7 +194,7 @@ impl Assignment {
     }
 }
 
-fn without(all: &[i32], others: &[i32]) -> Vec<i32> {
+fn without<Id: Copy + Eq>(all: &[Id], others: &[Id]) -> Vec<Id> {
     let left = all.iter().copied().filter(|id| !others.contains(id));
     left.collect()
 }

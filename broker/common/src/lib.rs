@@ -6,6 +6,7 @@ pub mod assign;
 pub mod clock;
 pub mod config;
 pub mod flags;
+pub mod ids;
 pub mod java_errors;
 pub mod join_bounded;
 pub mod log_files;

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::metrics::BrokerState;
 use proto::kafka::messages::controlled_shutdown::ControlledShutdownRequest;
@@ -118,7 +119,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
     let connection = connection.await.map_err(|e| e.to_string())?;
     let request = ControlledShutdownRequest {
         broker_id: broker.id,
-        broker_epoch: broker.epoch(),
+        broker_epoch: broker.epoch().get(),
         ..Default::default()
     };
     let answer = connection.call(&request).await.map_err(|e| e.to_string())?;
@@ -134,7 +135,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
 async fn ask_own_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {
     let (answer, answered) = oneshot::channel();
     let command = ControllerRequest::ControlledShutdown {
-        broker: broker.id,
+        broker: BrokerId(broker.id),
         broker_epoch: broker.epoch(),
         answer,
     };

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker_common::config::{EndPoint, KafkaConfig, Settings, TopicOverrides, jvm};
+use broker_common::ids::BrokerId;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::protection::{certificate_warnings, client_config, open_secrets};
 use broker_common::zk::{access, paths, quotas};
@@ -424,7 +425,12 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     broker
         .replicas
         .set_listeners(vec![Box::new(groups), Box::new(transactions)]);
-    let fetchers = Fetchers::new(id, broker.clone(), broker.shards().clone(), net.threads());
+    let fetchers = Fetchers::new(
+        BrokerId(id),
+        broker.clone(),
+        broker.shards().clone(),
+        net.threads(),
+    );
     broker.replicas.fetch_with(fetchers);
     isr_sender::start(&broker);
     crate::service::full_disk::start(&broker);
@@ -638,7 +644,7 @@ async fn open_logs(
     (id, config): (i32, &KafkaConfig),
     overrides: &BTreeMap<String, TopicOverrides>,
 ) -> Result<LogManager, StartError> {
-    let settings = LogManagerSettings::from_config(config, id);
+    let settings = LogManagerSettings::from_config(config, BrokerId(id));
     let (config, overrides) = (config.clone(), overrides.clone());
     let opening = tokio::task::spawn_blocking(move || {
         LogManager::start(log_dirs, &settings, |topic| {

@@ -1,11 +1,13 @@
 //! `leader-epoch-checkpoint`: the first offset of each leader epoch (KIP-101).
 
+use crate::ids::LeaderEpoch;
+
 use super::checkpoint;
 
 /// The first offset written in a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEntry {
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub start_offset: i64,
 }
 

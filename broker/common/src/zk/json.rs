@@ -7,6 +7,7 @@ use proto::kafka::Uuid;
 use serde_json::{Map, Value, json};
 
 use crate::config::{EndPoint, SecurityProtocol};
+use crate::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use crate::names::TopicPartition;
 
 /// Encodes the event that a broker writes to /log_dir_event_notification when a directory fails
@@ -43,6 +44,10 @@ fn int(value: &Value) -> Option<i32> {
 
 fn ints(value: &Value) -> Option<Vec<i32>> {
     value.as_array()?.iter().map(int).collect()
+}
+
+fn numbers<Id: Copy + Into<i32>>(ids: &[Id]) -> Vec<i32> {
+    ids.iter().map(|id| (*id).into()).collect()
 }
 
 fn to_bytes(value: &Value) -> Vec<u8> {
@@ -190,29 +195,42 @@ impl BrokerInfo {
 }
 
 /// Replicas of one partition.
+///
+/// `Id` is [`BrokerId`] in the controller. Tools and handlers only pass ids between flags, messages and znodes, so they keep
+/// the numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Assignment {
-    pub replicas: Vec<i32>,
-    pub adding: Vec<i32>,
-    pub removing: Vec<i32>,
+pub struct Assignment<Id = i32> {
+    pub replicas: Vec<Id>,
+    pub adding: Vec<Id>,
+    pub removing: Vec<Id>,
+}
+
+impl Assignment {
+    fn into_typed(self) -> Assignment<BrokerId> {
+        Assignment {
+            replicas: BrokerId::list(&self.replicas),
+            adding: BrokerId::list(&self.adding),
+            removing: BrokerId::list(&self.removing),
+        }
+    }
 }
 
 /// A topic as /brokers/topics/T has it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct TopicAssignment {
+pub struct TopicAssignment<Id = i32> {
     pub id: Option<Uuid>,
-    pub partitions: BTreeMap<i32, Assignment>,
+    pub partitions: BTreeMap<i32, Assignment<Id>>,
 }
 
-impl TopicAssignment {
+impl<Id: Copy + Into<i32>> TopicAssignment<Id> {
     /// Version 3, with the id if there is one.
     pub fn encode(&self) -> Vec<u8> {
-        let list = |of: fn(&Assignment) -> &Vec<i32>| {
+        let list = |of: fn(&Assignment<Id>) -> &Vec<Id>| {
             let all = self
                 .partitions
                 .iter()
                 .map(|(index, a)| (index.to_string(), of(a)));
-            all.map(|(index, ids)| (index, Value::from(ids.clone())))
+            all.map(|(index, ids)| (index, Value::from(numbers(ids))))
                 .collect::<Map<_, _>>()
         };
         let without_empty = |mut map: Map<String, Value>| {
@@ -227,6 +245,19 @@ impl TopicAssignment {
         json["removing_replicas"] = without_empty(list(|a| &a.removing)).into();
         json["version"] = 3.into();
         to_bytes(&json)
+    }
+}
+
+impl TopicAssignment {
+    /// Converts the ids for the controller.
+    pub fn into_typed(self) -> TopicAssignment<BrokerId> {
+        let partitions = self.partitions.into_iter();
+        TopicAssignment {
+            id: self.id,
+            partitions: partitions
+                .map(|(index, one)| (index, one.into_typed()))
+                .collect(),
+        }
     }
 
     /// Versions 1 to 3; an id that cannot be read is an error, an absent one is not.
@@ -270,40 +301,59 @@ impl TopicAssignment {
 /// ISR before the controller left one broker alone in it, which may already have been dead. No field of Java's, which
 /// passes it over.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IsrBefore {
+pub struct IsrBefore<Id = i32> {
     /// in which that one has been alone: with records of this epoch, it has shown that it lived
-    pub leader_epoch: i32,
-    pub isr: Vec<i32>,
+    pub leader_epoch: LeaderEpoch,
+    pub isr: Vec<Id>,
 }
 
 /// A partition's leader as its state znode has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeaderAndIsr {
-    pub leader: i32,
-    pub leader_epoch: i32,
-    pub isr: Vec<i32>,
-    pub controller_epoch: i32,
+pub struct LeaderAndIsr<Id = i32> {
+    pub leader: Id,
+    pub leader_epoch: LeaderEpoch,
+    pub isr: Vec<Id>,
+    pub controller_epoch: ControllerEpoch,
     /// 1 while the leader recovers from an unclean election (KIP-704)
     pub recovery: i8,
-    pub before: Option<IsrBefore>,
+    pub before: Option<IsrBefore<Id>>,
 }
 
-impl LeaderAndIsr {
+impl<Id: Copy + Into<i32>> LeaderAndIsr<Id> {
     pub fn encode(&self) -> Vec<u8> {
         let mut json = json!({
-            "controller_epoch": self.controller_epoch,
-            "leader": self.leader,
+            "controller_epoch": self.controller_epoch.get(),
+            "leader": Into::<i32>::into(self.leader),
             "version": 1,
-            "leader_epoch": self.leader_epoch,
-            "isr": self.isr,
+            "leader_epoch": self.leader_epoch.get(),
+            "isr": numbers(&self.isr),
         });
         if self.recovery != 0 {
             json["leader_recovery_state"] = self.recovery.into();
         }
         if let Some(before) = &self.before {
-            json["isr_before"] = json!({ "leader_epoch": before.leader_epoch, "isr": before.isr });
+            json["isr_before"] =
+                json!({ "leader_epoch": before.leader_epoch.get(), "isr": numbers(&before.isr) });
         }
         to_bytes(&json)
+    }
+}
+
+impl LeaderAndIsr {
+    /// Converts the ids for the controller.
+    pub fn into_typed(self) -> LeaderAndIsr<BrokerId> {
+        let before = self.before.map(|before| IsrBefore {
+            leader_epoch: before.leader_epoch,
+            isr: BrokerId::list(&before.isr),
+        });
+        LeaderAndIsr {
+            leader: BrokerId(self.leader),
+            leader_epoch: self.leader_epoch,
+            isr: BrokerId::list(&self.isr),
+            controller_epoch: self.controller_epoch,
+            recovery: self.recovery,
+            before,
+        }
     }
 
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
@@ -313,16 +363,16 @@ impl LeaderAndIsr {
         let before = || {
             let before = json.get("isr_before")?;
             Some(IsrBefore {
-                leader_epoch: before.get("leader_epoch").and_then(int)?,
+                leader_epoch: LeaderEpoch(before.get("leader_epoch").and_then(int)?),
                 isr: before.get("isr").and_then(ints)?,
             })
         };
         let read = || {
             Some(Self {
                 leader: number("leader")?,
-                leader_epoch: number("leader_epoch")?,
+                leader_epoch: LeaderEpoch(number("leader_epoch")?),
                 isr: ints(json.get("isr")?)?,
-                controller_epoch: number("controller_epoch")?,
+                controller_epoch: ControllerEpoch(number("controller_epoch")?),
                 recovery: i8::try_from(number("leader_recovery_state").unwrap_or(0)).ok()?,
                 before: before(),
             })
@@ -442,8 +492,10 @@ pub fn decode_partitions(data: &[u8]) -> Result<Vec<(String, i32)>, JsonError> {
 }
 
 /// /admin/reassign_partitions: the replicas that partitions are to have.
-pub fn encode_reassignment(wanted: &BTreeMap<TopicPartition, Vec<i32>>) -> Vec<u8> {
-    let one = |(tp, replicas): (&TopicPartition, &Vec<i32>)| json!({ "topic": &*tp.topic, "partition": tp.partition, "replicas": replicas });
+pub fn encode_reassignment<Id: Copy + Into<i32>>(
+    wanted: &BTreeMap<TopicPartition, Vec<Id>>,
+) -> Vec<u8> {
+    let one = |(tp, replicas): (&TopicPartition, &Vec<Id>)| json!({ "topic": &*tp.topic, "partition": tp.partition, "replicas": numbers(replicas) });
     let partitions: Vec<Value> = wanted.iter().map(one).collect();
     to_bytes(&json!({ "version": 1, "partitions": partitions }))
 }
@@ -563,9 +615,9 @@ mod tests {
     fn states_and_changes_are_read() {
         let state = LeaderAndIsr {
             leader: 1,
-            leader_epoch: 2,
+            leader_epoch: LeaderEpoch(2),
             isr: vec![1],
-            controller_epoch: 3,
+            controller_epoch: ControllerEpoch(3),
             recovery: 0,
             before: None,
         };

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use proto::kafka::messages::leader_and_isr::{
     LeaderAndIsrLiveLeader, LeaderAndIsrPartitionState, LeaderAndIsrRequest, LeaderAndIsrTopicState,
@@ -20,25 +21,25 @@ use proto::kafka::{Str, Uuid};
 use super::context::{ClusterState, Leadership, LiveBroker};
 use super::event::{ControlRequest, Effect};
 
-/// Leader and epoch in metadata while a topic is being deleted.
-const DURING_DELETE: i32 = -2;
+/// Leader in metadata while a topic is being deleted.
+const LEADER_DURING_DELETE: BrokerId = BrokerId(-2);
 
 /// Requests to brokers, collected by recipient.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     /// broker -> partition -> new to that broker
-    leader_and_isr: BTreeMap<i32, BTreeMap<TopicPartition, bool>>,
-    metadata_to: BTreeSet<i32>,
+    leader_and_isr: BTreeMap<BrokerId, BTreeMap<TopicPartition, bool>>,
+    metadata_to: BTreeSet<BrokerId>,
     metadata_of: BTreeSet<TopicPartition>,
     /// broker -> partition -> delete its data
-    stop: BTreeMap<i32, BTreeMap<TopicPartition, bool>>,
+    stop: BTreeMap<BrokerId, BTreeMap<TopicPartition, bool>>,
 }
 
 /// Identity of the controller that sends requests.
 #[derive(Debug, Clone)]
 pub(super) struct Sender {
-    pub(super) id: i32,
-    pub(super) epoch: i32,
+    pub(super) id: BrokerId,
+    pub(super) epoch: ControllerEpoch,
     pub(super) inter_broker_listener: String,
 }
 
@@ -46,7 +47,7 @@ impl Batch {
     /// Sends a partition's leader to `brokers`, and its metadata to all brokers.
     pub(super) fn add_leader_and_isr(
         &mut self,
-        brokers: &[i32],
+        brokers: &[BrokerId],
         tp: &TopicPartition,
         is_new: bool,
         context: &ClusterState,
@@ -60,7 +61,7 @@ impl Batch {
     /// Sends one broker a partition's leader, which the other brokers know already.
     pub(super) fn add_leader_and_isr_for(
         &mut self,
-        broker: i32,
+        broker: BrokerId,
         tp: &TopicPartition,
         is_new: bool,
     ) {
@@ -70,14 +71,14 @@ impl Batch {
 
     pub(super) fn add_update_metadata(
         &mut self,
-        brokers: impl IntoIterator<Item = i32>,
+        brokers: impl IntoIterator<Item = BrokerId>,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) {
         self.metadata_to.extend(brokers);
         self.metadata_of.extend(partitions);
     }
 
-    pub(super) fn add_stop_replica(&mut self, broker: i32, tp: &TopicPartition, delete: bool) {
+    pub(super) fn add_stop_replica(&mut self, broker: BrokerId, tp: &TopicPartition, delete: bool) {
         *self
             .stop
             .entry(broker)
@@ -108,7 +109,7 @@ impl Batch {
         if !to.is_empty() {
             let mut request = update_metadata_request(sender, context, &self.metadata_of, deleting);
             for broker in to {
-                request.broker_epoch = broker.epoch;
+                request.broker_epoch = broker.epoch.get();
                 out.push(Effect::Send(
                     broker.id,
                     ControlRequest::UpdateMetadata(request.clone()),
@@ -162,14 +163,14 @@ fn leader_and_isr_request(
         let state = LeaderAndIsrPartitionState {
             partition_index: tp.partition,
             topic_name: tp.topic.as_ref().into(),
-            controller_epoch: state.controller_epoch,
-            leader: state.leader,
-            leader_epoch: state.leader_epoch,
-            isr: state.isr.clone(),
-            partition_epoch: *version,
-            replicas: partition.assignment.replicas.clone(),
-            adding_replicas: partition.assignment.adding.clone(),
-            removing_replicas: partition.assignment.removing.clone(),
+            controller_epoch: state.controller_epoch.get(),
+            leader: state.leader.get(),
+            leader_epoch: state.leader_epoch.get(),
+            isr: BrokerId::numbers(&state.isr),
+            partition_epoch: version.get(),
+            replicas: BrokerId::numbers(&partition.assignment.replicas),
+            adding_replicas: BrokerId::numbers(&partition.assignment.adding),
+            removing_replicas: BrokerId::numbers(&partition.assignment.removing),
             is_new: *is_new,
             leader_recovery_state: state.recovery,
             ..Default::default()
@@ -179,7 +180,7 @@ fn leader_and_isr_request(
     let mut leaders = BTreeSet::new();
     let topic_states = group_by_topic(
         known.inspect(|(_, state)| {
-            leaders.insert(state.leader);
+            leaders.insert(BrokerId(state.leader));
         }),
         |name| LeaderAndIsrTopicState {
             topic_name: name.into(),
@@ -190,9 +191,9 @@ fn leader_and_isr_request(
     );
     let live_leaders = leaders.iter().filter_map(|id| context.brokers.get(id));
     LeaderAndIsrRequest {
-        controller_id: sender.id,
-        controller_epoch: sender.epoch,
-        broker_epoch: to.epoch,
+        controller_id: sender.id.get(),
+        controller_epoch: sender.epoch.get(),
+        broker_epoch: to.epoch.get(),
         topic_states,
         live_leaders: live_leaders
             .filter_map(|broker| live_leader(sender, broker))
@@ -207,7 +208,7 @@ fn live_leader(sender: &Sender, broker: &LiveBroker) -> Option<LeaderAndIsrLiveL
         .iter()
         .find(|point| point.name == sender.inter_broker_listener)?;
     Some(LeaderAndIsrLiveLeader {
-        broker_id: broker.id,
+        broker_id: broker.id.get(),
         host_name: point.host.as_str().into(),
         port: point.port.into(),
         ..Default::default()
@@ -224,33 +225,34 @@ fn update_metadata_request(
         let partition = context.partition(tp)?;
         let Leadership { state, version } = partition.leadership.as_ref()?;
         let deleted = deleting(&tp.topic);
-        let replicas = partition.assignment.replicas.clone();
+        let replicas = &partition.assignment.replicas;
         let offline = replicas
             .iter()
             .copied()
             .filter(|id| !context.is_online(*id, partition))
+            .map(BrokerId::get)
             .collect();
+        let (leader, leader_epoch) = match deleted {
+            true => (LEADER_DURING_DELETE, LeaderEpoch::DURING_DELETE),
+            false => (state.leader, state.leader_epoch),
+        };
         let state = UpdateMetadataPartitionState {
             topic_name: tp.topic.as_ref().into(),
             partition_index: tp.partition,
-            controller_epoch: state.controller_epoch,
-            leader: if deleted { DURING_DELETE } else { state.leader },
-            leader_epoch: if deleted {
-                DURING_DELETE
-            } else {
-                state.leader_epoch
-            },
-            isr: state.isr.clone(),
-            zk_version: *version,
-            replicas,
+            controller_epoch: state.controller_epoch.get(),
+            leader: leader.get(),
+            leader_epoch: leader_epoch.get(),
+            isr: BrokerId::numbers(&state.isr),
+            zk_version: version.get(),
+            replicas: BrokerId::numbers(replicas),
             offline_replicas: offline,
             ..Default::default()
         };
         Some((tp.clone(), state))
     });
     UpdateMetadataRequest {
-        controller_id: sender.id,
-        controller_epoch: sender.epoch,
+        controller_id: sender.id.get(),
+        controller_epoch: sender.epoch.get(),
         topic_states: group_by_topic(
             known,
             |name| UpdateMetadataTopicState {
@@ -278,7 +280,7 @@ fn metadata_broker(broker: &LiveBroker) -> UpdateMetadataBroker {
             ..Default::default()
         });
     UpdateMetadataBroker {
-        id: broker.id,
+        id: broker.id.get(),
         endpoints: points.collect(),
         rack: broker.info.rack.as_deref().map(Str::from),
         ..Default::default()
@@ -297,22 +299,24 @@ fn stop_replica_request(
             .partition(tp)
             .and_then(|partition| partition.leadership.as_ref());
         let epoch = if deleting(&tp.topic) {
-            DURING_DELETE
+            LeaderEpoch::DURING_DELETE
         } else {
-            leadership.map_or(-1, |leadership| leadership.state.leader_epoch)
+            leadership.map_or(LeaderEpoch::NONE, |leadership| {
+                leadership.state.leader_epoch
+            })
         };
         let state = StopReplicaPartitionState {
             partition_index: tp.partition,
-            leader_epoch: epoch,
+            leader_epoch: epoch.get(),
             delete_partition: *delete,
             ..Default::default()
         };
         (tp.clone(), state)
     });
     StopReplicaRequest {
-        controller_id: sender.id,
-        controller_epoch: sender.epoch,
-        broker_epoch: to.epoch,
+        controller_id: sender.id.get(),
+        controller_epoch: sender.epoch.get(),
+        broker_epoch: to.epoch.get(),
         topic_states: group_by_topic(
             states,
             |name| StopReplicaTopicState {

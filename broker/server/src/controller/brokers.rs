@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use tracing::warn;
@@ -17,7 +18,7 @@ impl Controller {
     pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
         let was_replaced = std::mem::take(&mut self.context.replaced);
         let now = self.context.set_registrations(now).into_iter();
-        let now: BTreeMap<i32, LiveBroker> = now.map(|broker| (broker.id, broker)).collect();
+        let now: BTreeMap<BrokerId, LiveBroker> = now.map(|broker| (broker.id, broker)).collect();
         let (mut gone, mut updated) = (Vec::new(), Vec::new());
         for (id, old) in &self.context.brokers {
             match now.get(id) {
@@ -46,7 +47,7 @@ impl Controller {
             .collect();
         // A replaced leader that has registered again keeps its partitions while the loss of others is handled.
         let returning = come.iter().map(|broker| broker.id);
-        let returning: Vec<i32> = returning.filter(|id| was_replaced.contains(id)).collect();
+        let returning: Vec<BrokerId> = returning.filter(|id| was_replaced.contains(id)).collect();
         self.context.replaced.extend(&returning);
         self.on_brokers_left(&gone, &come, out);
         self.context.replaced.retain(|id| !returning.contains(id));
@@ -72,7 +73,7 @@ impl Controller {
     }
 
     /// A replaced broker has registered again, or its session has ended. Decides on the partitions that have waited for it.
-    fn on_replacement_ended(&mut self, id: i32, out: &mut Vec<Effect>) {
+    fn on_replacement_ended(&mut self, id: BrokerId, out: &mut Vec<Effect>) {
         let is_back = self.context.brokers.contains_key(&id);
         for tp in self.context.partitions_on_broker(id) {
             let is_kept = is_back && self.leader_of(&tp) == Some(id) && !self.is_writing(&tp);
@@ -84,7 +85,7 @@ impl Controller {
         }
     }
 
-    fn on_brokers_left(&mut self, gone: &[i32], come: &[LiveBroker], out: &mut Vec<Effect>) {
+    fn on_brokers_left(&mut self, gone: &[BrokerId], come: &[LiveBroker], out: &mut Vec<Effect>) {
         for id in gone {
             let absence = if self.context.shutting_down.contains(id) {
                 Absence::ShutDown
@@ -141,8 +142,8 @@ impl Controller {
         if come.is_empty() {
             return;
         }
-        let existing: Vec<i32> = self.context.brokers.keys().copied().collect();
-        let new: Vec<i32> = come.iter().map(|broker| broker.id).collect();
+        let existing: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
+        let new: Vec<BrokerId> = come.iter().map(|broker| broker.id).collect();
         for broker in come {
             self.changes.record_broker_joined(broker.id);
             out.push(Effect::AddBroker(broker.clone()));
@@ -166,7 +167,7 @@ impl Controller {
     }
 
     /// The requests to it are lost, so it is sent everything again, in one request of each kind.
-    pub(super) fn resend_state_to(&mut self, id: i32, out: &mut Vec<Effect>) {
+    pub(super) fn resend_state_to(&mut self, id: BrokerId, out: &mut Vec<Effect>) {
         let Some(broker) = self.context.brokers.get(&id).cloned() else {
             return;
         };
@@ -176,7 +177,7 @@ impl Controller {
         self.resume_deletions(out);
     }
 
-    fn send_everything(&mut self, brokers: &[i32], out: &mut Vec<Effect>) {
+    fn send_everything(&mut self, brokers: &[BrokerId], out: &mut Vec<Effect>) {
         let led = self
             .context
             .all_partitions()
@@ -196,7 +197,7 @@ impl Controller {
     }
 
     /// Only the broker itself knows which replicas are affected: its answer names them.
-    pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<i32>) {
+    pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<BrokerId>) {
         // a broker withholds vouches from a LeaderAndIsr until the next UpdateMetadata
         self.batch.add_update_metadata(brokers.iter().copied(), []);
         for id in brokers {
@@ -212,7 +213,7 @@ impl Controller {
     /// Replicas on a failed disk may not lead. Another replica takes over, or the partition has no leader.
     pub(super) fn on_leader_and_isr_response(
         &mut self,
-        broker: i32,
+        broker: BrokerId,
         results: Vec<(TopicPartition, ErrorCode)>,
         out: &mut Vec<Effect>,
     ) {
@@ -240,8 +241,8 @@ impl Controller {
     /// versions of ControlledShutdown have no epoch.
     pub(super) fn check_registration(
         &self,
-        id: i32,
-        epoch: Option<i64>,
+        id: BrokerId,
+        epoch: Option<BrokerEpoch>,
         absent: ErrorCode,
     ) -> Result<(), ErrorCode> {
         let broker = self.context.brokers.get(&id).ok_or(absent)?;
@@ -252,7 +253,7 @@ impl Controller {
     }
 
     /// Hands the broker's leaderships to others.
-    pub(super) fn controlled_shutdown(&mut self, id: i32, out: &mut Vec<Effect>) {
+    pub(super) fn controlled_shutdown(&mut self, id: BrokerId, out: &mut Vec<Effect>) {
         self.context.shutting_down.insert(id);
         for tp in self.context.partitions_on_broker(id) {
             let Some(partition) = self.context.partition(&tp) else {
@@ -270,7 +271,7 @@ impl Controller {
     }
 
     /// Partitions that a broker leads and another replica could lead.
-    pub(super) fn movable_leaderships(&self, id: i32) -> Vec<TopicPartition> {
+    pub(super) fn movable_leaderships(&self, id: BrokerId) -> Vec<TopicPartition> {
         let led = self.context.all_partitions().filter(|(tp, partition)| {
             let leader = partition.leadership.as_ref().map(|l| l.state.leader);
             let can_move = partition.assignment.replicas.len() > 1;

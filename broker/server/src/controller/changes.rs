@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::LeaderAndIsr;
 use proto::kafka::ErrorCode;
 use proto_status::history::{Event, Kind, Partitions, text};
 
+use super::LeaderAndIsr;
 use super::context::Partition;
 use super::election::NO_LEADER;
 use super::machine::Controller;
@@ -38,15 +39,15 @@ enum Cause {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
-    BrokerLeft(i32, Absence),
-    BrokerJoined(i32),
+    BrokerLeft(BrokerId, Absence),
+    BrokerJoined(BrokerId),
     Leader {
-        from: i32,
-        to: i32,
+        from: BrokerId,
+        to: BrokerId,
         cause: Cause,
         is_unclean: bool,
     },
-    LeftIsr(i32, Absence),
+    LeftIsr(BrokerId, Absence),
     Deletion(DeletionStep),
 }
 
@@ -56,9 +57,9 @@ pub(super) enum DeletionStep {
     Disabled,
     Began,
     /// for these brokers
-    Waits(Vec<i32>),
+    Waits(Vec<BrokerId>),
     /// broker, and the code of its answer
-    Refused(i32, i16),
+    Refused(BrokerId, i16),
     Done,
 }
 
@@ -69,26 +70,26 @@ pub(super) struct Changes {
     proposed: BTreeMap<TopicPartition, Vec<Change>>,
     done: BTreeMap<Change, Partitions>,
     /// why brokers left, until they are back
-    departures: BTreeMap<i32, Absence>,
+    departures: BTreeMap<BrokerId, Absence>,
     /// the elections of this moment are those of `auto.leader.rebalance.enable`
     pub(super) is_balancing: bool,
 }
 
 impl Changes {
-    pub(super) fn record_broker_left(&mut self, id: i32, absence: Absence) {
+    pub(super) fn record_broker_left(&mut self, id: BrokerId, absence: Absence) {
         self.departures.insert(id, absence);
         self.done
             .entry(Change::BrokerLeft(id, absence))
             .or_default();
     }
 
-    pub(super) fn record_broker_joined(&mut self, id: i32) {
+    pub(super) fn record_broker_joined(&mut self, id: BrokerId) {
         self.departures.remove(&id);
         self.done.entry(Change::BrokerJoined(id)).or_default();
     }
 
     /// Records that a partition waits for its replaced leader. Its state is not written, but clients are sent no leader.
-    pub(super) fn record_awaited_leader(&mut self, id: i32, tp: &TopicPartition) {
+    pub(super) fn record_awaited_leader(&mut self, id: BrokerId, tp: &TopicPartition) {
         let change = Change::Leader {
             from: id,
             to: NO_LEADER,
@@ -124,7 +125,7 @@ impl Changes {
 }
 
 impl Controller {
-    fn absence_reason(&self, broker: i32, partition: &Partition) -> Option<Absence> {
+    fn absence_reason(&self, broker: BrokerId, partition: &Partition) -> Option<Absence> {
         let context = &self.context;
         if !partition.assignment.replicas.contains(&broker) {
             Some(Absence::Reassigned)
@@ -174,7 +175,7 @@ impl Controller {
 }
 
 impl Absence {
-    fn describe(self, broker: i32) -> String {
+    fn describe(self, broker: BrokerId) -> String {
         match self {
             Self::Died => format!(
                 "broker {broker} died (it refused connections or was silent, and its lease ended)"

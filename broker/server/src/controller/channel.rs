@@ -166,6 +166,7 @@ pub(crate) fn leader_and_isr_results(
 
 #[cfg(test)]
 mod tests {
+    use broker_common::ids::{BrokerEpoch, BrokerId};
     use proto::kafka::messages::stop_replica::{StopReplicaPartitionState, StopReplicaTopicState};
     use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 
@@ -183,8 +184,8 @@ mod tests {
             protocol: SecurityProtocol::Plaintext,
         };
         let broker = LiveBroker {
-            id: 1,
-            epoch: 1,
+            id: BrokerId(1),
+            epoch: BrokerEpoch(1),
             info: BrokerInfo {
                 end_points: vec![point],
                 jmx_port: -1,

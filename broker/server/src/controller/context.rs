@@ -4,17 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, LeaseMark};
+use broker_common::zk::json::{BrokerInfo, LeaseMark};
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::Uuid;
+
+use super::{Assignment, LeaderAndIsr};
 
 /// A registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LiveBroker {
-    pub id: i32,
+    pub id: BrokerId,
     /// czxid of its registration
-    pub epoch: i64,
+    pub epoch: BrokerEpoch,
     pub info: BrokerInfo,
 }
 
@@ -22,8 +25,7 @@ pub struct LiveBroker {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Leadership {
     pub(super) state: LeaderAndIsr,
-    /// version of the state znode
-    pub(super) version: i32,
+    pub(super) version: PartitionEpoch,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -39,11 +41,11 @@ pub(super) struct Partition {
     /// the leader would propose it again.
     pub(super) skips_stopping: bool,
     /// brokers that have no replica any more, and stop theirs when the next epoch is written
-    pub(super) leaving: Vec<i32>,
+    pub(super) leaving: Vec<BrokerId>,
     /// `None`: new, no broker has led it yet
     pub(super) leadership: Option<Leadership>,
     /// brokers on which its log is in a directory that has failed, until they come back
-    pub(super) offline: BTreeSet<i32>,
+    pub(super) offline: BTreeSet<BrokerId>,
     /// a write of its state is on its way; the next decision waits for the outcome
     pub(super) writing: bool,
 }
@@ -58,24 +60,24 @@ pub(super) struct Topic {
 
 #[derive(Debug, Default)]
 pub(super) struct ClusterState {
-    pub(super) brokers: BTreeMap<i32, LiveBroker>,
+    pub(super) brokers: BTreeMap<BrokerId, LiveBroker>,
     /// brokers that asked to be relieved, and may still be reached
-    pub(super) shutting_down: BTreeSet<i32>,
+    pub(super) shutting_down: BTreeSet<BrokerId>,
     /// brokers whose lease has ended, though ZooKeeper still has their session; they are not in `brokers`
-    pub(super) replaced: BTreeSet<i32>,
+    pub(super) replaced: BTreeSet<BrokerId>,
     /// all brokers that ZooKeeper has, also those that are replaced or about to join
-    pub(super) registered: BTreeSet<i32>,
+    pub(super) registered: BTreeSet<BrokerId>,
     pub(super) topics: BTreeMap<Arc<str>, Topic>,
 }
 
 impl ClusterState {
     /// Whether replicas of this broker may lead.
-    pub(super) fn is_live(&self, broker: i32) -> bool {
+    pub(super) fn is_live(&self, broker: BrokerId) -> bool {
         self.brokers.contains_key(&broker) && !self.shutting_down.contains(&broker)
     }
 
     /// Whether this broker's replica of a partition may lead (ControllerContext.isReplicaOnline).
-    pub(super) fn is_online(&self, broker: i32, partition: &Partition) -> bool {
+    pub(super) fn is_online(&self, broker: BrokerId, partition: &Partition) -> bool {
         self.is_live(broker)
             && !partition.offline.contains(&broker)
             && partition.assignment.replicas.contains(&broker)
@@ -88,8 +90,9 @@ impl ClusterState {
     }
 
     /// Whether a member of this ISR is registered but takes no part at the moment. It has all records, and may be back soon.
-    pub(super) fn awaits_isr_member(&self, isr: &[i32]) -> bool {
-        let is_awaited = |id: &i32| self.registered.contains(id) && !self.brokers.contains_key(id);
+    pub(super) fn awaits_isr_member(&self, isr: &[BrokerId]) -> bool {
+        let is_awaited =
+            |id: &BrokerId| self.registered.contains(id) && !self.brokers.contains_key(id);
         isr.iter().any(is_awaited) && !mutants::is_active(Mutant::ElectUncleanEarly)
     }
 
@@ -104,7 +107,7 @@ impl ClusterState {
     }
 
     /// The broker is another one from now on: nothing is known of its directories.
-    pub(super) fn forget_offline(&mut self, broker: i32) {
+    pub(super) fn forget_offline(&mut self, broker: BrokerId) {
         for topic in self.topics.values_mut() {
             for partition in topic.partitions.values_mut() {
                 partition.offline.remove(&broker);
@@ -139,7 +142,7 @@ impl ClusterState {
     }
 
     /// The partitions that have a replica on this broker.
-    pub(super) fn partitions_on_broker(&self, broker: i32) -> Vec<TopicPartition> {
+    pub(super) fn partitions_on_broker(&self, broker: BrokerId) -> Vec<TopicPartition> {
         let here = |partition: &Partition| partition.assignment.replicas.contains(&broker);
         self.all_partitions()
             .filter(|(_, partition)| here(partition))

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use tracing::warn;
@@ -13,7 +14,7 @@ use super::event::{Effect, Write};
 use super::machine::Controller;
 
 /// Partition and broker.
-type Replica = (i32, i32);
+type Replica = (i32, BrokerId);
 
 /// Progress of one topic's deletion.
 #[derive(Debug, Default)]
@@ -22,7 +23,7 @@ struct Deletion {
     asked: BTreeSet<Replica>,
     done: BTreeSet<Replica>,
     /// brokers that are away, as the log has them
-    awaited: BTreeSet<i32>,
+    awaited: BTreeSet<BrokerId>,
     /// the znodes are being removed
     removing: bool,
 }
@@ -50,7 +51,7 @@ impl Deletions {
     }
 
     /// Marks the requests to a stopped broker as possibly lost.
-    pub(super) fn on_broker_left(&mut self, broker: i32) {
+    pub(super) fn on_broker_left(&mut self, broker: BrokerId) {
         for deletion in self.topics.values_mut() {
             deletion.asked.retain(|(_, id)| *id != broker);
         }
@@ -172,7 +173,7 @@ impl Controller {
     /// A broker has removed replicas, or answers with the error.
     pub(super) fn on_replicas_stopped(
         &mut self,
-        broker: i32,
+        broker: BrokerId,
         results: Vec<(TopicPartition, ErrorCode)>,
         out: &mut Vec<Effect>,
     ) {

@@ -6,9 +6,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, create_all, get};
-use broker_common::zk::json::{self, Assignment};
+use broker_common::zk::json;
 use broker_common::zk::paths;
 use broker_storage::metrics::{ControllerTask, Metrics};
 use proto::kafka::{ErrorCode, Str, Uuid};
@@ -23,7 +24,7 @@ use super::writer::Writer;
 use super::znodes::{
     load, read_brokers, read_preferred, read_reassignments, read_states, read_topic, read_topics,
 };
-use super::{Controller, Effect, Election, Event, Refusal, SubmittedIsrChange};
+use super::{Assignment, Controller, Effect, Election, Event, Refusal, SubmittedIsrChange};
 use crate::txn::Block;
 use crate::txn::producer_id_blocks;
 
@@ -69,7 +70,11 @@ pub struct ActiveController<W> {
 
 impl<W> ActiveController<W> {
     /// `events` wait in the queue, and requests in the `channels`, by broker.
-    pub(crate) fn metrics(&self, events: usize, channels: Vec<(i32, usize)>) -> ControllerMetrics {
+    pub(crate) fn metrics(
+        &self,
+        events: usize,
+        channels: Vec<(BrokerId, usize)>,
+    ) -> ControllerMetrics {
         let mut values = ControllerMetrics {
             events,
             channels,
@@ -191,11 +196,11 @@ impl<W: BrokerTransport> ActiveController<W> {
 
     pub async fn controlled_shutdown(
         &mut self,
-        broker: i32,
-        broker_epoch: i64,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
     ) -> Result<ShutdownAnswer, ControlLoss> {
         let absent = ErrorCode::BROKER_NOT_AVAILABLE;
-        let epoch = (broker_epoch >= 0).then_some(broker_epoch);
+        let epoch = broker_epoch.known();
         let current = self.controller.check_registration(broker, epoch, absent);
         if let Err(code) = current {
             return Ok(Err(code));
@@ -207,8 +212,8 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// A leader wants other replicas in sync.
     pub async fn change_isr(
         &mut self,
-        leader: i32,
-        broker_epoch: i64,
+        leader: BrokerId,
+        broker_epoch: BrokerEpoch,
         proposals: Vec<SubmittedIsrChange>,
     ) -> Result<IsrAnswer, ControlLoss> {
         let absent = ErrorCode::STALE_BROKER_EPOCH;
@@ -236,14 +241,14 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// An operator wants partitions moved, or left where they were.
     pub async fn reassign(
         &mut self,
-        requests: &[(TopicPartition, Option<Vec<i32>>)],
+        requests: &[(TopicPartition, Option<Vec<BrokerId>>)],
     ) -> Result<Vec<Result<(), Refusal>>, ControlLoss> {
         let task = ControllerTask::AlterPartitionReassignment;
         let targets = requests.iter().map(|(tp, target)| match target {
             Some(target) => target.clone(),
             None => self.controller.original_replicas(tp).unwrap_or_default(),
         });
-        let targets: Vec<Vec<i32>> = targets.collect();
+        let targets: Vec<Vec<BrokerId>> = targets.collect();
         let mut begun = self
             .run_task(task, |controller, out| controller.reassign(requests, out))
             .await?;
@@ -268,7 +273,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         &mut self,
         partitions: &[TopicPartition],
         kind: Election,
-    ) -> Result<Vec<Result<i32, Refusal>>, ControlLoss> {
+    ) -> Result<Vec<Result<BrokerId, Refusal>>, ControlLoss> {
         let mut elected = self
             .run_task(ControllerTask::ManualLeaderBalance, |controller, out| {
                 let elected = controller.elect_leaders(partitions, kind, out);
@@ -289,13 +294,13 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// A block of producer ids for a broker.
     pub(crate) async fn allocate_producer_ids(
         &self,
-        broker: i32,
-        broker_epoch: i64,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
     ) -> Result<Block, ErrorCode> {
         let absent = ErrorCode::BROKER_ID_NOT_REGISTERED;
         self.controller
             .check_registration(broker, Some(broker_epoch), absent)?;
-        let block = producer_id_blocks::reserve(&self.writer.client, broker).await;
+        let block = producer_id_blocks::reserve(&self.writer.client, broker.get()).await;
         block.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 
@@ -382,7 +387,7 @@ impl<W: BrokerTransport> ActiveController<W> {
             let path = format!("{}/{name}", paths::LOG_DIR_EVENTS);
             if let Some((data, _)) = get(&self.writer.client, &path, false).await? {
                 match json::decode_log_dir_event(&data) {
-                    Ok(broker) => drop(brokers.insert(broker)),
+                    Ok(broker) => drop(brokers.insert(BrokerId(broker))),
                     Err(e) => warn!("{path}: {e}"),
                 }
             }

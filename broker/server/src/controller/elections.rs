@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 
@@ -34,7 +35,7 @@ impl Controller {
         partitions: &[TopicPartition],
         kind: Election,
         out: &mut Vec<Effect>,
-    ) -> Vec<Result<i32, Refusal>> {
+    ) -> Vec<Result<BrokerId, Refusal>> {
         let mut results = Vec::new();
         for tp in partitions {
             let chosen = self.choose_leader(tp, kind);
@@ -51,7 +52,7 @@ impl Controller {
         &self,
         tp: &TopicPartition,
         kind: Election,
-    ) -> Result<(i32, Vec<i32>), Refusal> {
+    ) -> Result<(BrokerId, Vec<BrokerId>), Refusal> {
         let refuse = |code, why: &str| Err((code, Some(why.to_owned())));
         let Some(partition) = self.context.partition(tp) else {
             let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -99,7 +100,7 @@ impl Controller {
     }
 
     /// The leader of a partition.
-    pub(super) fn leader_of(&self, tp: &TopicPartition) -> Option<i32> {
+    pub(super) fn leader_of(&self, tp: &TopicPartition) -> Option<BrokerId> {
         let leadership = self.context.partition(tp)?.leadership.as_ref()?;
         Some(leadership.state.leader)
     }
@@ -117,7 +118,7 @@ impl Controller {
 
     /// Brokers that lost more of their preferred partitions than is allowed get them back.
     pub(super) fn balance_leaders(&mut self, out: &mut Vec<Effect>) {
-        let mut by_broker: BTreeMap<i32, (usize, Vec<TopicPartition>)> = BTreeMap::new();
+        let mut by_broker: BTreeMap<BrokerId, (usize, Vec<TopicPartition>)> = BTreeMap::new();
         for (tp, partition) in self.context.all_partitions() {
             let Some(preferred) = partition.assignment.replicas.first() else {
                 continue;

@@ -2,21 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{LeaderAndIsr, TopicAssignment};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto::kafka::messages::stop_replica::StopReplicaRequest;
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 
 use super::context::LiveBroker;
+use super::{LeaderAndIsr, TopicAssignment};
 
 /// Everything that ZooKeeper holds when a controller begins.
 #[derive(Debug, Default)]
 pub struct Loaded {
     pub brokers: Vec<LiveBroker>,
     pub topics: Vec<(String, TopicAssignment, i32)>,
-    pub states: Vec<(TopicPartition, LeaderAndIsr, i32)>,
+    pub states: Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>,
     pub deletions: Vec<String>,
     /// what a tool has written, if there is something
     pub preferred_election: Option<Vec<(String, i32)>>,
@@ -24,7 +25,7 @@ pub struct Loaded {
 }
 
 /// The plan of /admin/reassign_partitions, with the znode's version.
-pub type Reassignments = Option<(BTreeMap<TopicPartition, Vec<i32>>, i32)>;
+pub type Reassignments = Option<(BTreeMap<TopicPartition, Vec<BrokerId>>, i32)>;
 
 /// The controller's input.
 #[derive(Debug)]
@@ -42,27 +43,27 @@ pub enum Event {
     /// what a tool wrote to /admin/reassign_partitions
     Reassignments(Reassignments),
     /// partition states that another writer has stored
-    States(Vec<(TopicPartition, LeaderAndIsr, i32)>),
+    States(Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>),
     /// results of writes; states of new partitions come together, so that no broker is sent only a part of a topic
     Written(Vec<(Write, WriteResult)>),
     /// a broker's answer to StopReplica with deletion: partition, error
     Stopped {
-        broker: i32,
+        broker: BrokerId,
         results: Vec<(TopicPartition, ErrorCode)>,
     },
     /// a broker has left too many requests unread, so its queue was dropped
-    Behind(i32),
+    Behind(BrokerId),
     /// these brokers have lost a log directory
-    LogDirFailures(BTreeSet<i32>),
+    LogDirFailures(BTreeSet<BrokerId>),
     /// a broker's answer to LeaderAndIsr: partition, error
     Assigned {
-        broker: i32,
+        broker: BrokerId,
         results: Vec<(TopicPartition, ErrorCode)>,
     },
     /// topics may allow leaders outside the ISR that did not before
     TopicConfigs,
     /// a broker wants to stop: what it leads goes to others
-    ControlledShutdown(i32),
+    ControlledShutdown(BrokerId),
     /// time to move leaders back to their preferred replicas
     BalanceLeaders,
 }
@@ -71,14 +72,14 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubmittedIsrChange {
     pub tp: TopicPartition,
-    pub leader_epoch: i32,
-    pub isr: Vec<i32>,
+    pub leader_epoch: LeaderEpoch,
+    pub isr: Vec<BrokerId>,
     /// broker epochs of those in `isr`, in their order, as far as the leader knows them; else -1, or nothing
-    pub isr_epochs: Vec<i64>,
+    pub isr_epochs: Vec<BrokerEpoch>,
     /// 1: the leader was elected outside the ISR and has not recovered yet
     pub recovery: i8,
     /// version of the state znode that the leader knows
-    pub version: i32,
+    pub version: PartitionEpoch,
     /// The leader keeps a refused change pending until its leader epoch changes, as Kafka 2.7 and 2.8 do.
     pub keeps_refused: bool,
 }
@@ -89,7 +90,7 @@ pub enum Write {
     /// the state of a new partition, with the znodes above it
     CreateState(TopicPartition, LeaderAndIsr),
     /// another leader or ISR, if the znode still has this version
-    SetState(TopicPartition, LeaderAndIsr, i32),
+    SetState(TopicPartition, LeaderAndIsr, PartitionEpoch),
     /// a topic's assignment, if the znode still has this version
     SetTopic(String, TopicAssignment, i32),
     /// everything of a topic: znodes, configuration, and the request to delete it
@@ -97,7 +98,7 @@ pub enum Write {
     /// the request to delete a topic that does not exist or may not be deleted
     DeleteRequest(String),
     /// what is left of a tool's reassignments, if the znode still has this version; nothing: the znode goes
-    SetReassignment(BTreeMap<TopicPartition, Vec<i32>>, i32),
+    SetReassignment(BTreeMap<TopicPartition, Vec<BrokerId>>, i32),
     /// the znode of a preferred election that is done
     DeletePreferredElection,
 }
@@ -108,7 +109,7 @@ pub enum WriteResult {
     /// done; the znode has this version
     Done(i32),
     /// another writer was first: the current state
-    State(LeaderAndIsr, i32),
+    State(LeaderAndIsr, PartitionEpoch),
     /// another writer was first: the current topic
     Topic(Option<(TopicAssignment, i32)>),
     /// not done now, with the reason
@@ -127,10 +128,10 @@ pub enum ControlRequest {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     Write(Write),
-    Send(i32, ControlRequest),
+    Send(BrokerId, ControlRequest),
     /// read these topics and watch them: `Event::Topic` for each
     ReadTopics(Vec<String>),
     /// open and close the ways to brokers; an address that changed closes and opens
     AddBroker(LiveBroker),
-    RemoveBroker(i32),
+    RemoveBroker(BrokerId),
 }

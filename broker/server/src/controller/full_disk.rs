@@ -7,15 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, get_all, retry};
-use broker_common::zk::json::{self, IsrBefore, LeaderAndIsr, TopicAssignment};
+use broker_common::zk::json::{self, IsrBefore};
 use broker_common::zk::paths;
 use broker_storage::partition::Withdrawal;
 use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{debug, warn};
 
+use super::LeaderAndIsr;
 use super::event::Write;
 use super::writes::{ops_of, split_into_batches};
 use super::znodes::read_states;
@@ -37,22 +39,22 @@ pub enum Decision {
 }
 
 /// Decides on the offer of broker `id` for a partition in the state `now`. `live` has the registered brokers.
-pub fn decide(id: i32, offer: &Withdrawal, now: &LeaderAndIsr, live: &[i32]) -> Decision {
+pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[BrokerId]) -> Decision {
     if now.leader_epoch != offer.epoch() {
         return match offer {
             Withdrawal::Leader { epoch, .. } if now.leader_epoch > *epoch => Decision::Resend,
             _ => Decision::Keep,
         };
     }
-    let isr: Vec<i32> = now.isr.iter().copied().filter(|one| *one != id).collect();
-    let may_lead = |one: &i32| isr.contains(one) && live.contains(one);
+    let isr: Vec<BrokerId> = now.isr.iter().copied().filter(|one| *one != id).collect();
+    let may_lead = |one: &BrokerId| isr.contains(one) && live.contains(one);
     let leader = match offer {
         Withdrawal::Leader {
             successors,
             min_isr,
             ..
         } => {
-            let able: Vec<i32> = successors.iter().copied().filter(may_lead).collect();
+            let able: Vec<BrokerId> = successors.iter().copied().filter(may_lead).collect();
             let is_enough = now.leader == id && able.len() >= *min_isr;
             able.first().copied().filter(|_| is_enough)
         }
@@ -64,7 +66,7 @@ pub fn decide(id: i32, offer: &Withdrawal, now: &LeaderAndIsr, live: &[i32]) -> 
     let Some(leader) = leader.filter(|_| now.isr.contains(&id)) else {
         return Decision::Keep;
     };
-    let leader_epoch = now.leader_epoch + 1;
+    let leader_epoch = now.leader_epoch.next();
     // The last member may have lost power already. This replica then has more (`isr_withdrawal.rs`).
     let has_log = !matches!(offer, Withdrawal::WithoutLog { .. });
     let before = (isr.len() == 1 && has_log).then(|| IsrBefore {
@@ -84,9 +86,9 @@ pub fn decide(id: i32, offer: &Withdrawal, now: &LeaderAndIsr, live: &[i32]) -> 
 /// epochs: no write of this or an earlier call can replace it any more.
 pub async fn withdraw(
     client: &ZkClient,
-    id: i32,
+    id: BrokerId,
     offers: Vec<(TopicPartition, Withdrawal)>,
-) -> Result<Vec<(TopicPartition, i32)>, Error> {
+) -> Result<Vec<(TopicPartition, LeaderEpoch)>, Error> {
     if offers.is_empty() {
         return Ok(Vec::new());
     }
@@ -96,7 +98,7 @@ pub async fn withdraw(
     let deleting = children(client, paths::DELETE_TOPICS, false).await?;
     offers.retain(|tp, _| !deleting.iter().any(|topic| *topic == *tp.topic));
     let live = children(client, paths::BROKER_IDS, false).await?;
-    let live: Vec<i32> = live.iter().filter_map(|id| id.parse().ok()).collect();
+    let live: Vec<BrokerId> = live.iter().filter_map(|id| id.parse().ok()).collect();
     let names = offers.keys().map(|tp| (tp.topic.to_string(), tp.partition));
     let (mut writes, mut kept, mut changed) = (Vec::new(), Vec::new(), Vec::new());
     for (tp, now, version) in read_states(client, names.collect()).await? {
@@ -139,8 +141,8 @@ async fn write_states(client: &ZkClient, writes: &[Write]) -> Result<Vec<TopicPa
     });
     let (partitions, leaders): (Vec<_>, BTreeSet<_>) = states.unzip();
     // Java's controller elects no successor for a leader that is named after its death.
-    let is_registered = |id| Op::Check {
-        path: paths::broker_id(id),
+    let is_registered = |id: BrokerId| Op::Check {
+        path: paths::broker_id(id.get()),
         version: -1,
     };
     let mut ops: Vec<Op> = leaders.into_iter().map(is_registered).collect();
@@ -181,7 +183,7 @@ async fn request_assignments(client: &ZkClient, changed: &[TopicPartition]) -> R
     let topics = get_all(client, topics.collect(), false).await?;
     let mut brokers = BTreeSet::new();
     for (indexes, node) in partitions.values().zip(topics) {
-        let Some(Ok(topic)) = node.map(|(data, _)| TopicAssignment::decode(&data)) else {
+        let Some(Ok(topic)) = node.map(|(data, _)| json::TopicAssignment::decode(&data)) else {
             continue;
         };
         let assigned = indexes.iter().filter_map(|at| topic.partitions.get(at));
@@ -209,15 +211,16 @@ fn notification(parent: &str, prefix: &str, data: Vec<u8>) -> Op {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use broker_common::ids::ControllerEpoch;
 
     const LIVE: [i32; 3] = [1, 2, 3];
 
     fn state(leader: i32, isr: &[i32]) -> LeaderAndIsr {
         LeaderAndIsr {
-            leader,
-            leader_epoch: 4,
-            isr: isr.to_vec(),
-            controller_epoch: 7,
+            leader: BrokerId(leader),
+            leader_epoch: LeaderEpoch(4),
+            isr: BrokerId::list(isr),
+            controller_epoch: ControllerEpoch(7),
             recovery: 0,
             before: None,
         }
@@ -225,18 +228,21 @@ mod tests {
 
     fn leader(epoch: i32, successors: &[i32], min_isr: usize) -> Withdrawal {
         Withdrawal::Leader {
-            epoch,
-            successors: successors.to_vec(),
+            epoch: LeaderEpoch(epoch),
+            successors: BrokerId::list(successors),
             min_isr,
         }
     }
 
     fn written(offer: &Withdrawal, now: &LeaderAndIsr, live: &[i32]) -> Option<(i32, Vec<i32>)> {
-        let Decision::Write(next) = decide(1, offer, now, live) else {
+        let Decision::Write(next) = decide(BrokerId(1), offer, now, &BrokerId::list(live)) else {
             return None;
         };
-        assert_eq!((next.leader_epoch, next.controller_epoch), (5, 7));
-        Some((next.leader, next.isr))
+        assert_eq!(
+            (next.leader_epoch, next.controller_epoch),
+            (LeaderEpoch(5), ControllerEpoch(7))
+        );
+        Some((next.leader.get(), BrokerId::numbers(&next.isr)))
     }
 
     #[test]
@@ -253,26 +259,38 @@ mod tests {
     #[test]
     fn leader_resumes_only_if_zookeeper_has_its_epoch() {
         let now = state(1, &LIVE);
-        assert_eq!(decide(1, &leader(4, &[], 1), &now, &LIVE), Decision::Keep);
-        assert_eq!(decide(1, &leader(3, &[], 1), &now, &LIVE), Decision::Resend);
+        assert_eq!(
+            decide(BrokerId(1), &leader(4, &[], 1), &now, &LIVE.map(BrokerId)),
+            Decision::Keep
+        );
+        assert_eq!(
+            decide(BrokerId(1), &leader(3, &[], 1), &now, &LIVE.map(BrokerId)),
+            Decision::Resend
+        );
     }
 
     #[test]
     fn follower_leaves_only_a_live_leader_of_its_epoch() {
-        let offer = Withdrawal::Follower { epoch: 4 };
+        let offer = Withdrawal::Follower {
+            epoch: LeaderEpoch(4),
+        };
         let all = state(2, &LIVE);
         assert_eq!(written(&offer, &all, &LIVE), Some((2, vec![2, 3])));
         assert_eq!(written(&offer, &all, &[1, 3]), None);
         assert_eq!(written(&offer, &state(2, &[2, 3]), &LIVE), None);
         assert_eq!(written(&offer, &state(-1, &[1, 2]), &LIVE), None);
         assert_eq!(written(&offer, &state(1, &LIVE), &LIVE), None);
-        let late = Withdrawal::Follower { epoch: 3 };
+        let late = Withdrawal::Follower {
+            epoch: LeaderEpoch(3),
+        };
         assert_eq!(written(&late, &all, &LIVE), None);
     }
 
     #[test]
     fn replica_without_log_leaves_unless_it_is_the_last() {
-        let offer = Withdrawal::WithoutLog { epoch: 4 };
+        let offer = Withdrawal::WithoutLog {
+            epoch: LeaderEpoch(4),
+        };
         let next = written(&offer, &state(1, &LIVE), &[1, 3]);
         assert_eq!(next, Some((3, vec![2, 3])));
         assert_eq!(written(&offer, &state(1, &[1]), &LIVE), None);

@@ -1,11 +1,12 @@
 //! Validation of the ISR changes that leaders request. Mirrors KafkaController.processAlterPartition.
 
+use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::LeaderAndIsr;
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
 use tracing::info;
 
+use super::LeaderAndIsr;
 use super::context::Leadership;
 use super::election::RECOVERING;
 use super::event::{Effect, SubmittedIsrChange, Write};
@@ -25,7 +26,7 @@ impl Controller {
     /// Writes what may be written; the answer to the leader is known when that is done.
     pub(super) fn on_isr_proposed(
         &mut self,
-        leader: i32,
+        leader: BrokerId,
         proposals: &[SubmittedIsrChange],
         out: &mut Vec<Effect>,
     ) -> Vec<IsrPrecheck> {
@@ -69,10 +70,10 @@ impl Controller {
     /// The answer to the leader once the writes are done: the state that holds now, with its version.
     pub(super) fn isr_answer(
         &self,
-        leader: i32,
+        leader: BrokerId,
         proposal: &SubmittedIsrChange,
         judged: IsrPrecheck,
-    ) -> Result<(LeaderAndIsr, i32), ErrorCode> {
+    ) -> Result<(LeaderAndIsr, PartitionEpoch), ErrorCode> {
         judged?;
         match self.validate_isr_change(leader, proposal) {
             Ok(Verdict::Holds(now)) => Ok((now.state.clone(), now.version)),
@@ -86,7 +87,7 @@ impl Controller {
 
     fn validate_isr_change(
         &self,
-        leader: i32,
+        leader: BrokerId,
         proposal: &SubmittedIsrChange,
     ) -> Result<Verdict<'_>, ErrorCode> {
         let known = self.context.partition(&proposal.tp);
@@ -127,11 +128,11 @@ impl Controller {
         }
         // A leader that is shutting down lets followers in all the same, for one of them is to take over (Java refuses
         // it, and the shutdown ends without a successor).
-        let may_join = |id: &i32| *id == leader || self.context.is_online(*id, partition);
+        let may_join = |id: &BrokerId| *id == leader || self.context.is_online(*id, partition);
         // one that was away in between may lack what it had (KIP-903)
-        let is_current = |(id, epoch): (&i32, &i64)| {
+        let is_current = |(id, epoch): (&BrokerId, &BrokerEpoch)| {
             let broker = self.context.brokers.get(id);
-            *epoch < 0 || broker.is_some_and(|broker| broker.epoch == *epoch)
+            epoch.known().is_none() || broker.is_some_and(|broker| broker.epoch == *epoch)
         };
         let mut with_epochs = state.isr.iter().zip(&proposal.isr_epochs);
         let stopping = mutants::is_active(Mutant::LetStoppingJoin);

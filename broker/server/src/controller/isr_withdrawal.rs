@@ -12,16 +12,18 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::join_bounded::try_join_bounded;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, create_all, get, retry};
-use broker_common::zk::json::{self, LeaderAndIsr};
+use broker_common::zk::json::{self};
 use broker_common::zk::paths;
 use bytes::Bytes;
 use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{info, warn};
 
+use super::LeaderAndIsr;
 use super::driver::ControlLoss;
 use super::election::NO_LEADER;
 use super::event::{Write, WriteResult};
@@ -37,7 +39,7 @@ const MAX_PROGRESS_CHECKS: u32 = 600;
 /// Partitions that one notification names (ReplicationUtils in Kafka before 2.7).
 const MOST_NAMED: usize = 3000;
 
-type State = (TopicPartition, LeaderAndIsr, i32);
+type State = (TopicPartition, LeaderAndIsr, PartitionEpoch);
 
 /// Why this broker is not to lead.
 #[derive(Debug)]
@@ -47,15 +49,20 @@ pub enum Reason {
     Recovers(BTreeSet<TopicPartition>),
 }
 
-/// The latest leader epoch with records in this broker's log of a partition, or -1.
+/// The latest leader epoch with records in this broker's log of a partition, or [`LeaderEpoch::NONE`].
 pub type LastEpoch<'a> =
-    &'a (dyn Fn(TopicPartition) -> Pin<Box<dyn Future<Output = i32> + Send>> + Send + Sync);
+    &'a (dyn Fn(TopicPartition) -> Pin<Box<dyn Future<Output = LeaderEpoch> + Send>> + Send + Sync);
 
 /// The state without this broker, or `None` if no change is needed. The sole member of an ISR stays, unless it has no data
 /// from that time: then the previous members have more. It leads again, but in a new epoch, since it may reuse offsets.
-fn state_without_broker(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<LeaderAndIsr> {
-    let others =
-        |isr: &[i32]| -> Vec<i32> { isr.iter().copied().filter(|one| *one != id).collect() };
+fn state_without_broker(
+    id: BrokerId,
+    now: &LeaderAndIsr,
+    last_epoch: LeaderEpoch,
+) -> Option<LeaderAndIsr> {
+    let others = |isr: &[BrokerId]| -> Vec<BrokerId> {
+        isr.iter().copied().filter(|one| *one != id).collect()
+    };
     let before = now
         .before
         .as_ref()
@@ -74,7 +81,7 @@ fn state_without_broker(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<
     let is_new = (leader, &isr) != (now.leader, &now.isr);
     is_new.then(|| LeaderAndIsr {
         leader,
-        leader_epoch: now.leader_epoch + 1,
+        leader_epoch: now.leader_epoch.next(),
         before: now.before.clone().filter(|_| isr == now.isr),
         isr,
         ..now.clone()
@@ -83,8 +90,8 @@ fn state_without_broker(id: i32, now: &LeaderAndIsr, last_epoch: i32) -> Option<
 
 impl Reason {
     /// Whether the reason applies to this partition's leader, which may be broker `id`.
-    fn applies_to(&self, id: i32, (tp, now, _): &State, live: &[String]) -> bool {
-        let is_live = |other: &i32| *other != id && live.contains(&other.to_string());
+    fn applies_to(&self, id: BrokerId, (tp, now, _): &State, live: &[String]) -> bool {
+        let is_live = |other: &BrokerId| *other != id && live.contains(&other.to_string());
         match self {
             Self::MayLackRecords => true,
             Self::Recovers(unready) => unready.contains(tp) && now.isr.iter().any(is_live),
@@ -96,7 +103,7 @@ impl Reason {
 /// session.
 pub async fn leave_all_isrs(
     client: &ZkClient,
-    id: i32,
+    id: BrokerId,
     reason: &Reason,
     last_epoch: LastEpoch<'_>,
 ) -> Result<Option<(Bytes, i64)>, ControlLoss> {
@@ -106,7 +113,7 @@ pub async fn leave_all_isrs(
         let Some((epoch, fence)) = get(client, paths::CONTROLLER_EPOCH, false).await? else {
             return Ok(None);
         };
-        if let Some((data, stat)) = get(client, &paths::broker_id(id), false).await? {
+        if let Some((data, stat)) = get(client, &paths::broker_id(id.get()), false).await? {
             return Ok(Some((data, stat.ephemeral_owner)));
         }
         let is_ruled = retry(|| client.exists(paths::CONTROLLER, false)).await?;
@@ -122,7 +129,7 @@ pub async fn leave_all_isrs(
             let (tp, now, _) = &state;
             let last_epoch = match now.before {
                 Some(_) if now.isr == [id] => last_epoch(tp.clone()).await,
-                _ => -1,
+                _ => LeaderEpoch::NONE,
             };
             due.extend(state_without_broker(id, now, last_epoch).map(|next| (state, next)));
         }
@@ -253,14 +260,15 @@ async fn notify_controller(
 #[allow(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use broker_common::ids::ControllerEpoch;
     use broker_common::zk::json::IsrBefore;
 
     fn state(leader: i32, isr: &[i32]) -> LeaderAndIsr {
         LeaderAndIsr {
-            leader,
-            leader_epoch: 4,
-            isr: isr.to_vec(),
-            controller_epoch: 7,
+            leader: BrokerId(leader),
+            leader_epoch: LeaderEpoch(4),
+            isr: BrokerId::list(isr),
+            controller_epoch: ControllerEpoch(7),
             recovery: 0,
             before: None,
         }
@@ -269,9 +277,12 @@ mod tests {
     #[test]
     fn broker_that_may_have_lost_records_yields_to_other_isr_members() {
         let next = |leader, isr: &[i32]| {
-            let next = state_without_broker(1, &state(leader, isr), 4)?;
-            assert_eq!((next.leader_epoch, next.controller_epoch), (5, 7));
-            Some((next.leader, next.isr))
+            let next = state_without_broker(BrokerId(1), &state(leader, isr), LeaderEpoch(4))?;
+            assert_eq!(
+                (next.leader_epoch, next.controller_epoch),
+                (LeaderEpoch(5), ControllerEpoch(7))
+            );
+            Some((next.leader.get(), BrokerId::numbers(&next.isr)))
         };
         assert_eq!(next(1, &[1, 2, 3]), Some((-1, vec![2, 3])));
         assert_eq!(next(2, &[1, 2]), Some((2, vec![2])));
@@ -289,7 +300,11 @@ mod tests {
         let reason = Reason::Recovers([tp(0)].into());
         let concerns = |partition, isr: &[i32], live: &[&str]| {
             let live: Vec<String> = live.iter().map(ToString::to_string).collect();
-            reason.applies_to(1, &(tp(partition), state(1, isr), 0), &live)
+            reason.applies_to(
+                BrokerId(1),
+                &(tp(partition), state(1, isr), PartitionEpoch(0)),
+                &live,
+            )
         };
         assert!(concerns(0, &[1, 2], &["2", "3"]));
         assert!(
@@ -304,18 +319,27 @@ mod tests {
     fn restarted_sole_isr_member_yields_to_live_replica() {
         let alone = LeaderAndIsr {
             before: Some(IsrBefore {
-                leader_epoch: 4,
-                isr: vec![3, 2],
+                leader_epoch: LeaderEpoch(4),
+                isr: BrokerId::list(&[3, 2]),
             }),
             ..state(1, &[1])
         };
-        let next = state_without_broker(1, &alone, 3).unwrap();
-        assert_eq!((next.leader, next.isr, next.before), (-1, vec![3, 2], None));
+        let next = state_without_broker(BrokerId(1), &alone, LeaderEpoch(3)).unwrap();
+        assert_eq!(
+            (next.leader, next.isr, next.before),
+            (BrokerId::NONE, BrokerId::list(&[3, 2]), None)
+        );
         // it has records from that time: the others lack those
-        let next = state_without_broker(1, &alone, 4).unwrap();
-        assert_eq!((next.leader, &next.isr), (-1, &alone.isr));
-        assert_eq!(state_without_broker(1, &next, 4), None);
+        let next = state_without_broker(BrokerId(1), &alone, LeaderEpoch(4)).unwrap();
+        assert_eq!((next.leader, &next.isr), (BrokerId::NONE, &alone.isr));
+        assert_eq!(
+            state_without_broker(BrokerId(1), &next, LeaderEpoch(4)),
+            None
+        );
         // and the previous members play no part
-        assert_eq!(state_without_broker(2, &alone, 3), None);
+        assert_eq!(
+            state_without_broker(BrokerId(2), &alone, LeaderEpoch(3)),
+            None
+        );
     }
 }

@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerId, ControllerEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{Assignment, IsrBefore, LeaderAndIsr, TopicAssignment};
+use broker_common::zk::json::IsrBefore;
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::{Str, Uuid};
 
@@ -19,6 +20,7 @@ use super::election::{self, NO_LEADER, RECOVERING};
 use super::elections::{Election, to_topic_partitions};
 use super::event::{Effect, Event, Loaded, Write, WriteResult};
 use super::reassignment::PendingPlan;
+use super::{Assignment, LeaderAndIsr, TopicAssignment};
 
 /// Gives a topic of this name and assignment an id.
 pub(crate) type GiveId = Box<dyn FnMut(&str, &TopicAssignment) -> Uuid + Send + Sync>;
@@ -26,9 +28,9 @@ pub(crate) type GiveId = Box<dyn FnMut(&str, &TopicAssignment) -> Uuid + Send + 
 /// Configuration that the controller decides by.
 pub struct Rules {
     /// of this broker
-    pub id: i32,
+    pub id: BrokerId,
     /// of the leadership, from /controller_epoch
-    pub epoch: i32,
+    pub epoch: ControllerEpoch,
     pub inter_broker_listener: String,
     pub delete_topics: bool,
     /// share of a broker's partitions, in per cent, that others may lead before they move back
@@ -110,7 +112,7 @@ impl Controller {
         this
     }
 
-    pub fn epoch(&self) -> i32 {
+    pub fn epoch(&self) -> ControllerEpoch {
         self.rules.epoch
     }
 
@@ -332,8 +334,8 @@ impl Controller {
     pub(super) fn next_state(
         &self,
         tp: &TopicPartition,
-        leader: i32,
-        isr: Vec<i32>,
+        leader: BrokerId,
+        isr: Vec<BrokerId>,
     ) -> Option<Write> {
         let partition = self.context.partition(tp)?;
         let now = partition.leadership.as_ref()?;
@@ -344,7 +346,7 @@ impl Controller {
         let before = self.previous_isr(partition, &now.state, &isr);
         let state = LeaderAndIsr {
             leader,
-            leader_epoch: now.state.leader_epoch + 1,
+            leader_epoch: now.state.leader_epoch.next(),
             isr,
             controller_epoch: self.rules.epoch,
             recovery: if is_clean {
@@ -363,16 +365,17 @@ impl Controller {
         &self,
         partition: &Partition,
         now: &LeaderAndIsr,
-        isr: &[i32],
-    ) -> Option<IsrBefore> {
+        isr: &[BrokerId],
+    ) -> Option<IsrBefore<BrokerId>> {
         if isr == now.isr {
             return now.before.clone();
         }
-        let is_left = |id: &i32| !isr.contains(id) && partition.assignment.replicas.contains(id);
-        let others: Vec<i32> = now.isr.iter().copied().filter(is_left).collect();
+        let is_left =
+            |id: &BrokerId| !isr.contains(id) && partition.assignment.replicas.contains(id);
+        let others: Vec<BrokerId> = now.isr.iter().copied().filter(is_left).collect();
         let is_alone = isr.len() == 1 && now.isr.contains(&isr[0]) && !others.is_empty();
         is_alone.then(|| IsrBefore {
-            leader_epoch: now.leader_epoch + 1,
+            leader_epoch: now.leader_epoch.next(),
             isr: others,
         })
     }
@@ -383,7 +386,7 @@ impl Controller {
         tp: &TopicPartition,
         partition: &Partition,
         state: &LeaderAndIsr,
-    ) -> Option<(i32, Vec<i32>)> {
+    ) -> Option<(BrokerId, Vec<BrokerId>)> {
         let live = |id| self.context.is_online(id, partition);
         let replicas = &partition.assignment.replicas;
         if !self.context.is_led(partition) {
@@ -450,14 +453,14 @@ impl Controller {
         }
         match (write, outcome) {
             (Write::CreateState(tp, state), WriteResult::Done(version)) => {
-                self.apply_leadership(&tp, state, version, true, out);
+                self.apply_leadership(&tp, state, PartitionEpoch(version), true, out);
             }
             (Write::SetState(tp, state, _), WriteResult::Done(version)) => {
                 let before = self.context.partition(&tp);
                 let before = before.and_then(|partition| partition.leadership.as_ref());
                 let in_sync = before.is_some_and(|now| now.state.isr.contains(&state.leader));
                 self.unclean_elections += u64::from(state.leader != NO_LEADER && !in_sync);
-                self.apply_leadership(&tp, state, version, false, out);
+                self.apply_leadership(&tp, state, PartitionEpoch(version), false, out);
             }
             (
                 Write::CreateState(tp, _) | Write::SetState(tp, ..),
@@ -502,7 +505,7 @@ impl Controller {
         &mut self,
         tp: &TopicPartition,
         state: LeaderAndIsr,
-        version: i32,
+        version: PartitionEpoch,
         is_new: bool,
         out: &mut Vec<Effect>,
     ) {
@@ -530,7 +533,7 @@ impl Controller {
     /// Leaders themselves may change the ISR in ZooKeeper (brokers before 2.7).
     fn on_states_changed(
         &mut self,
-        states: Vec<(TopicPartition, LeaderAndIsr, i32)>,
+        states: Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>,
         out: &mut Vec<Effect>,
     ) {
         for (tp, state, version) in states {

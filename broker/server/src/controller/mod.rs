@@ -46,6 +46,9 @@ mod writer;
 mod writes;
 mod znodes;
 
+use broker_common::ids::BrokerId;
+use broker_common::zk::json;
+
 pub(crate) use channel::Timeouts;
 pub use context::LiveBroker;
 pub(crate) use driver::new_topic_id;
@@ -56,3 +59,8 @@ pub use event::{
 pub use machine::{Controller, Rules};
 pub use reassignment::Refusal;
 pub use transport::BrokerTransport;
+
+// The values of znodes, with typed ids. `znodes.rs` converts them when it reads.
+pub type Assignment = json::Assignment<BrokerId>;
+pub type TopicAssignment = json::TopicAssignment<BrokerId>;
+pub type LeaderAndIsr = json::LeaderAndIsr<BrokerId>;

@@ -8,20 +8,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use broker_common::ids::BrokerId;
 use broker_common::java_errors::format_collection;
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{Assignment, TopicAssignment};
 use proto::kafka::ErrorCode;
 use tracing::{info, warn};
 
 use super::context::{ClusterState, Partition};
 use super::event::{Effect, Reassignments, Write};
 use super::machine::Controller;
+use super::{Assignment, TopicAssignment};
 
 /// Unfinished part of the plan in /admin/reassign_partitions, with the znode's version.
 #[derive(Debug, Default)]
 pub(super) struct PendingPlan {
-    partitions: BTreeMap<TopicPartition, Vec<i32>>,
+    partitions: BTreeMap<TopicPartition, Vec<BrokerId>>,
     version: i32,
     /// some of it has been overruled, and is to go
     is_stale: bool,
@@ -41,7 +42,7 @@ impl Controller {
     /// Begins reassignments, or cancels them where there is no target; the answers are in the order of the requests.
     pub(super) fn reassign(
         &mut self,
-        requests: &[(TopicPartition, Option<Vec<i32>>)],
+        requests: &[(TopicPartition, Option<Vec<BrokerId>>)],
         out: &mut Vec<Effect>,
     ) -> Vec<Result<(), Refusal>> {
         let mut answers = Vec::new();
@@ -60,7 +61,7 @@ impl Controller {
     }
 
     /// The replicas that a partition has where no reassignment is in the way.
-    pub(super) fn original_replicas(&self, tp: &TopicPartition) -> Option<Vec<i32>> {
+    pub(super) fn original_replicas(&self, tp: &TopicPartition) -> Option<Vec<BrokerId>> {
         Some(
             self.context
                 .partition(tp)?
@@ -70,7 +71,7 @@ impl Controller {
     }
 
     /// Whether a partition has these replicas or gets them. One that has gone meanwhile is no failure.
-    pub(super) fn has_target(&self, tp: &TopicPartition, target: &[i32]) -> bool {
+    pub(super) fn has_target(&self, tp: &TopicPartition, target: &[BrokerId]) -> bool {
         let written = self.context.partition(tp).map(Partition::stored_assignment);
         written.is_none_or(|now| now.target_replicas() == target)
     }
@@ -100,7 +101,7 @@ impl Controller {
     fn begin_reassignment(
         &mut self,
         tp: &TopicPartition,
-        target: Option<&[i32]>,
+        target: Option<&[BrokerId]>,
     ) -> Result<(), Refusal> {
         let known = self.context.partition(tp);
         let known = known.filter(|_| !self.deletions.contains(&tp.topic));
@@ -318,7 +319,7 @@ impl Controller {
     /// Internal topics that were made while brokers were few get as many replicas as the configuration wants, once
     /// there are brokers for them. (Java leaves them as they were made, and what they hold to one broker.)
     pub(super) fn grow_internal_topics(&mut self) {
-        let live: Vec<i32> = self.context.brokers.keys().copied().collect();
+        let live: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
         for (name, factor) in &self.rules.internal_topics {
             let topic = self.context.topics.get_key_value(*name);
             let topic = topic.filter(|_| !self.deletions.contains(name));
@@ -350,8 +351,13 @@ impl Controller {
 }
 
 /// The brokers that have a partition, and others in turn.
-fn extend_replicas(own: &[i32], live: &[i32], partition: i32, factor: usize) -> Vec<i32> {
-    let others: Vec<i32> = live
+fn extend_replicas(
+    own: &[BrokerId],
+    live: &[BrokerId],
+    partition: i32,
+    factor: usize,
+) -> Vec<BrokerId> {
+    let others: Vec<BrokerId> = live
         .iter()
         .copied()
         .filter(|id| !own.contains(id))
@@ -378,12 +384,12 @@ impl Partition {
 fn check(
     context: &ClusterState,
     tp: &TopicPartition,
-    target: Option<&[i32]>,
+    target: Option<&[BrokerId]>,
 ) -> Result<(), Refusal> {
     let Some(target) = target else {
         return Ok(());
     };
-    let list = |ids: &[i32]| format_collection("ArrayBuffer", ids);
+    let list = |ids: &[BrokerId]| format_collection("ArrayBuffer", ids);
     let refuse = |why: String| Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, Some(why)));
     if target.is_empty() {
         return refuse("Empty replica list specified in partition reassignment.".to_owned());
@@ -397,7 +403,7 @@ fn check(
             list(target)
         ));
     }
-    if unique[0] < 0 {
+    if unique[0].known().is_none() {
         return refuse(format!(
             "Invalid broker id in replica list: {}",
             list(target)
@@ -407,7 +413,7 @@ fn check(
     let adding = now.unwrap_or_default().reassigned_to(target).adding;
     if adding.iter().any(|id| !context.is_live(*id)) {
         let live = context.brokers.keys().copied();
-        let live: Vec<i32> = live.filter(|id| context.is_live(*id)).collect();
+        let live: Vec<BrokerId> = live.filter(|id| context.is_live(*id)).collect();
         return refuse(format!(
             "Replica assignment has brokers that are not alive. Replica list: {}, live broker list: {}",
             list(&adding),

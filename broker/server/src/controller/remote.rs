@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto::kafka::messages::stop_replica::{
@@ -88,7 +89,7 @@ impl Dialer {
 
 /// One broker, as the channel's task has it.
 pub(super) struct Remote {
-    pub(super) id: i32,
+    pub(super) id: BrokerId,
     pub(super) dialer: Dialer,
 }
 
@@ -209,7 +210,7 @@ impl Remote {
     }
 }
 
-fn warn_of_refusal<R: Request>(broker: i32, error: ErrorCode) {
+fn warn_of_refusal<R: Request>(broker: BrokerId, error: ErrorCode) {
     if error != ErrorCode::NONE {
         warn!("broker {broker} refuses {}: {error:?}", R::KEY);
     }

@@ -3,12 +3,12 @@
 
 use std::collections::HashMap;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{Assignment, LeaderAndIsr};
 use proto::kafka::{ErrorCode, Str, Uuid};
 use tokio::sync::oneshot;
 
-use super::{Election, Refusal, SubmittedIsrChange};
+use super::{Assignment, Election, LeaderAndIsr, Refusal, SubmittedIsrChange};
 use crate::txn::Block;
 
 /// Requests that concern this broker's part in the cluster. Where it is not the controller, the answer's channel
@@ -16,14 +16,14 @@ use crate::txn::Block;
 pub(crate) enum ControllerRequest {
     /// a broker wants to stop
     ControlledShutdown {
-        broker: i32,
-        broker_epoch: i64,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
         answer: oneshot::Sender<ShutdownAnswer>,
     },
     /// a leader wants other replicas in sync
     ChangeIsr {
-        leader: i32,
-        broker_epoch: i64,
+        leader: BrokerId,
+        broker_epoch: BrokerEpoch,
         proposals: Vec<SubmittedIsrChange>,
         answer: oneshot::Sender<IsrAnswer>,
     },
@@ -34,7 +34,7 @@ pub(crate) enum ControllerRequest {
     },
     /// replicas are to move; no list: they stay where they were
     Reassign {
-        requests: Vec<(TopicPartition, Option<Vec<i32>>)>,
+        requests: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
         answer: oneshot::Sender<EachAnswer<()>>,
     },
     /// which replicas move; of these partitions alone, where they are named
@@ -46,12 +46,12 @@ pub(crate) enum ControllerRequest {
     Elect {
         partitions: Vec<TopicPartition>,
         kind: Election,
-        answer: oneshot::Sender<EachAnswer<i32>>,
+        answer: oneshot::Sender<EachAnswer<BrokerId>>,
     },
     /// a broker wants a block of producer ids
     ProducerIds {
-        broker: i32,
-        broker_epoch: i64,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
         answer: oneshot::Sender<Result<Block, ErrorCode>>,
     },
     /// metrics of the controller; zeros where this is not it
@@ -67,7 +67,8 @@ pub(crate) type EachAnswer<T> = Result<Vec<Result<T, Refusal>>, ErrorCode>;
 pub(crate) type ShutdownAnswer = Result<Vec<TopicPartition>, ErrorCode>;
 
 /// The answer to a leader, proposal by proposal: the partition's state as it is now, with its version.
-pub(crate) type IsrAnswer = Result<Vec<Result<(LeaderAndIsr, i32), ErrorCode>>, ErrorCode>;
+pub(crate) type IsrAnswer =
+    Result<Vec<Result<(LeaderAndIsr, PartitionEpoch), ErrorCode>>, ErrorCode>;
 
 /// Current metrics of a controller.
 #[derive(Debug, Default)]
@@ -80,5 +81,5 @@ pub(crate) struct ControllerMetrics {
     /// events that wait
     pub(crate) events: usize,
     /// requests that wait, by broker
-    pub(crate) channels: Vec<(i32, usize)>,
+    pub(crate) channels: Vec<(BrokerId, usize)>,
 }

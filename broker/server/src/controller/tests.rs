@@ -8,16 +8,15 @@ mod reassignment;
 use std::collections::BTreeMap;
 
 use broker_common::config::{EndPoint, SecurityProtocol};
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{
-    Assignment, BrokerInfo, LeaderAndIsr, LeaseMark, LeaseTerms, TopicAssignment,
-};
+use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use proto::kafka::{ErrorCode, Uuid};
 
 use super::machine::{Controller, Rules};
 use super::{
-    ControlRequest, Effect, Event, LiveBroker, Loaded, Reassignments, SubmittedIsrChange, Write,
-    WriteResult,
+    Assignment, ControlRequest, Effect, Event, LeaderAndIsr, LiveBroker, Loaded, Reassignments,
+    SubmittedIsrChange, TopicAssignment, Write, WriteResult,
 };
 
 fn broker(id: i32) -> LiveBroker {
@@ -38,8 +37,8 @@ fn broker(id: i32) -> LiveBroker {
         }),
     };
     LiveBroker {
-        id,
-        epoch: 100 + i64::from(id),
+        id: BrokerId(id),
+        epoch: BrokerEpoch(100 + i64::from(id)),
         info,
     }
 }
@@ -47,7 +46,10 @@ fn broker(id: i32) -> LiveBroker {
 /// Registrations of these brokers, with the mark on the one that is replaced.
 fn registrations(ids: &[i32], replaced: Option<i32>) -> Vec<LiveBroker> {
     let mut all: Vec<LiveBroker> = ids.iter().map(|id| broker(*id)).collect();
-    for one in all.iter_mut().filter(|one| Some(one.id) == replaced) {
+    for one in all
+        .iter_mut()
+        .filter(|one| Some(one.id) == replaced.map(BrokerId))
+    {
         one.info = one.info.with_mark(LeaseMark::Replaced);
     }
     all
@@ -58,7 +60,7 @@ fn topic(replicas: &[&[i32]]) -> TopicAssignment {
         (
             index,
             Assignment {
-                replicas: replicas.to_vec(),
+                replicas: BrokerId::list(replicas),
                 ..Assignment::default()
             },
         )
@@ -69,9 +71,9 @@ fn topic(replicas: &[&[i32]]) -> TopicAssignment {
     }
 }
 
-fn rules(epoch: i32) -> Rules {
+fn rules(epoch: ControllerEpoch) -> Rules {
     Rules {
-        id: 0,
+        id: BrokerId(0),
         epoch,
         inter_broker_listener: "PLAINTEXT".into(),
         delete_topics: true,
@@ -86,7 +88,7 @@ fn rules(epoch: i32) -> Rules {
 struct World {
     controller: Controller,
     /// what the states' znodes hold
-    states: BTreeMap<TopicPartition, (LeaderAndIsr, i32)>,
+    states: BTreeMap<TopicPartition, (LeaderAndIsr, PartitionEpoch)>,
     topics: BTreeMap<String, (TopicAssignment, i32)>,
     /// what tools have written and no controller has done yet
     deletions: Vec<String>,
@@ -104,7 +106,7 @@ impl World {
             ..Loaded::default()
         };
         let mut out = Vec::new();
-        let controller = Controller::from_loaded_state(rules(1), loaded, &mut out);
+        let controller = Controller::from_loaded_state(rules(ControllerEpoch(1)), loaded, &mut out);
         let mut world = Self {
             controller,
             states: BTreeMap::new(),
@@ -137,7 +139,7 @@ impl World {
         };
         self.lost = |_| false;
         let mut out = Vec::new();
-        let epoch = self.controller.rules.epoch + 1;
+        let epoch = ControllerEpoch(self.controller.epoch().get() + 1);
         self.controller = Controller::from_loaded_state(rules(epoch), loaded, &mut out);
         self.carry_out(out);
     }
@@ -168,13 +170,15 @@ impl World {
             }
             let version = match &write {
                 Write::CreateState(tp, state) => {
-                    let state = (state.clone(), 0);
-                    self.states.entry(tp.clone()).or_insert(state).1
+                    let state = (state.clone(), PartitionEpoch(0));
+                    self.states.entry(tp.clone()).or_insert(state).1.get()
                 }
                 Write::SetState(tp, state, version) => {
                     assert_eq!(self.states[tp].1, *version);
-                    self.states.insert(tp.clone(), (state.clone(), version + 1));
-                    version + 1
+                    let next = version.get() + 1;
+                    self.states
+                        .insert(tp.clone(), (state.clone(), PartitionEpoch(next)));
+                    next
                 }
                 Write::SetTopic(name, znode, version) => {
                     let znode = (znode.clone(), version + 1);
@@ -195,15 +199,15 @@ impl World {
     fn caught_up(&mut self, name: &str, partition: i32) {
         let tp = TopicPartition::new(name, partition);
         let found = self.controller.context.partition(&tp).unwrap();
-        let isr = found.assignment.replicas.clone();
+        let isr = BrokerId::numbers(&found.assignment.replicas);
         self.in_sync(name, partition, &isr);
     }
 
     fn in_sync(&mut self, name: &str, partition: i32, isr: &[i32]) {
         let tp = TopicPartition::new(name, partition);
         let (state, version) = self.states.get_mut(&tp).unwrap();
-        state.isr = isr.to_vec();
-        *version += 1;
+        state.isr = BrokerId::list(isr);
+        *version = PartitionEpoch(version.get() + 1);
         let (state, version) = (state.clone(), *version);
         self.on(Event::States(vec![(tp, state, version)]));
     }
@@ -214,6 +218,7 @@ impl World {
         leader: i32,
         proposal: SubmittedIsrChange,
     ) -> Result<(Vec<i32>, i32), ErrorCode> {
+        let leader = BrokerId(leader);
         let (mut out, proposals) = (Vec::new(), [proposal]);
         let judged = self
             .controller
@@ -221,7 +226,7 @@ impl World {
             .remove(0);
         self.carry_out(out);
         let answer = self.controller.isr_answer(leader, &proposals[0], judged);
-        answer.map(|(state, version)| (state.isr, version))
+        answer.map(|(state, version)| (BrokerId::numbers(&state.isr), version.get()))
     }
 
     fn take(&mut self) -> Vec<Effect> {
@@ -236,13 +241,13 @@ impl World {
         partition
             .leadership
             .as_ref()
-            .map(|l| (l.state.leader, l.state.leader_epoch))
+            .map(|l| (l.state.leader.get(), l.state.leader_epoch.get()))
     }
 }
 
 fn sent_to(effects: &[Effect], id: i32) -> Vec<&ControlRequest> {
     let of = |effect| match effect {
-        &Effect::Send(to, ref request) if to == id => Some(request),
+        &Effect::Send(to, ref request) if to == BrokerId(id) => Some(request),
         _ => None,
     };
     effects.iter().filter_map(of).collect()
@@ -349,11 +354,11 @@ fn a_broker_that_returns_at_once_keeps_what_only_it_has() {
     world.on(Event::Topic("t".into(), Some((topic(&[&[1]]), 0))));
     world.take();
     let mut again = broker(1);
-    again.epoch = 200;
+    again.epoch = BrokerEpoch(200);
     world.on(Event::Brokers(vec![broker(0), again]));
     assert_eq!(world.leader("t", 0), Some((1, 0)));
     let effects = world.take();
-    assert!(effects.contains(&Effect::RemoveBroker(1)));
+    assert!(effects.contains(&Effect::RemoveBroker(BrokerId(1))));
     assert!(
         sent_to(&effects, 1)
             .iter()
@@ -370,7 +375,7 @@ fn a_broker_that_fell_behind_is_sent_everything_again() {
     }
     world.on(Event::Deletions(vec!["deleted".into()]));
     world.take();
-    world.on(Event::Behind(1));
+    world.on(Event::Behind(BrokerId(1)));
     let effects = world.take();
     assert_eq!(effects[0], Effect::AddBroker(broker(1)));
     let sent = sent_to(&effects, 1);
@@ -394,7 +399,7 @@ fn a_broker_that_fell_behind_is_sent_everything_again() {
             .iter()
             .any(|effect| matches!(effect, Effect::Write(_)))
     );
-    world.on(Event::Behind(7));
+    world.on(Event::Behind(BrokerId(7)));
     assert!(world.take().is_empty(), "it is gone");
 }
 
@@ -406,7 +411,7 @@ fn a_log_directory_that_fails_costs_its_replicas_their_leadership() {
     world.on(Event::Topic("t".into(), Some((topic(replicas), 0))));
     world.caught_up("t", 0);
     world.take();
-    world.on(Event::LogDirFailures([1, 7].into()));
+    world.on(Event::LogDirFailures([1, 7].map(BrokerId).into()));
     let effects = world.take();
     let asked = sent_to(&effects, 1)
         .into_iter()
@@ -418,7 +423,7 @@ fn a_log_directory_that_fails_costs_its_replicas_their_leadership() {
         });
     assert_eq!(asked, Some(3));
     let answer = |codes: [ErrorCode; 3]| Event::Assigned {
-        broker: 1,
+        broker: BrokerId(1),
         results: (0..)
             .zip(codes)
             .map(|(index, code)| (TopicPartition::new("t", index), code))
@@ -449,7 +454,7 @@ fn a_log_directory_that_fails_costs_its_replicas_their_leadership() {
     assert_eq!(world.leader("t", 0), Some((0, 1)));
     // it comes back with a new disk
     let mut again = broker(1);
-    again.epoch = 200;
+    again.epoch = BrokerEpoch(200);
     world.on(Event::Brokers(vec![broker(0), again]));
     assert_eq!(world.leader("t", 1), Some((1, 2)));
     assert_eq!(world.leader("t", 2), Some((1, 0)));
@@ -472,13 +477,13 @@ fn a_topic_goes_when_all_its_replicas_are_gone() {
     );
     let tp = TopicPartition::new("t", 0);
     world.on(Event::Stopped {
-        broker: 0,
+        broker: BrokerId(0),
         results: vec![(tp.clone(), ErrorCode::NONE)],
     });
     assert!(world.leader("t", 0).is_some());
     world.on(Event::Brokers(vec![broker(0), broker(1)]));
     world.on(Event::Stopped {
-        broker: 1,
+        broker: BrokerId(1),
         results: vec![(tp, ErrorCode::NONE)],
     });
     assert!(
@@ -517,15 +522,17 @@ fn a_controlled_shutdown_moves_what_can_move() {
     world.on(Event::Topic("t".into(), Some((topic(&[&[1, 0], &[1]]), 0))));
     world.caught_up("t", 0);
     world.take();
-    let check = |epoch| {
+    let check = |epoch: Option<i64>| {
         let absent = ErrorCode::BROKER_NOT_AVAILABLE;
-        world.controller.check_registration(1, epoch, absent)
+        world
+            .controller
+            .check_registration(BrokerId(1), epoch.map(BrokerEpoch), absent)
     };
     let stale = Err(ErrorCode::STALE_BROKER_EPOCH);
     assert_eq!((check(Some(50)), check(Some(-1))), (stale, stale));
     assert_eq!((check(Some(101)), check(None)), (Ok(()), Ok(())));
-    world.on(Event::ControlledShutdown(1));
-    assert_eq!(world.controller.movable_leaderships(1), []);
+    world.on(Event::ControlledShutdown(BrokerId(1)));
+    assert_eq!(world.controller.movable_leaderships(BrokerId(1)), []);
     assert_eq!(world.leader("t", 0), Some((0, 1)));
     // only it has the other one, which stays with it to the end
     assert_eq!(world.leader("t", 1), Some((1, 0)));
@@ -541,11 +548,11 @@ fn a_leader_changes_its_in_sync_replicas() {
     let propose = |world: &mut World, leader, isr: &[i32], (epoch, version), recovery| {
         let proposal = SubmittedIsrChange {
             tp: TopicPartition::new("t", 0),
-            leader_epoch: epoch,
-            isr: isr.to_vec(),
+            leader_epoch: LeaderEpoch(epoch),
+            isr: BrokerId::list(isr),
             isr_epochs: isr.iter().map(|id| broker(*id).epoch).collect(),
             recovery,
-            version,
+            version: PartitionEpoch(version),
             keeps_refused: false,
         };
         world.propose(leader, proposal)
@@ -594,11 +601,11 @@ fn a_leader_changes_its_in_sync_replicas() {
     // one that has been away since the leader looked may lack what it had
     let stale = SubmittedIsrChange {
         tp: TopicPartition::new("t", 0),
-        leader_epoch: 0,
-        isr: vec![1, 0],
-        isr_epochs: vec![-1, 99],
+        leader_epoch: LeaderEpoch(0),
+        isr: BrokerId::list(&[1, 0]),
+        isr_epochs: vec![BrokerEpoch::NONE, BrokerEpoch(99)],
         recovery: 0,
-        version: 2,
+        version: PartitionEpoch(2),
         keeps_refused: false,
     };
     let refused = world.propose(1, stale.clone());
@@ -615,15 +622,15 @@ fn refusal_of_a_stopping_replica_raises_the_epoch_of_an_old_leader() {
     let mut world = World::new(&[1]);
     world.on(Event::Topic("t".into(), Some((topic(&[&[1, 0]]), 0))));
     world.on(Event::Brokers([0, 1].map(broker).to_vec()));
-    world.on(Event::ControlledShutdown(0));
+    world.on(Event::ControlledShutdown(BrokerId(0)));
     world.take();
     let proposal = SubmittedIsrChange {
         tp: TopicPartition::new("t", 0),
-        leader_epoch: 0,
-        isr: vec![1, 0],
+        leader_epoch: LeaderEpoch(0),
+        isr: BrokerId::list(&[1, 0]),
         isr_epochs: Vec::new(),
         recovery: 0,
-        version: 0,
+        version: PartitionEpoch(0),
         keeps_refused: true,
     };
     let refused = world.propose(1, proposal);
@@ -633,7 +640,7 @@ fn refusal_of_a_stopping_replica_raises_the_epoch_of_an_old_leader() {
         Effect::Send(id, ControlRequest::LeaderAndIsr(_)) => Some(id),
         _ => None,
     });
-    assert_eq!(receivers.collect::<Vec<_>>(), [1]);
+    assert_eq!(receivers.collect::<Vec<_>>(), [BrokerId(1)]);
 }
 
 #[test]
@@ -652,8 +659,11 @@ fn a_state_that_another_controller_wrote_is_adopted() {
     let Some(Write::CreateState(tp, mut state)) = create else {
         panic!("no state is written")
     };
-    state.leader_epoch = 7;
+    state.leader_epoch = LeaderEpoch(7);
     let write = Write::CreateState(tp, state.clone());
-    world.on(Event::Written(vec![(write, WriteResult::State(state, 3))]));
+    world.on(Event::Written(vec![(
+        write,
+        WriteResult::State(state, PartitionEpoch(3)),
+    )]));
     assert_eq!(world.leader("t", 0), Some((0, 7)));
 }

@@ -1,14 +1,16 @@
 //! Requests of the controller to brokers, as its driver sends them.
 
+use broker_common::ids::BrokerId;
+
 use super::{ControlRequest, LiveBroker};
 
 /// Transport of requests to brokers: a channel to each, or a simulated network.
 pub trait BrokerTransport {
     /// A way to this broker, in the place of one that is there.
     fn open(&mut self, broker: &LiveBroker);
-    fn close(&mut self, id: i32);
+    fn close(&mut self, id: BrokerId);
     /// Whether there was room for it; `None`: there is no way.
-    fn send(&mut self, id: i32, request: ControlRequest) -> Option<bool>;
+    fn send(&mut self, id: BrokerId, request: ControlRequest) -> Option<bool>;
     /// Reports topics that a tool has created. Their configurations decide which replicas may lead.
     fn topics_found(&mut self, _names: &[String]) {}
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, ControllerEpoch, PartitionEpoch};
 use broker_common::join_bounded::try_join_bounded;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, create_all, get, retry};
-use broker_common::zk::json::LeaderAndIsr;
 use broker_common::zk::paths;
 use broker_storage::mutants::{self, Mutant};
 use proto::zk::ErrorCode as ZkCode;
@@ -17,16 +17,16 @@ use tracing::{info, warn};
 
 use super::driver::ControlLoss;
 use super::writes::{MOST_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
-use super::znodes::read_topic;
-use super::{Write, WriteResult};
+use super::znodes::{decode_state, read_topic};
+use super::{LeaderAndIsr, Write, WriteResult};
 
 /// Writes the controller's changes to ZooKeeper.
 pub(super) struct Writer {
     pub(super) client: ZkClient,
     /// of this broker
-    pub(super) id: i32,
+    pub(super) id: BrokerId,
     /// of the leadership
-    pub(super) epoch: i32,
+    pub(super) epoch: ControllerEpoch,
     /// version of /controller_epoch by which every write is fenced
     pub(super) epoch_version: i32,
 }
@@ -134,10 +134,10 @@ impl Writer {
             Ok(node) => node,
             Err(code) => return Ok(WriteResult::Failed(format!("{code:?}"))),
         };
-        match node.map(|(data, stat)| (LeaderAndIsr::decode(&data), stat.version)) {
+        match node.map(|(data, stat)| (decode_state(&data), stat.version)) {
             Some((Ok(state), _)) if state.controller_epoch > self.epoch => Err(ControlLoss::Fenced),
             Some((Ok(state), version)) if state == *wanted => Ok(WriteResult::Done(version)),
-            Some((Ok(state), version)) => Ok(WriteResult::State(state, version)),
+            Some((Ok(state), version)) => Ok(WriteResult::State(state, PartitionEpoch(version))),
             Some((Err(e), _)) => Ok(WriteResult::Failed(e.to_string())),
             None => Ok(WriteResult::Failed(format!("{tp}: {code:?}"))),
         }
@@ -317,9 +317,8 @@ fn is_refusal(code: ZkCode) -> bool {
 /// The znode's version once the write is done.
 fn version_after(write: &Write) -> i32 {
     match write {
-        Write::SetState(_, _, version)
-        | Write::SetTopic(_, _, version)
-        | Write::SetReassignment(_, version) => version + 1,
+        Write::SetState(_, _, version) => version.get() + 1,
+        Write::SetTopic(_, _, version) | Write::SetReassignment(_, version) => version + 1,
         _ => 0,
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
         }
         Write::SetState(tp, state, version) => {
             let path = paths::partition_state(&tp.topic, tp.partition);
-            vec![set_op(path, state.encode(), *version)]
+            vec![set_op(path, state.encode(), version.get())]
         }
         Write::SetTopic(name, assignment, version) => {
             vec![set_op(paths::topic(name), assignment.encode(), *version)]
@@ -112,19 +112,24 @@ fn set_op(path: String, data: Vec<u8>, version: i32) -> Op {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::controller::LeaderAndIsr;
+    use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
     use broker_common::names::TopicPartition;
-    use broker_common::zk::json::LeaderAndIsr;
 
     fn set_state(topic: &str, partition: i32, isr: usize) -> Write {
         let state = LeaderAndIsr {
-            leader: 1,
-            leader_epoch: 2,
-            isr: vec![1_000_000; isr],
-            controller_epoch: 3,
+            leader: BrokerId(1),
+            leader_epoch: LeaderEpoch(2),
+            isr: vec![BrokerId(1_000_000); isr],
+            controller_epoch: ControllerEpoch(3),
             recovery: 0,
             before: None,
         };
-        Write::SetState(TopicPartition::new(topic, partition), state, 4)
+        Write::SetState(
+            TopicPartition::new(topic, partition),
+            state,
+            PartitionEpoch(4),
+        )
     }
 
     #[test]

@@ -3,14 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{self, children, get, get_all, get_readable};
-use broker_common::zk::json::{self, BrokerInfo, LeaderAndIsr, TopicAssignment};
+use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::paths;
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::error;
 
-use super::{LiveBroker, Loaded, Reassignments};
+use super::{LeaderAndIsr, LiveBroker, Loaded, Reassignments, TopicAssignment};
 
 /// Everything in ZooKeeper that a controller needs, every watch set.
 pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
@@ -40,10 +41,10 @@ pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
 
 pub(super) async fn read_brokers(client: &ZkClient) -> Result<Vec<LiveBroker>, Error> {
     let ids = children(client, paths::BROKER_IDS, true).await?;
-    let ids: Vec<i32> = ids.iter().filter_map(|id| id.parse().ok()).collect();
+    let ids: Vec<BrokerId> = ids.iter().filter_map(|id| id.parse().ok()).collect();
     let nodes = get_all(
         client,
-        ids.iter().map(|id| paths::broker_id(*id)).collect(),
+        ids.iter().map(|id| paths::broker_id(id.get())).collect(),
         true,
     )
     .await?;
@@ -53,10 +54,10 @@ pub(super) async fn read_brokers(client: &ZkClient) -> Result<Vec<LiveBroker>, E
         match BrokerInfo::decode(&data) {
             Ok(info) => brokers.push(LiveBroker {
                 id,
-                epoch: stat.czxid,
+                epoch: BrokerEpoch(stat.czxid),
                 info,
             }),
-            Err(e) => error!("{}: {e}", paths::broker_id(id)),
+            Err(e) => error!("{}: {e}", paths::broker_id(id.get())),
         }
     }
     Ok(brokers)
@@ -91,8 +92,8 @@ fn decode_topic_node(name: &str, node: Option<access::Node>) -> Option<TopicNode
     let Some((data, stat)) = node else {
         return Some(None);
     };
-    match TopicAssignment::decode(&data) {
-        Ok(assignment) => Some(Some((assignment, stat.version))),
+    match json::TopicAssignment::decode(&data) {
+        Ok(assignment) => Some(Some((assignment.into_typed(), stat.version))),
         Err(e) => {
             error!("{}: {e}", paths::topic(name));
             None
@@ -100,10 +101,14 @@ fn decode_topic_node(name: &str, node: Option<access::Node>) -> Option<TopicNode
     }
 }
 
+pub(super) fn decode_state(data: &[u8]) -> Result<LeaderAndIsr, json::JsonError> {
+    json::LeaderAndIsr::decode(data).map(json::LeaderAndIsr::into_typed)
+}
+
 pub(super) async fn read_states(
     client: &ZkClient,
     partitions: Vec<(String, i32)>,
-) -> Result<Vec<(TopicPartition, LeaderAndIsr, i32)>, Error> {
+) -> Result<Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>, Error> {
     let paths = partitions
         .iter()
         .map(|(topic, partition)| paths::partition_state(topic, *partition));
@@ -112,8 +117,8 @@ pub(super) async fn read_states(
     for ((topic, partition), node) in partitions.into_iter().zip(nodes) {
         let Some((data, stat)) = node else { continue };
         let tp = TopicPartition::new(&topic, partition);
-        match LeaderAndIsr::decode(&data) {
-            Ok(state) => states.push((tp, state, stat.version)),
+        match decode_state(&data) {
+            Ok(state) => states.push((tp, state, PartitionEpoch(stat.version))),
             Err(e) => error!("state of {tp}: {e}"),
         }
     }
@@ -139,7 +144,8 @@ pub(super) async fn read_reassignments(client: &ZkClient) -> Result<Reassignment
             error!("{}: {e}", paths::REASSIGN_PARTITIONS);
             BTreeMap::new()
         });
-        (wanted, stat.version)
+        let typed = |(tp, replicas): (_, Vec<i32>)| (tp, BrokerId::list(&replicas));
+        (wanted.into_iter().map(typed).collect(), stat.version)
     }))
 }
 

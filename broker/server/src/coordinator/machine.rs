@@ -3,6 +3,7 @@
 
 use std::fmt::Debug;
 
+use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::kafka::encode::EncodeError;
@@ -100,13 +101,18 @@ pub trait Machine: Debug + Send + Sized + 'static {
     fn set_partition_count(&mut self, count: i32);
     /// Starts to load a partition that this broker leads now: its records follow through
     /// [`Self::load`].
-    fn begin_load(&mut self, partition: i32, epoch: i32);
+    fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch);
     /// The next records in the log's order. `false`: they are not wanted any more.
-    fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Self::Record>>) -> bool;
+    fn load(
+        &mut self,
+        partition: i32,
+        epoch: LeaderEpoch,
+        stored: Vec<Stored<Self::Record>>,
+    ) -> bool;
     /// All up to the log's end was read.
-    fn finish_load(&mut self, now: Now, partition: i32, epoch: i32);
+    fn finish_load(&mut self, now: Now, partition: i32, epoch: LeaderEpoch);
     /// Another broker leads the partition, or it is gone: every waiting request gets an error.
     fn unload(&mut self, partition: i32);
     /// The epoch in which this broker owns or loads the partition.
-    fn epoch_of(&self, partition: i32) -> Option<i32>;
+    fn epoch_of(&self, partition: i32) -> Option<LeaderEpoch>;
 }

@@ -2,16 +2,17 @@
 
 use std::collections::HashMap;
 
+use broker_common::ids::LeaderEpoch;
 use proto::kafka::ErrorCode;
 
 enum Ownership<L> {
     /// with what was read so far
     Loading {
-        epoch: i32,
+        epoch: LeaderEpoch,
         loading: Box<L>,
     },
     Owned {
-        epoch: i32,
+        epoch: LeaderEpoch,
     },
 }
 
@@ -47,7 +48,7 @@ impl<L: Default> Partitions<L> {
     }
 
     /// The epoch in which this broker is the partition's coordinator.
-    pub(crate) fn check(&self, partition: i32) -> Result<i32, ErrorCode> {
+    pub(crate) fn check(&self, partition: i32) -> Result<LeaderEpoch, ErrorCode> {
         match self.ours.get(&partition) {
             Some(Ownership::Owned { epoch }) => Ok(*epoch),
             Some(Ownership::Loading { .. }) => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
@@ -55,14 +56,18 @@ impl<L: Default> Partitions<L> {
         }
     }
 
-    pub(crate) fn begin_load(&mut self, partition: i32, epoch: i32) {
+    pub(crate) fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         let loading = Box::default();
         self.ours
             .insert(partition, Ownership::Loading { epoch, loading });
     }
 
     /// The collector of a load that is under way in this epoch.
-    pub(crate) fn load_in_progress(&mut self, partition: i32, epoch: i32) -> Option<&mut L> {
+    pub(crate) fn load_in_progress(
+        &mut self,
+        partition: i32,
+        epoch: LeaderEpoch,
+    ) -> Option<&mut L> {
         match self.ours.get_mut(&partition)? {
             Ownership::Loading { epoch: e, loading } if *e == epoch => Some(loading),
             _ => None,
@@ -70,7 +75,7 @@ impl<L: Default> Partitions<L> {
     }
 
     /// Owns the partition from now on, if it was loaded in this epoch. Gives what was read.
-    pub(crate) fn finish_load(&mut self, partition: i32, epoch: i32) -> Option<L> {
+    pub(crate) fn finish_load(&mut self, partition: i32, epoch: LeaderEpoch) -> Option<L> {
         self.load_in_progress(partition, epoch)?;
         match self.ours.insert(partition, Ownership::Owned { epoch })? {
             Ownership::Loading { loading, .. } => Some(*loading),
@@ -83,7 +88,7 @@ impl<L: Default> Partitions<L> {
     }
 
     /// The epoch in which this broker owns or loads the partition.
-    pub(crate) fn epoch_of(&self, partition: i32) -> Option<i32> {
+    pub(crate) fn epoch_of(&self, partition: i32) -> Option<LeaderEpoch> {
         self.ours.get(&partition).map(|o| match o {
             Ownership::Loading { epoch, .. } | Ownership::Owned { epoch } => *epoch,
         })

@@ -11,6 +11,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::records::Compression;
@@ -26,7 +27,7 @@ pub type Done = Box<dyn FnOnce(Result<i64, ErrorCode>) + Send>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LedPartition {
     pub partition: i32,
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
 }
 
 /// Appends to partitions of a coordinator's topic that this broker leads.
@@ -147,7 +148,10 @@ impl<M: Machine> Coordinator<M> {
                     content,
                 } => {
                     // none where it was given up in the same moment: the log refuses it
-                    let epoch = state.machine.epoch_of(partition).unwrap_or(-1);
+                    let epoch = state
+                        .machine
+                        .epoch_of(partition)
+                        .unwrap_or(LeaderEpoch::NONE);
                     let led = LedPartition { partition, epoch };
                     state.appends.push_back((id, led, content));
                 }
@@ -284,8 +288,8 @@ mod tests {
         let groups = groups(Box::new(Never));
         let reply = groups.submit_request(|coordinator, now, token| {
             coordinator.set_partition_count(1);
-            coordinator.begin_load(0, 0);
-            coordinator.finish_load(now, 0, 0);
+            coordinator.begin_load(0, LeaderEpoch(0));
+            coordinator.finish_load(now, 0, LeaderEpoch(0));
             let offset = |n| (TopicPartition::new("t", n), CommittedOffset::from_offset(1));
             let request = CommitRequest {
                 group_id: "g".repeat(30_000),
@@ -309,8 +313,8 @@ mod tests {
         let groups = groups(log);
         groups.with_machine(|coordinator, now| {
             coordinator.set_partition_count(1);
-            coordinator.begin_load(0, 0);
-            coordinator.finish_load(now, 0, 0);
+            coordinator.begin_load(0, LeaderEpoch(0));
+            coordinator.finish_load(now, 0, LeaderEpoch(0));
         });
         let commit = |coordinator: &mut GroupCoordinator, now, token, topic| {
             let request = CommitRequest {

@@ -10,6 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Isolation, LogError};
 use broker_storage::metadata::MetadataCache;
@@ -35,13 +36,13 @@ pub struct Loader<M: Machine> {
 }
 
 impl<M: Machine> LeadershipListener for Loader<M> {
-    fn leads(&self, topic: &str, partition: i32, leader_epoch: i32) {
+    fn leads(&self, topic: &str, partition: i32, leader_epoch: LeaderEpoch) {
         if topic == M::TOPIC {
             self.spawn_load(partition, leader_epoch);
         }
     }
 
-    fn leadership_lost(&self, topic: &str, partition: i32, _leader_epoch: i32) {
+    fn leadership_lost(&self, topic: &str, partition: i32, _leader_epoch: LeaderEpoch) {
         if topic == M::TOPIC {
             self.coordinator
                 .with_machine(|machine, _| machine.unload(partition));
@@ -50,7 +51,7 @@ impl<M: Machine> LeadershipListener for Loader<M> {
 }
 
 impl<M: Machine> Loader<M> {
-    fn spawn_load(&self, partition: i32, epoch: i32) {
+    fn spawn_load(&self, partition: i32, epoch: LeaderEpoch) {
         self.coordinator
             .with_machine(|machine, _| machine.begin_load(partition, epoch));
         let (coordinator, shards) = (self.coordinator.clone(), self.shards.clone());
@@ -124,7 +125,7 @@ async fn load<M: Machine>(
     coordinator: &Arc<Coordinator<M>>,
     shards: &Shards,
     partition: i32,
-    epoch: i32,
+    epoch: LeaderEpoch,
     buffer: usize,
 ) -> Result<(), LoadError> {
     let name = TopicPartition::new(M::TOPIC, partition);

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use bytes::Bytes;
@@ -432,12 +433,12 @@ impl Machine for GroupCoordinator {
         self.partitions.set_count(count);
     }
 
-    fn begin_load(&mut self, partition: i32, epoch: i32) {
+    fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         self.unload(partition);
         self.partitions.begin_load(partition, epoch);
     }
 
-    fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Record>>) -> bool {
+    fn load(&mut self, partition: i32, epoch: LeaderEpoch, stored: Vec<Stored<Record>>) -> bool {
         let loading = self.partitions.load_in_progress(partition, epoch);
         let is_wanted = loading.is_some();
         if let Some(loading) = loading {
@@ -448,7 +449,7 @@ impl Machine for GroupCoordinator {
         is_wanted
     }
 
-    fn finish_load(&mut self, now: Now, partition: i32, epoch: i32) {
+    fn finish_load(&mut self, now: Now, partition: i32, epoch: LeaderEpoch) {
         self.ctx.now = now;
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
@@ -481,7 +482,7 @@ impl Machine for GroupCoordinator {
         });
     }
 
-    fn epoch_of(&self, partition: i32) -> Option<i32> {
+    fn epoch_of(&self, partition: i32) -> Option<LeaderEpoch> {
         self.partitions.epoch_of(partition)
     }
 }

@@ -5,6 +5,7 @@ mod transactions;
 
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
@@ -35,8 +36,8 @@ impl World {
         });
         let mut coordinator = GroupCoordinator::new(config, now, random);
         coordinator.set_partition_count(1);
-        coordinator.begin_load(0, 0);
-        coordinator.finish_load(now, 0, 0);
+        coordinator.begin_load(0, LeaderEpoch(0));
+        coordinator.finish_load(now, 0, LeaderEpoch(0));
         Self {
             coordinator,
             now,
@@ -636,7 +637,7 @@ fn a_new_coordinator_knows_what_is_in_the_log() {
     w.commit(&id, 1, 42);
     let log = std::mem::take(&mut w.log);
     let mut fresh = World::quick();
-    fresh.coordinator.begin_load(0, 1);
+    fresh.coordinator.begin_load(0, LeaderEpoch(1));
     let who = Identity {
         member_id: id.clone(),
         group_instance_id: None,
@@ -648,8 +649,8 @@ fn a_new_coordinator_knows_what_is_in_the_log() {
     );
     let stored = (0..).zip(log);
     let stored = stored.map(|(offset, record)| Stored::Record(record, offset, None));
-    assert!(fresh.coordinator.load(0, 1, stored.collect()));
-    fresh.coordinator.finish_load(fresh.now, 0, 1);
+    assert!(fresh.coordinator.load(0, LeaderEpoch(1), stored.collect()));
+    fresh.coordinator.finish_load(fresh.now, 0, LeaderEpoch(1));
     assert_eq!(fresh.state(), "Stable");
     assert_eq!(fresh.committed(), Some(42));
     assert_eq!(fresh.heartbeat(&id, 1), ErrorCode::NONE);

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use proto::kafka::messages::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
@@ -29,7 +30,7 @@ use crate::txn::BLOCK_SIZE;
 
 /// Whether a request was meant for this broker's former registration, which is known once it has registered: the controller
 /// repeats what the former run has not answered, and this one would lead with what a power cut has left.
-async fn is_stale(call: &Call, broker_epoch: i64) -> bool {
+async fn is_stale(call: &Call, broker_epoch: BrokerEpoch) -> bool {
     call.broker.registered.wait().await;
     let current = call.broker.epoch();
     let stale = is_for_former_run(broker_epoch, current);
@@ -44,7 +45,7 @@ async fn is_stale(call: &Call, broker_epoch: i64) -> bool {
 
 pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handled {
     Handled::pending(async move {
-        if is_stale(&call, request.broker_epoch).await {
+        if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
             let error_code = ErrorCode::STALE_BROKER_EPOCH;
             return call.answer(&LeaderAndIsrResponse {
                 error_code,
@@ -64,7 +65,7 @@ pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handle
 
 pub(super) fn update_metadata(call: Call, request: UpdateMetadataRequest) -> Handled {
     Handled::pending(async move {
-        if is_stale(&call, request.broker_epoch).await {
+        if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
             let error_code = ErrorCode::STALE_BROKER_EPOCH;
             return call.answer(&UpdateMetadataResponse {
                 error_code,
@@ -77,7 +78,7 @@ pub(super) fn update_metadata(call: Call, request: UpdateMetadataRequest) -> Han
 
 pub(super) fn stop_replica(call: Call, request: StopReplicaRequest) -> Handled {
     Handled::pending(async move {
-        if is_stale(&call, request.broker_epoch).await {
+        if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
             let error_code = ErrorCode::STALE_BROKER_EPOCH;
             return call.answer(&StopReplicaResponse {
                 error_code,
@@ -106,8 +107,8 @@ pub(super) async fn ask_controller<T>(
 pub(super) fn controlled_shutdown(call: Call, request: ControlledShutdownRequest) -> Handled {
     Handled::pending(async move {
         let remaining = ask_controller(&call, |answer| ControllerRequest::ControlledShutdown {
-            broker: request.broker_id,
-            broker_epoch: request.broker_epoch,
+            broker: BrokerId(request.broker_id),
+            broker_epoch: BrokerEpoch(request.broker_epoch),
             answer,
         });
         let mut response = ControlledShutdownResponse::default();
@@ -129,8 +130,8 @@ pub(super) fn controlled_shutdown(call: Call, request: ControlledShutdownRequest
 pub(super) fn allocate_producer_ids(call: Call, request: AllocateProducerIdsRequest) -> Handled {
     Handled::pending(async move {
         let block = ask_controller(&call, |answer| ControllerRequest::ProducerIds {
-            broker: request.broker_id,
-            broker_epoch: request.broker_epoch,
+            broker: BrokerId(request.broker_id),
+            broker_epoch: BrokerEpoch(request.broker_epoch),
             answer,
         });
         let mut response = AllocateProducerIdsResponse::default();
@@ -204,8 +205,8 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
             });
         }
         let answers = ask_controller(&call, |answer| ControllerRequest::ChangeIsr {
-            leader: request.broker_id,
-            broker_epoch: request.broker_epoch,
+            leader: BrokerId(request.broker_id),
+            broker_epoch: BrokerEpoch(request.broker_epoch),
             proposals,
             answer,
         });
@@ -223,11 +224,11 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
                     let place = &mut response.topics[topic].partitions[partition];
                     match answer {
                         Ok((state, version)) => {
-                            place.leader_id = state.leader;
-                            place.leader_epoch = state.leader_epoch;
-                            place.isr = state.isr;
+                            place.leader_id = state.leader.get();
+                            place.leader_epoch = state.leader_epoch.get();
+                            place.isr = BrokerId::numbers(&state.isr);
                             place.leader_recovery_state = state.recovery;
-                            place.partition_epoch = version;
+                            place.partition_epoch = version.get();
                         }
                         Err(ErrorCode::INELIGIBLE_REPLICA) if call.api_version < 2 => {
                             place.error_code = ErrorCode::OPERATION_NOT_ATTEMPTED;
@@ -256,14 +257,14 @@ fn parse_isr_change(
     let with_epochs = partition.new_isr_with_epochs.iter();
     let mut isr = partition.new_isr;
     isr.extend(with_epochs.clone().map(|replica| replica.broker_id));
-    let isr_epochs = with_epochs.map(|replica| replica.broker_epoch);
+    let isr_epochs = with_epochs.map(|replica| BrokerEpoch(replica.broker_epoch));
     SubmittedIsrChange {
         tp: TopicPartition::new(topic, partition.partition_index),
-        leader_epoch: partition.leader_epoch,
-        isr,
+        leader_epoch: LeaderEpoch(partition.leader_epoch),
+        isr: BrokerId::list(&isr),
         isr_epochs: isr_epochs.collect(),
         recovery: partition.leader_recovery_state,
-        version: partition.partition_epoch,
+        version: PartitionEpoch(partition.partition_epoch),
         keeps_refused: api_version == 0,
     }
 }

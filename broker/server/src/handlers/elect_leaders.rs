@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::elect_leaders::{
@@ -66,14 +67,14 @@ fn all_partitions(image: &ClusterImage) -> Vec<TopicPartition> {
 async fn wait(
     call: &Call,
     partitions: &[TopicPartition],
-    results: &mut [Result<i32, Refusal>],
+    results: &mut [Result<BrokerId, Refusal>],
     timeout_ms: i32,
 ) {
-    let leads = |image: &ClusterImage, tp: &TopicPartition, leader: i32| {
+    let leads = |image: &ClusterImage, tp: &TopicPartition, leader: BrokerId| {
         let known = image.partition(&tp.topic, tp.partition);
-        known.is_some_and(|partition| partition.leader == leader)
+        known.is_some_and(|partition| BrokerId(partition.leader) == leader)
     };
-    let elected: Vec<(&TopicPartition, i32)> = partitions
+    let elected: Vec<(&TopicPartition, BrokerId)> = partitions
         .iter()
         .zip(results.iter())
         .filter_map(|(tp, result)| Some((tp, *result.as_ref().ok()?)))
@@ -100,7 +101,7 @@ async fn wait(
 /// A request for all partitions gets no answer for those that were led as wanted.
 fn response(
     partitions: &[TopicPartition],
-    results: Vec<Result<i32, Refusal>>,
+    results: Vec<Result<BrokerId, Refusal>>,
     reports_all: bool,
 ) -> ElectLeadersResponse {
     let mut topics: Vec<ReplicaElectionResult> = Vec::new();

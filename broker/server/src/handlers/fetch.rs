@@ -7,6 +7,7 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::fetch::convert::{self, ConvertError, Stored};
 use broker_storage::fetch::plan::Budget;
@@ -71,7 +72,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         any_replica: follower.is_none() && call.api_version >= FROM_ANY_REPLICA,
         near,
         limits: Limits::new(&call, &request, follower.is_some()),
-        follower: follower.map(|id| (id, request.replica_state.replica_epoch)),
+        follower: follower.map(|id| (id, BrokerEpoch(request.replica_state.replica_epoch))),
         context,
         image,
         call,
@@ -141,14 +142,18 @@ impl Limits {
 }
 
 /// Brokers in the consumer's rack, if this one is elsewhere (RackAwareReplicaSelector).
-fn brokers_in_rack(call: &Call, rack: &str, image: &ClusterImage) -> Option<Arc<[i32]>> {
+fn brokers_in_rack(call: &Call, rack: &str, image: &ClusterImage) -> Option<Arc<[BrokerId]>> {
     if rack.is_empty() || !call.broker.config().has_rack_aware_selector() {
         return None;
     }
     let is_there = |node: &&Arc<Node>| node.rack.as_deref() == Some(rack);
-    let near = image.nodes.values().filter(is_there).map(|node| node.id);
-    let near: Arc<[i32]> = near.collect();
-    (!near.is_empty() && !near.contains(&call.broker.id)).then_some(near)
+    let near = image
+        .nodes
+        .values()
+        .filter(is_there)
+        .map(|node| BrokerId(node.id));
+    let near: Arc<[BrokerId]> = near.collect();
+    (!near.is_empty() && !near.contains(&BrokerId(call.broker.id))).then_some(near)
 }
 
 fn size(bytes: i32) -> usize {
@@ -175,10 +180,10 @@ struct Fetch {
     call: Call,
     limits: Limits,
     /// the broker that fetches to have a replica, and the epoch of its registration
-    follower: Option<(i32, i64)>,
+    follower: Option<(BrokerId, BrokerEpoch)>,
     /// consumers may read from followers
     any_replica: bool,
-    near: Option<Arc<[i32]>>,
+    near: Option<Arc<[BrokerId]>>,
     context: Context,
     image: Arc<ClusterImage>,
     /// the answer has records that were rewritten
@@ -219,8 +224,8 @@ impl Fetch {
             offset: one.fetch_offset,
             max_bytes: size(one.max_bytes),
             isolation: self.limits.isolation,
-            leader_epoch: (one.leader_epoch >= 0).then_some(one.leader_epoch),
-            last_fetched_epoch: (one.last_fetched_epoch >= 0).then_some(one.last_fetched_epoch),
+            leader_epoch: one.leader_epoch.known(),
+            last_fetched_epoch: one.last_fetched_epoch.known(),
             follower: self
                 .follower
                 .map(|(id, epoch)| FollowerFetch::new(id, epoch, one.log_start_offset)),
@@ -360,10 +365,10 @@ impl Fetch {
             last_stable_offset: plan.offsets.last_stable,
             log_start_offset: plan.offsets.log_start,
             aborted_transactions: aborted,
-            preferred_read_replica: plan.nearest.unwrap_or(-1),
+            preferred_read_replica: plan.nearest.unwrap_or(BrokerId::NONE).get(),
             diverging_epoch: plan.diverging.map_or_else(EpochEndOffset::default, |end| {
                 EpochEndOffset {
-                    epoch: end.epoch,
+                    epoch: end.epoch.get(),
                     end_offset: end.end_offset,
                     ..EpochEndOffset::default()
                 }

@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::log::{Isolation, LogError};
@@ -30,7 +31,7 @@ const LATEST_TIERED: i64 = -5;
 /// of a few megabytes could ask for more than there is memory, and hold up the log meanwhile.
 const MAX_REPEATED_PARTITIONS: usize = 100;
 
-type Question = (TopicPartition, OffsetQuery, Option<i32>);
+type Question = (TopicPartition, OffsetQuery, Option<LeaderEpoch>);
 
 /// Answer for a partition before the logs are read.
 enum Precheck {
@@ -72,8 +73,7 @@ fn precheck_partitions(
                     .and_then(|query| known.map(|()| query))
                 {
                     Ok(query) => {
-                        let epoch = asked.current_leader_epoch;
-                        let epoch = (epoch >= 0).then_some(epoch);
+                        let epoch = LeaderEpoch(asked.current_leader_epoch).known();
                         questions.push((partition(&topic.name, index), query, epoch));
                         Precheck::Asked(index)
                     }
@@ -198,7 +198,7 @@ fn partition_response(
             response.timestamp = found.timestamp;
             response.offset = found.offset;
             if version >= 4 {
-                response.leader_epoch = found.leader_epoch.unwrap_or(-1);
+                response.leader_epoch = found.leader_epoch.unwrap_or(LeaderEpoch::NONE).get();
             }
         }
         Ok(OffsetsFound::One(None)) => {}

@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use broker_common::ids::BrokerId;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::metadata::{ClusterImage, PartitionImage, TopicImage};
 use proto::kafka::messages::metadata::{
@@ -146,7 +147,7 @@ fn refused_vouch(call: &Call, image: &ClusterImage) -> Option<i32> {
         && call
             .broker
             .lease
-            .with(|lease, now| lease.vouch_for(asker, now));
+            .with(|lease, now| lease.vouch_for(BrokerId(asker), now));
     (!vouches).then_some(asker)
 }
 

@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use broker_common::clock::now_ms;
+use broker_common::ids::LeaderEpoch;
 use broker_storage::log::{self, LogConfig, LogError};
 use broker_storage::shard::{AppendItem, Checked, OffsetsFound};
 use proto::records::{BatchHeader, Origin};
@@ -65,7 +66,7 @@ fn validate_item(item: &AppendItem, config: &LogConfig, scratch: &mut Vec<u8>) -
     let begun = Instant::now();
     let name = item.partition.to_string();
     // offset and epoch are the shard's to give
-    let rules = config.validator(&name, Origin::Client, -1, now_ms());
+    let rules = config.validator(&name, Origin::Client, LeaderEpoch::NONE, now_ms());
     let result = rules.validate(&item.records, 0, scratch);
     Checked {
         result,

@@ -1,6 +1,7 @@
 //! OffsetForLeaderEpoch: where the log of a leader epoch ends (KIP-101, KIP-320). Mirrors
 //! kafka.server.ReplicaManager.lastOffsetForLeaderEpoch.
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::security::{Operation, ResourceType};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::offset_for_leader_epoch::{
@@ -28,13 +29,13 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
             for asked in &topic.partitions {
                 let found = end_of_epoch(&call, &denied, &topic.topic, asked).await;
                 let (error_code, (leader_epoch, end_offset)) = match found {
-                    Ok(found) => (ErrorCode::NONE, found.unwrap_or((-1, -1))),
-                    Err(error_code) => (error_code, (-1, -1)),
+                    Ok(found) => (ErrorCode::NONE, found.unwrap_or((LeaderEpoch::NONE, -1))),
+                    Err(error_code) => (error_code, (LeaderEpoch::NONE, -1)),
                 };
                 partitions.push(EpochEndOffset {
                     error_code,
                     partition: asked.partition,
-                    leader_epoch,
+                    leader_epoch: leader_epoch.get(),
                     end_offset,
                     ..EpochEndOffset::default()
                 });
@@ -54,12 +55,13 @@ async fn end_of_epoch(
     denied: &DeniedNames,
     topic: &str,
     asked: &OffsetForLeaderPartition,
-) -> Result<Option<(i32, i64)>, ErrorCode> {
+) -> Result<Option<(LeaderEpoch, i64)>, ErrorCode> {
     check_allowed(denied, &call.broker.metadata.load(), topic, asked.partition)?;
     let shards = call.broker.shards();
-    let (current, epoch) = (asked.current_leader_epoch, asked.leader_epoch);
+    let current = LeaderEpoch(asked.current_leader_epoch).known();
+    let epoch = LeaderEpoch(asked.leader_epoch);
     let found = shards.run_on(partition(topic, asked.partition), move |hosted| {
-        hosted.check_leader((current >= 0).then_some(current))?;
+        hosted.check_leader(current)?;
         Ok(hosted.log.end_offset_for_epoch(epoch))
     });
     match found.await {

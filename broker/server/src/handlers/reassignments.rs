@@ -1,6 +1,7 @@
 //! AlterPartitionReassignments and ListPartitionReassignments: both are the controller's. Mirrors
 //! KafkaApis.handleAlterPartitionReassignmentsRequest and handleListPartitionReassignmentsRequest.
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::Str;
 use proto::kafka::messages::alter_partition_reassignments::{
@@ -26,7 +27,7 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
         for topic in unique_by(&request.topics, |topic| &topic.name) {
             for partition in unique_by(&topic.partitions, |partition| partition.partition_index) {
                 let tp = TopicPartition::new(&topic.name, partition.partition_index);
-                requests.push((tp, partition.replicas.clone()));
+                requests.push((tp, partition.replicas.as_deref().map(BrokerId::list)));
             }
         }
         let partitions: Vec<TopicPartition> = requests.iter().map(|(tp, _)| tp.clone()).collect();
@@ -86,9 +87,9 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                 for (tp, assignment) in under_way {
                     let partition = OngoingPartitionReassignment {
                         partition_index: tp.partition,
-                        replicas: assignment.replicas,
-                        adding_replicas: assignment.adding,
-                        removing_replicas: assignment.removing,
+                        replicas: BrokerId::numbers(&assignment.replicas),
+                        adding_replicas: BrokerId::numbers(&assignment.adding),
+                        removing_replicas: BrokerId::numbers(&assignment.removing),
                         ..OngoingPartitionReassignment::default()
                     };
                     match response.topics.last_mut() {

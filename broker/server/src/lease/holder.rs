@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::PartitionImage;
 use broker_storage::mutants::{self, Mutant};
@@ -25,17 +26,17 @@ pub struct Lease {
     /// renewals that are sent before this moment are short
     short_until_ms: u64,
     /// the last broker epoch whose partitions others may have taken over
-    lost_epoch: Option<i64>,
+    lost_epoch: Option<BrokerEpoch>,
     /// the latest broker epoch in a LeaderAndIsr
-    informed_epoch: i64,
+    informed_epoch: BrokerEpoch,
     /// ends of the vouches for this broker, by the broker that gave them
-    vouches: BTreeMap<i32, u64>,
+    vouches: BTreeMap<BrokerId, u64>,
     /// ends of this broker's vouches for others
-    given: BTreeMap<i32, u64>,
+    given: BTreeMap<BrokerId, u64>,
     /// brokers that this one may have succeeded, and that its metadata may still list
-    succeeded: BTreeSet<i32>,
+    succeeded: BTreeSet<BrokerId>,
     /// ISRs that may be in force before the metadata has them, with the partition epoch that they replace
-    proposed: BTreeMap<TopicPartition, (i32, Vec<i32>)>,
+    proposed: BTreeMap<TopicPartition, (PartitionEpoch, Vec<BrokerId>)>,
 }
 
 impl Lease {
@@ -74,7 +75,7 @@ impl Lease {
     }
 
     /// The registration with this broker epoch was replaced or deleted, or its session has expired.
-    pub fn on_registration_lost(&mut self, epoch: i64) {
+    pub fn on_registration_lost(&mut self, epoch: BrokerEpoch) {
         if self.until_ms.is_none() {
             return;
         }
@@ -86,9 +87,9 @@ impl Lease {
     }
 
     /// A LeaderAndIsr is applied. Controllers before 2.2 send the broker epoch -1.
-    pub fn on_leader_and_isr(&mut self, broker_epoch: i64) {
+    pub fn on_leader_and_isr(&mut self, broker_epoch: BrokerEpoch) {
         self.informed_epoch = self.informed_epoch.max(broker_epoch);
-        let is_still_lost = |lost: &i64| (0..=*lost).contains(&broker_epoch);
+        let is_still_lost = |lost: &BrokerEpoch| (BrokerEpoch(0)..=*lost).contains(&broker_epoch);
         self.lost_epoch = self.lost_epoch.filter(is_still_lost);
     }
 
@@ -116,12 +117,17 @@ impl Lease {
     }
 
     /// `peer` has listed this broker in its answer to a request of `sent_ms`.
-    pub fn on_vouch(&mut self, peer: i32, sent_ms: u64) {
+    pub fn on_vouch(&mut self, peer: BrokerId, sent_ms: u64) {
         self.vouches.insert(peer, sent_ms + VOUCH_MS);
     }
 
     /// Notes an ISR that this broker, as leader, is about to ask for in place of the one of `partition_epoch`.
-    pub fn on_isr_proposed(&mut self, tp: &TopicPartition, partition_epoch: i32, isr: &[i32]) {
+    pub fn on_isr_proposed(
+        &mut self,
+        tp: &TopicPartition,
+        partition_epoch: PartitionEpoch,
+        isr: &[BrokerId],
+    ) {
         let (epoch, members) = self.proposed.entry(tp.clone()).or_default();
         *epoch = partition_epoch;
         members.extend(isr);
@@ -130,15 +136,19 @@ impl Lease {
     }
 
     /// Forgets the proposals that the metadata has overtaken. `epoch_of` gives a partition's epoch there.
-    pub fn forget_proposals(&mut self, epoch_of: impl Fn(&TopicPartition) -> Option<i32>) {
-        let is_open = |tp: &TopicPartition, epoch: i32| epoch_of(tp).is_some_and(|e| e <= epoch);
+    pub fn forget_proposals(
+        &mut self,
+        epoch_of: impl Fn(&TopicPartition) -> Option<PartitionEpoch>,
+    ) {
+        let is_open =
+            |tp: &TopicPartition, epoch: PartitionEpoch| epoch_of(tp).is_some_and(|e| e <= epoch);
         self.proposed.retain(|tp, (epoch, _)| is_open(tp, *epoch));
     }
 
     /// Whether broker `id`, this one, can be sure that no other has taken over the partition.
     pub fn may_lead(
         &self,
-        id: i32,
+        id: BrokerId,
         topic: &str,
         partition: &PartitionImage,
         is_unclean: bool,
@@ -156,17 +166,20 @@ impl Lease {
             false => &partition.isr,
         };
         // a broker lists a new registration as well, whichever partitions it has taken over from the former one
-        let vouches = |peer: &i32| {
+        let vouches = |peer: &BrokerId| {
             self.lost_epoch.is_none() && self.vouches.get(peer).is_some_and(|end| now_ms < *end)
         };
+        let proposed = proposed.into_iter().flat_map(|(_, isr)| isr);
         let mut successors = eligible
             .iter()
-            .chain(proposed.into_iter().flat_map(|p| &p.1));
-        successors.all(|peer| *peer == id || vouches(peer))
+            .copied()
+            .map(BrokerId)
+            .chain(proposed.copied());
+        successors.all(|peer| peer == id || vouches(&peer))
     }
 
     /// Whether this broker vouches for one that its metadata lists. If so, it takes nothing over from it for a while.
-    pub fn vouch_for(&mut self, peer: i32, now_ms: u64) -> bool {
+    pub fn vouch_for(&mut self, peer: BrokerId, now_ms: u64) -> bool {
         let vouches = !self.succeeded.contains(&peer);
         if vouches {
             self.given.insert(peer, now_ms + VOUCH_MS);
@@ -178,7 +191,7 @@ impl Lease {
     /// the last of them expires: the request has to wait that long.
     pub fn before_leader_and_isr(
         &mut self,
-        id: i32,
+        id: BrokerId,
         request: &LeaderAndIsrRequest,
         now_ms: u64,
     ) -> u64 {
@@ -189,11 +202,12 @@ impl Lease {
         let states = grouped.flat_map(|topic| &topic.partition_states);
         let states = states.chain(&request.ungrouped_partition_states);
         let mut until_ms = now_ms;
-        for state in states.filter(|state| state.leader == id) {
+        for state in states.filter(|state| BrokerId(state.leader) == id) {
             // a leader that is replaced leaves the ISR in the same write
-            for peer in state.replicas.iter().filter(|r| !state.isr.contains(r)) {
-                self.succeeded.insert(*peer);
-                until_ms = until_ms.max(self.given.get(peer).copied().unwrap_or(0));
+            let outside = state.replicas.iter().filter(|r| !state.isr.contains(r));
+            for peer in outside.copied().map(BrokerId) {
+                self.succeeded.insert(peer);
+                until_ms = until_ms.max(self.given.get(&peer).copied().unwrap_or(0));
             }
         }
         until_ms - now_ms
@@ -219,7 +233,7 @@ mod tests {
             leader: 1,
             leader_epoch: 0,
             controller_epoch: 1,
-            partition_epoch: 4,
+            partition_epoch: PartitionEpoch(4),
             isr: isr.to_vec(),
             replicas: vec![1, 2, 3],
             offline: Vec::new(),
@@ -227,7 +241,7 @@ mod tests {
     }
 
     fn may_lead(lease: &Lease, isr: &[i32], now_ms: u64) -> bool {
-        lease.may_lead(1, "t", &partition(isr), false, now_ms)
+        lease.may_lead(BrokerId(1), "t", &partition(isr), false, now_ms)
     }
 
     fn renewed_at_zero(announced_ms: u64) -> Lease {
@@ -250,7 +264,7 @@ mod tests {
     fn broker_without_a_lease_always_leads() {
         let mut lease = Lease::new(0);
         lease.on_watcher_lost(0);
-        lease.on_registration_lost(7);
+        lease.on_registration_lost(BrokerEpoch(7));
         assert!(may_lead(&lease, &[1, 2], 1 << 40));
     }
 
@@ -271,8 +285,8 @@ mod tests {
     fn partition_is_led_while_all_possible_successors_vouch() {
         let mut lease = renewed_at_zero(3000);
         assert!(may_lead(&lease, &[1], 9000));
-        assert!(!lease.may_lead(1, "t", &partition(&[1]), true, 9000));
-        lease.on_vouch(2, 8000);
+        assert!(!lease.may_lead(BrokerId(1), "t", &partition(&[1]), true, 9000));
+        lease.on_vouch(BrokerId(2), 8000);
         assert!(may_lead(&lease, &[1, 2], 9999));
         assert!(!may_lead(&lease, &[1, 2], 10_000));
         assert!(!may_lead(&lease, &[1, 2, 3], 9000));
@@ -281,23 +295,27 @@ mod tests {
     #[test]
     fn proposed_isr_member_is_a_possible_successor() {
         let mut lease = renewed_at_zero(3000);
-        lease.on_isr_proposed(&TopicPartition::new("t", 0), 4, &[1, 2]);
-        lease.forget_proposals(|_| Some(4));
+        lease.on_isr_proposed(
+            &TopicPartition::new("t", 0),
+            PartitionEpoch(4),
+            &[1, 2].map(BrokerId),
+        );
+        lease.forget_proposals(|_| Some(PartitionEpoch(4)));
         assert!(!may_lead(&lease, &[1], 9000));
-        lease.forget_proposals(|_| Some(5));
+        lease.forget_proposals(|_| Some(PartitionEpoch(5)));
         assert!(may_lead(&lease, &[1], 9000));
     }
 
     #[test]
     fn replaced_broker_waits_for_the_state_of_its_new_epoch() {
         let mut lease = renewed_at_zero(0);
-        lease.on_registration_lost(7);
+        lease.on_registration_lost(BrokerEpoch(7));
         lease.on_renewed(100, SESSION_MS);
-        lease.on_vouch(2, 100);
-        lease.on_leader_and_isr(7);
+        lease.on_vouch(BrokerId(2), 100);
+        lease.on_leader_and_isr(BrokerEpoch(7));
         assert!(!may_lead(&lease, &[1, 2], 200));
         assert!(may_lead(&lease, &[1], 200));
-        lease.on_leader_and_isr(9);
+        lease.on_leader_and_isr(BrokerEpoch(9));
         assert!(may_lead(&lease, &[1, 2], 200));
     }
 
@@ -313,13 +331,14 @@ mod tests {
             ..Default::default()
         };
         let mut lease = renewed_at_zero(0);
-        assert!(lease.vouch_for(1, 100));
-        let mut wait = |leader, isr| lease.before_leader_and_isr(2, &request(leader, isr), 600);
+        assert!(lease.vouch_for(BrokerId(1), 100));
+        let mut wait =
+            |leader, isr| lease.before_leader_and_isr(BrokerId(2), &request(leader, isr), 600);
         assert_eq!(wait(3, &[2, 3]), 0);
         assert_eq!(wait(2, &[1, 2]), 0);
         assert_eq!(wait(2, &[2, 3]), 1500);
-        assert!(!lease.vouch_for(1, 700));
+        assert!(!lease.vouch_for(BrokerId(1), 700));
         lease.on_update_metadata();
-        assert!(lease.vouch_for(1, 3000));
+        assert!(lease.vouch_for(BrokerId(1), 3000));
     }
 }

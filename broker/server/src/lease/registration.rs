@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::access::{get, retry};
 use broker_common::zk::json::{BrokerInfo, LeaseMark};
 use broker_common::zk::paths;
@@ -16,7 +17,7 @@ use tracing::info;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renewal {
     /// with the broker epoch of the registration
-    Held(i64),
+    Held(BrokerEpoch),
     /// others may lead this broker's partitions: see [`register_again`]
     Replaced,
     /// a client has deleted the registration
@@ -25,8 +26,8 @@ pub enum Renewal {
 
 /// Renews the lease of broker `id`, this one, and watches its registration. Removes a suspicion by writing `info`.
 /// Makes one attempt, since the lease counts from the moment of this call.
-pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Renewal, Error> {
-    let path = paths::broker_id(id);
+pub async fn renew(client: &ZkClient, id: BrokerId, info: &BrokerInfo) -> Result<Renewal, Error> {
+    let path = paths::broker_id(id.get());
     client.sync(&path).await?;
     loop {
         let (data, stat) = match client.get_data(&path, true).await {
@@ -38,7 +39,7 @@ pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Rene
         }
         let found = BrokerInfo::decode(&data.unwrap_or_default());
         match found.map_or(LeaseMark::Held, |found| found.mark()) {
-            LeaseMark::Held => return Ok(Renewal::Held(stat.czxid)),
+            LeaseMark::Held => return Ok(Renewal::Held(BrokerEpoch(stat.czxid))),
             LeaseMark::Replaced => return Ok(Renewal::Replaced),
             LeaseMark::Suspected => {}
         }
@@ -58,8 +59,12 @@ pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Rene
 
 /// Exchanges a replaced registration for one with a new broker epoch. It is one step, so that our controller never sees the
 /// broker unregistered and elects uncleanly. Java's treats it as a restart.
-pub async fn register_again(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<(), Error> {
-    let path = paths::broker_id(id);
+pub async fn register_again(
+    client: &ZkClient,
+    id: BrokerId,
+    info: &BrokerInfo,
+) -> Result<(), Error> {
+    let path = paths::broker_id(id.get());
     let delete = Op::Delete {
         path: path.clone(),
         version: -1,
@@ -80,11 +85,11 @@ pub async fn register_again(client: &ZkClient, id: i32, info: &BrokerInfo) -> Re
 /// `required_wait_ms` is that of the [`FailureDetector`](super::FailureDetector), at the moment of each call.
 pub async fn replace(
     client: &ZkClient,
-    id: i32,
-    epoch: i64,
+    id: BrokerId,
+    epoch: BrokerEpoch,
     required_wait_ms: impl Fn() -> Option<u64>,
 ) -> Result<bool, Error> {
-    let path = paths::broker_id(id);
+    let path = paths::broker_id(id.get());
     let Some((info, mut stat)) = read(client, &path, epoch).await? else {
         return Ok(false);
     };
@@ -117,10 +122,10 @@ pub async fn replace(
 async fn read(
     client: &ZkClient,
     path: &str,
-    epoch: i64,
+    epoch: BrokerEpoch,
 ) -> Result<Option<(BrokerInfo, Stat)>, Error> {
     let node = get(client, path, false).await?;
-    let node = node.filter(|(_, stat)| stat.czxid == epoch);
+    let node = node.filter(|(_, stat)| BrokerEpoch(stat.czxid) == epoch);
     let node = node.and_then(|(data, stat)| Some((BrokerInfo::decode(&data).ok()?, stat)));
     Ok(node.filter(|(info, _)| info.lease.is_some()))
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::{access, paths};
 use proto_client::zk_client::{Error, ZkClient};
@@ -17,8 +18,8 @@ pub struct DeadController {
     /// its session, which owns /controller still
     pub session: i64,
     /// its broker
-    pub id: i32,
-    pub broker_epoch: i64,
+    pub id: BrokerId,
+    pub broker_epoch: BrokerEpoch,
 }
 
 /// Resolves when the controller of this moment is replaced, which may be never.
@@ -61,8 +62,8 @@ pub async fn look_up_controller(
     };
     let found = DeadController {
         session: controller.ephemeral_owner,
-        id,
-        broker_epoch: stat.czxid,
+        id: BrokerId(id),
+        broker_epoch: BrokerEpoch(stat.czxid),
     };
     let info = BrokerInfo::decode(&data).ok();
     Ok(info.map(|info| (found, info)))

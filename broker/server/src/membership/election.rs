@@ -1,6 +1,7 @@
 //! The election of the controller in ZooKeeper. The broker that creates /controller and increments /controller_epoch in one
 //! step wins. Mirrors KafkaController.elect and KafkaZkClient.registerControllerAndIncrementControllerEpoch.
 
+use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_common::zk::{access, json, paths};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
@@ -16,7 +17,7 @@ pub enum ElectionResult {
     /// another broker is the controller
     Elsewhere,
     Here {
-        epoch: i32,
+        epoch: ControllerEpoch,
         /// of the znode /controller_epoch, by which this controller's writes are fenced
         epoch_version: i32,
     },
@@ -25,7 +26,7 @@ pub enum ElectionResult {
 /// Competes for /controller, watching it in any case. `dead`: takes it from this one.
 pub async fn try_become_controller(
     client: &ZkClient,
-    id: i32,
+    id: BrokerId,
     now_ms: i64,
     dead: Option<DeadController>,
 ) -> Result<ElectionResult, ControlLoss> {
@@ -68,13 +69,16 @@ pub async fn try_become_controller(
         }
         let text = String::from_utf8_lossy(&data);
         let last: Option<i32> = text.trim().parse().ok();
-        let Some(epoch) = last.and_then(|last| last.checked_add(1)) else {
+        let Some(epoch) = last
+            .and_then(|last| last.checked_add(1))
+            .map(ControllerEpoch)
+        else {
             return Err(ControlLoss::NoEpoch(text.into_owned()));
         };
         claim.extend([
             Op::Create {
                 path: paths::CONTROLLER.into(),
-                data: Some(json::encode_controller(id, now_ms).into()),
+                data: Some(json::encode_controller(id.get(), now_ms).into()),
                 acl: vec![OwnedAcl::OPEN],
                 mode: CreateMode::Ephemeral,
                 ttl: -1,
@@ -111,8 +115,8 @@ pub async fn try_become_controller(
 /// Records why broker `id` was elected. `former`: the last controller that it knew.
 pub(super) async fn record_election(
     client: &ZkClient,
-    (id, epoch): (i32, i32),
-    former: Option<i32>,
+    (id, epoch): (BrokerId, ControllerEpoch),
+    former: Option<BrokerId>,
     dead: Option<DeadController>,
 ) {
     let why = match (dead, former) {
@@ -125,7 +129,7 @@ pub(super) async fn record_election(
             "it was the controller before, and had resigned or lost its ZooKeeper session, or /controller was deleted".to_owned()
         }
         (None, Some(former)) => {
-            let what = match client.exists(&paths::broker_id(former), false).await {
+            let what = match client.exists(&paths::broker_id(former.get()), false).await {
                 Ok(None) => "stopped or lost its ZooKeeper session",
                 _ => "lost /controller: a client deleted it, or that broker resigned or restarted",
             };

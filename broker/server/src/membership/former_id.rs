@@ -324,6 +324,7 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use broker_common::ids::{ControllerEpoch, LeaderEpoch};
 
     #[test]
     fn the_new_id_has_the_places_of_the_former() {
@@ -345,9 +346,9 @@ mod tests {
         assert_eq!(both, [1], "no broker has a replica twice");
         let mut state = LeaderAndIsr {
             leader: 0,
-            leader_epoch: 5,
+            leader_epoch: LeaderEpoch(5),
             isr: vec![0, 2],
-            controller_epoch: 1,
+            controller_epoch: ControllerEpoch(1),
             recovery: 0,
             before: None,
         };

@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto_client::kafka_client::{CallError, Connection, Options};
@@ -69,14 +70,14 @@ async fn renew(broker: &Broker, client: &ZkClient, info: &BrokerInfo, inbox: &In
     let mut is_missing = false;
     loop {
         let sent_ms = broker.lease.now_ms();
-        match lease::renew(client, broker.id, info).await {
+        match lease::renew(client, BrokerId(broker.id), info).await {
             Ok(Renewal::Held(epoch)) => {
                 broker.set_epoch(epoch);
                 record_renewal(broker, client, sent_ms);
             }
             Ok(Renewal::Replaced) => {
                 record_loss(broker);
-                match lease::register_again(client, broker.id, info).await {
+                match lease::register_again(client, BrokerId(broker.id), info).await {
                     Ok(()) => report_replacement(),
                     Err(_) => sleep(RETRY_BACKOFF).await,
                 }
@@ -135,7 +136,7 @@ async fn collect_vouches(broker: &Arc<Broker>) -> Infallible {
         while due_in_ms() == 0 {
             let image = broker.metadata.load_full();
             for peer in image.nodes.keys().filter(|peer| asked.insert(**peer)) {
-                tasks.spawn(ask_for_vouches(broker.clone(), *peer));
+                tasks.spawn(ask_for_vouches(broker.clone(), BrokerId(*peer)));
             }
             if !broker.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
                 warn!(
@@ -151,7 +152,7 @@ async fn collect_vouches(broker: &Arc<Broker>) -> Infallible {
     }
 }
 
-async fn ask_for_vouches(broker: Arc<Broker>, peer: i32) {
+async fn ask_for_vouches(broker: Arc<Broker>, peer: BrokerId) {
     loop {
         // a broker that cannot be asked gives no vouch
         let _ = ask_over_one_connection(&broker, peer).await;
@@ -159,7 +160,7 @@ async fn ask_for_vouches(broker: Arc<Broker>, peer: i32) {
     }
 }
 
-async fn ask_over_one_connection(broker: &Broker, peer: i32) -> Result<(), CallError> {
+async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), CallError> {
     let Some((host, port)) = broker.address_of(peer) else {
         return Ok(());
     };

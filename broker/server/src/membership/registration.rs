@@ -1,5 +1,6 @@
 //! The registration of a broker in ZooKeeper. Mirrors KafkaZkClient.registerBroker.
 
+use broker_common::ids::BrokerEpoch;
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{access, paths};
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Registration {
     /// with the broker epoch
-    Done(i64),
+    Done(BrokerEpoch),
     /// by another session: what it has written, and its id
     Taken(Bytes, i64),
     /// by a session that has just ended
@@ -44,5 +45,7 @@ pub async fn register(
         Err(e) => return Err(e),
     }
     let stat = access::retry(|| client.exists(&path, false)).await?;
-    Ok(stat.map_or(Registration::Ended, |stat| Registration::Done(stat.czxid)))
+    Ok(stat.map_or(Registration::Ended, |stat| {
+        Registration::Done(BrokerEpoch(stat.czxid))
+    }))
 }

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use broker_common::clock::now_ms;
 use broker_common::config::KafkaConfig;
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::security::TOKEN_CHANGES;
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{access, paths};
@@ -230,16 +231,20 @@ impl ClusterMembership {
         };
         if let Some(reason) = reason {
             let shards = shards.clone();
-            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = i32> + Send>> {
+            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = LeaderEpoch> + Send>> {
                 let shards = shards.clone();
                 Box::pin(async move {
                     // its end is not known before
                     shards.recovery().wait_for(&tp).await;
                     let last = shards.run_on(tp, |hosted| Ok(hosted.last_active_epoch()));
-                    last.await.ok().and_then(Result::ok).unwrap_or(-1)
+                    last.await
+                        .ok()
+                        .and_then(Result::ok)
+                        .unwrap_or(LeaderEpoch::NONE)
                 })
             };
-            match leave_all_isrs(&self.client, self.broker.id, &reason, &last_epoch).await {
+            match leave_all_isrs(&self.client, BrokerId(self.broker.id), &reason, &last_epoch).await
+            {
                 Ok(None) => {}
                 Ok(Some((data, session))) => {
                     return Some(self.identify_id_owner(&data, session).await);
@@ -569,7 +574,8 @@ impl ClusterMembership {
         dead: Option<DeadController>,
     ) -> Result<Controllership, ControlLoss> {
         let elected =
-            election::try_become_controller(client, self.broker.id, now_ms(), dead).await?;
+            election::try_become_controller(client, BrokerId(self.broker.id), now_ms(), dead)
+                .await?;
         let ElectionResult::Here {
             epoch,
             epoch_version,
@@ -580,7 +586,13 @@ impl ClusterMembership {
             return Ok(Controllership::Elsewhere(Box::pin(death)));
         };
         let former = self.broker.metadata.load().controller_id;
-        election::record_election(client, (self.broker.id, epoch), former, dead).await;
+        election::record_election(
+            client,
+            (BrokerId(self.broker.id), epoch),
+            former.map(BrokerId),
+            dead,
+        )
+        .await;
         reload_topics(client, &self.broker).await?;
         let active = ActiveController::take_control(
             client.clone(),

@@ -1,6 +1,7 @@
 //! Changes of followers' logs for a fetcher, on the threads of their shards. Refused where the partition has got
 //! another leader epoch meanwhile. Mirrors the log's half of kafka.server.ReplicaFetcherThread.
 
+use broker_common::ids::LeaderEpoch;
 use broker_storage::log::{Log, LogError};
 use broker_storage::partition::follower::{EpochEnd, OwnLog, Range, cut_by_epoch, cut_to_bounds};
 use broker_storage::shard::{Partition, Role};
@@ -40,7 +41,7 @@ pub(super) struct Done {
 
 pub(super) fn apply(
     partition: &mut Partition,
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     work: Work,
     now_ms: i64,
 ) -> Result<Done, LogError> {

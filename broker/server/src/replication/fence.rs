@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::Assignment;
@@ -12,19 +13,16 @@ use proto::kafka::messages::stop_replica::StopReplicaRequest;
 use proto::kafka::{ErrorCode, Uuid};
 use tracing::{error, warn};
 
-/// Sentinel epoch of a topic that is being deleted: older than nothing.
-const EPOCH_DURING_DELETE: i32 = -2;
-
 /// Whether a request was meant for this broker's former registration (KIP-380). Versions without an epoch have -1.
-pub fn is_for_former_run(broker_epoch: i64, current: i64) -> bool {
-    let is_former = broker_epoch >= 0 && broker_epoch < current;
+pub fn is_for_former_run(broker_epoch: BrokerEpoch, current: BrokerEpoch) -> bool {
+    let is_former = broker_epoch.known().is_some_and(|epoch| epoch < current);
     is_former && !mutants::is_active(Mutant::ObeyForFormerRun)
 }
 
 /// A partition that this broker has a replica of.
 #[derive(Debug, Clone, Copy)]
 pub struct HostedReplica {
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// zero where no controller has given one
     pub topic_id: Uuid,
     pub leads: bool,
@@ -47,13 +45,13 @@ impl AssignedRole {
             },
             topic_id,
             state: Assignment {
-                leader: state.leader,
-                leader_epoch: state.leader_epoch,
-                partition_epoch: state.partition_epoch,
-                replicas: state.replicas.clone(),
-                adding: state.adding_replicas.clone(),
-                removing: state.removing_replicas.clone(),
-                isr: state.isr.clone(),
+                leader: BrokerId(state.leader),
+                leader_epoch: LeaderEpoch(state.leader_epoch),
+                partition_epoch: PartitionEpoch(state.partition_epoch),
+                replicas: BrokerId::list(&state.replicas),
+                adding: BrokerId::list(&state.adding_replicas),
+                removing: BrokerId::list(&state.removing_replicas),
+                isr: BrokerId::list(&state.isr),
                 is_new: state.is_new,
             },
         }
@@ -87,7 +85,7 @@ pub enum AssignmentAction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StopOrder {
     pub partition: TopicPartition,
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     pub delete: bool,
 }
 
@@ -95,8 +93,12 @@ impl StopOrder {
     /// The partitions of a StopReplica of any version.
     pub fn from_request(request: &StopReplicaRequest) -> Vec<Self> {
         let all = request.delete_partitions;
-        let epoch = if all { EPOCH_DURING_DELETE } else { -1 };
-        let one = |topic: &str, index: i32, leader_epoch: i32, delete: bool| Self {
+        let epoch = if all {
+            LeaderEpoch::DURING_DELETE
+        } else {
+            LeaderEpoch::NONE
+        };
+        let one = |topic: &str, index: i32, leader_epoch: LeaderEpoch, delete: bool| Self {
             partition: TopicPartition::new(topic, index),
             leader_epoch,
             delete,
@@ -110,7 +112,7 @@ impl StopOrder {
         let v3 = request.topic_states.iter().flat_map(|topic| {
             let states = topic.partition_states.iter();
             states.map(move |state| {
-                let (index, epoch) = (state.partition_index, state.leader_epoch);
+                let (index, epoch) = (state.partition_index, LeaderEpoch(state.leader_epoch));
                 one(&topic.topic_name, index, epoch, state.delete_partition)
             })
         });
@@ -119,27 +121,27 @@ impl StopOrder {
 }
 
 /// Partitions here that are being reassigned, with the replicas that they get.
-pub type Reassigned = HashMap<TopicPartition, Vec<i32>>;
+pub type Reassigned = HashMap<TopicPartition, Vec<BrokerId>>;
 
 /// State of the partitions here, and of the controller, for the check of its requests.
 #[derive(Debug)]
 pub struct Fence {
     /// of this broker
-    id: i32,
+    id: BrokerId,
     hosted: HashMap<TopicPartition, HostedReplica>,
     reassigned: Arc<Reassigned>,
     /// assigned, and without a role until their logs are ready
     waiting: HashMap<TopicPartition, AssignedRole>,
     /// leader epochs of those whose logs a full disk has refused
-    refused_logs: HashMap<TopicPartition, i32>,
+    refused_logs: HashMap<TopicPartition, LeaderEpoch>,
     /// leader epochs of those that were stopped and keep their logs: an older assignment may still be on its way
-    stopped: HashMap<TopicPartition, i32>,
+    stopped: HashMap<TopicPartition, LeaderEpoch>,
     /// of the last controller that was obeyed
-    controller_epoch: i32,
+    controller_epoch: ControllerEpoch,
 }
 
 impl Fence {
-    pub fn new(id: i32) -> Self {
+    pub fn new(id: BrokerId) -> Self {
         Self {
             id,
             hosted: HashMap::new(),
@@ -147,12 +149,12 @@ impl Fence {
             waiting: HashMap::new(),
             refused_logs: HashMap::new(),
             stopped: HashMap::new(),
-            controller_epoch: 0,
+            controller_epoch: ControllerEpoch(0),
         }
     }
 
     /// Whether a controller of this epoch is to be obeyed.
-    pub fn accept_controller(&mut self, epoch: i32) -> bool {
+    pub fn accept_controller(&mut self, epoch: ControllerEpoch) -> bool {
         self.controller_epoch = epoch.max(self.controller_epoch);
         epoch >= self.controller_epoch || mutants::is_active(Mutant::ObeyFormerController)
     }
@@ -264,7 +266,7 @@ impl Fence {
         }
     }
 
-    pub fn refused_logs(&self) -> &HashMap<TopicPartition, i32> {
+    pub fn refused_logs(&self) -> &HashMap<TopicPartition, LeaderEpoch> {
         &self.refused_logs
     }
 
@@ -290,7 +292,7 @@ impl Fence {
         let waiting = self.waiting.get(partition);
         let current = known.map(|known| known.leader_epoch);
         let current = current.or_else(|| Some(waiting?.state.leader_epoch));
-        if let Some(current) = current.filter(|now| (0..*now).contains(leader_epoch)) {
+        if let Some(current) = current.filter(|now| (LeaderEpoch(0)..*now).contains(leader_epoch)) {
             warn!("{partition}: StopReplica of leader epoch {leader_epoch} ignored, now {current}");
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
@@ -329,20 +331,20 @@ mod tests {
 
     #[test]
     fn the_latest_assignment_waits_for_the_log() {
-        let mut fence = Fence::new(1);
+        let mut fence = Fence::new(BrokerId(1));
         let partition = TopicPartition::new("t", 0);
-        let assigned = |leader_epoch| AssignedRole {
+        let assigned = |epoch| AssignedRole {
             partition: partition.clone(),
             topic_id: Uuid::ZERO,
             state: Assignment {
-                leader_epoch,
-                replicas: vec![1],
+                leader_epoch: LeaderEpoch(epoch),
+                replicas: vec![BrokerId(1)],
                 ..Assignment::default()
             },
         };
-        let stopped = |leader_epoch| StopOrder {
+        let stopped = |epoch| StopOrder {
             partition: partition.clone(),
-            leader_epoch,
+            leader_epoch: LeaderEpoch(epoch),
             delete: false,
         };
         fence.defer(assigned(4));
@@ -356,8 +358,8 @@ mod tests {
         fence.defer(assigned(5));
         assert!(fence.take_due(|_| false).is_empty());
         let due = fence.take_due(|_| true);
-        let epochs: Vec<i32> = due.iter().map(|one| one.state.leader_epoch).collect();
-        assert_eq!(epochs, [5]);
+        let epochs: Vec<_> = due.iter().map(|one| one.state.leader_epoch).collect();
+        assert_eq!(epochs, [LeaderEpoch(5)]);
         fence.defer(assigned(5));
         assert!(fence.check_stop(&stopped(5)).is_ok());
         fence.record_stopped(&stopped(5));

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use broker_common::clock::now_ms;
 use broker_common::config::KafkaConfig;
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::LeaderFeatures;
 use broker_storage::shard::{ShardGone, Shards};
@@ -49,9 +50,9 @@ const WITH_BROKER_EPOCH: i16 = 15;
 /// Questions of a fetcher to its broker.
 pub(crate) trait Peers: Send + Sync {
     /// Host and port of a broker that lives, on the listener between brokers.
-    fn address_of(&self, broker: i32) -> Option<(String, u16)>;
+    fn address_of(&self, broker: BrokerId) -> Option<(String, u16)>;
     /// Of this broker's registration.
-    fn broker_epoch(&self) -> i64;
+    fn broker_epoch(&self) -> BrokerEpoch;
     fn config(&self) -> Arc<KafkaConfig>;
     /// Counts the bytes that have arrived for a local replica.
     fn replicated(&self, partition: &TopicPartition, bytes: usize);
@@ -63,7 +64,7 @@ pub(super) enum Order {
         partition: TopicPartition,
         /// zero where the controller gives none
         topic_id: Uuid,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
     },
     Leave(TopicPartition),
     Report(oneshot::Sender<Report>),
@@ -82,8 +83,8 @@ pub(crate) struct Report {
 
 /// Ids of the follower and the leader of a fetcher.
 pub(super) struct Identity {
-    pub(super) replica: i32,
-    pub(super) leader: i32,
+    pub(super) replica: BrokerId,
+    pub(super) leader: BrokerId,
     pub(super) fetcher: usize,
 }
 
@@ -420,12 +421,12 @@ impl Fetcher {
         };
         if version >= WITH_BROKER_EPOCH {
             request.replica_state = ReplicaState {
-                replica_id: self.identity.replica,
-                replica_epoch: self.peers.broker_epoch(),
+                replica_id: self.identity.replica.get(),
+                replica_epoch: self.peers.broker_epoch().get(),
                 ..ReplicaState::default()
             };
         } else {
-            request.replica_id = self.identity.replica;
+            request.replica_id = self.identity.replica.get();
         }
         let session = &self.followers.session;
         session.fill_request(version, changes, &mut request);

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::shard::Shards;
 use broker_storage::threads::Threads;
@@ -25,8 +26,8 @@ use super::fetcher::{Fetcher, Identity, Order, Peers, Report};
 /// A partition that is to be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Following {
-    pub leader: i32,
-    pub leader_epoch: i32,
+    pub leader: BrokerId,
+    pub leader_epoch: LeaderEpoch,
     /// zero where the controller gives none
     pub topic_id: Uuid,
 }
@@ -35,11 +36,11 @@ pub(crate) struct Following {
 const REPORT: Duration = Duration::from_millis(500);
 
 /// The leader, and which of its fetchers.
-type Place = (i32, usize);
+type Place = (BrokerId, usize);
 
 /// All fetchers of this broker.
 pub(crate) struct Fetchers {
-    replica: i32,
+    replica: BrokerId,
     peers: Arc<dyn Peers>,
     shards: Shards,
     /// A fetcher and its connection stay on one of them: each fetch would wake others otherwise.
@@ -63,7 +64,7 @@ type Orders = HashMap<Place, Vec<Order>>;
 impl Fetchers {
     /// `threads` have sockets.
     pub(crate) fn new(
-        replica: i32,
+        replica: BrokerId,
         peers: Arc<dyn Peers>,
         shards: Shards,
         threads: Arc<Threads>,
@@ -90,7 +91,7 @@ impl Fetchers {
                 continue;
             }
             state.leave(&partition, &mut orders);
-            if following.leader >= 0 {
+            if following.leader.known().is_some() {
                 state.join(partition, following, &mut orders);
             }
         }

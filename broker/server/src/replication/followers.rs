@@ -7,6 +7,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogError, valid_batch_prefix};
 use broker_storage::partition::NO_ROOM_MAX_BYTES;
@@ -42,7 +43,7 @@ pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
 
 #[derive(Debug)]
 struct FollowedPartition {
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     topic_id: Uuid,
     /// none until its log was looked at
     follower: Option<Follower>,
@@ -141,7 +142,12 @@ impl Followers {
         self.partitions.is_empty()
     }
 
-    pub(super) fn follow(&mut self, partition: TopicPartition, topic_id: Uuid, leader_epoch: i32) {
+    pub(super) fn follow(
+        &mut self,
+        partition: TopicPartition,
+        topic_id: Uuid,
+        leader_epoch: LeaderEpoch,
+    ) {
         self.leave(&partition);
         let followed = FollowedPartition {
             leader_epoch,
@@ -184,7 +190,7 @@ impl Followers {
         self.topics.get(id).cloned()
     }
 
-    pub(super) fn leader_epoch(&self, partition: &TopicPartition) -> Option<i32> {
+    pub(super) fn leader_epoch(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
         Some(self.partitions.get(partition)?.leader_epoch)
     }
 
@@ -380,9 +386,9 @@ impl Followers {
         };
         let request = FetchPartition {
             partition: partition.partition,
-            current_leader_epoch: followed.leader_epoch,
+            current_leader_epoch: followed.leader_epoch.get(),
             fetch_offset: offset,
-            last_fetched_epoch: last_epoch.unwrap_or(-1),
+            last_fetched_epoch: last_epoch.unwrap_or(LeaderEpoch::NONE).get(),
             log_start_offset: log_start,
             partition_max_bytes,
             ..FetchPartition::default()
@@ -559,6 +565,7 @@ impl Followers {
 
 #[cfg(test)]
 mod tests {
+    use broker_common::ids::BrokerId;
     use bytes::Bytes;
     use proto::kafka::Records;
     use proto::records::{BatchBuilder, BatchOptions};
@@ -587,12 +594,12 @@ mod tests {
     #[test]
     fn lagging_replica_waits_while_replication_is_throttled() {
         let throttle = Throttle::new(Window::default());
-        throttle.set_replicas("t", Some("*"), 1);
+        throttle.set_replicas("t", Some("*"), BrokerId(1));
         throttle.set_limit(Some(0));
         let now = Instant::now();
         let partition = TopicPartition::new("t", 0);
         let mut followers = Followers::new("test".into());
-        followers.follow(partition.clone(), Uuid([7; 16]), 5);
+        followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(5));
         let fetches = |followers: &mut Followers, now| {
             while followers.next_work(LEADER).is_some() {}
             followers

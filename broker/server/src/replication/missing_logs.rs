@@ -30,12 +30,13 @@ impl ReplicaManager {
         });
         let all = request.ungrouped_partition_states.iter();
         let all = all.map(|state| (&state.topic_name, state)).chain(grouped);
+        let id = self.id().get();
         let all = all.map(|(topic, state)| MissingLog {
             partition: TopicPartition::new(topic, state.partition_index),
             is_new: state.is_new,
-            leads: state.leader == self.id() || state.leader < 0 && state.isr.contains(&self.id()),
-            is_sole: state.isr == [self.id()],
-            has_one_replica: state.replicas == [self.id()],
+            leads: state.leader == id || state.leader < 0 && state.isr.contains(&id),
+            is_sole: state.isr == [id],
+            has_one_replica: state.replicas == [id],
         });
         let unused = all.filter(|one| self.lock().get(&one.partition).is_none());
         let unused = unused.map(|one| (one.partition.clone(), one)).collect();

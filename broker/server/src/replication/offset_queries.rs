@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::EpochEnd;
 use proto::kafka::messages::list_offsets::{
@@ -24,14 +25,14 @@ const EARLIEST: i64 = -2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Question {
-    EndOfEpoch(i32),
+    EndOfEpoch(LeaderEpoch),
     Bounds,
 }
 
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) partition: TopicPartition,
-    pub(super) leader_epoch: i32,
+    pub(super) leader_epoch: LeaderEpoch,
     pub(super) question: Question,
 }
 
@@ -41,7 +42,7 @@ type Answers = Vec<(TopicPartition, Result<Work, ErrorCode>)>;
 pub(super) async fn query_leader(
     connection: &Connection,
     (epochs, offsets): (Option<i16>, i16),
-    replica: i32,
+    replica: BrokerId,
     asked: Vec<Asked>,
 ) -> Result<Answers, CallError> {
     let (bounds, ends): (Vec<_>, Vec<_>) = asked
@@ -70,14 +71,14 @@ fn group_by_topic<T>(asked: &[Asked], of: impl Fn(&Asked) -> T) -> BTreeMap<Arc<
 async fn ask_epochs(
     connection: &Connection,
     version: i16,
-    replica_id: i32,
+    replica_id: BrokerId,
     asked: &[Asked],
 ) -> Result<Answers, CallError> {
     let topics = group_by_topic(asked, |one| OffsetForLeaderPartition {
         partition: one.partition.partition,
-        current_leader_epoch: one.leader_epoch,
+        current_leader_epoch: one.leader_epoch.get(),
         leader_epoch: match one.question {
-            Question::EndOfEpoch(epoch) => epoch,
+            Question::EndOfEpoch(epoch) => epoch.get(),
             Question::Bounds => -1,
         },
         ..OffsetForLeaderPartition::default()
@@ -90,7 +91,7 @@ async fn ask_epochs(
             ..OffsetForLeaderTopic::default()
         });
     let request = OffsetForLeaderEpochRequest {
-        replica_id,
+        replica_id: replica_id.get(),
         topics: topics.collect(),
         ..OffsetForLeaderEpochRequest::default()
     };
@@ -114,7 +115,7 @@ async fn ask_epochs(
 async fn ask_bounds(
     connection: &Connection,
     version: i16,
-    replica: i32,
+    replica: BrokerId,
     asked: &[Asked],
 ) -> Result<Answers, CallError> {
     let starts = list_offsets(connection, version, replica, asked, EARLIEST);
@@ -137,13 +138,13 @@ async fn ask_bounds(
 async fn list_offsets(
     connection: &Connection,
     version: i16,
-    replica_id: i32,
+    replica_id: BrokerId,
     asked: &[Asked],
     timestamp: i64,
 ) -> Result<BTreeMap<TopicPartition, ListOffsetsPartitionResponse>, CallError> {
     let topics = group_by_topic(asked, |one| ListOffsetsPartition {
         partition_index: one.partition.partition,
-        current_leader_epoch: one.leader_epoch,
+        current_leader_epoch: one.leader_epoch.get(),
         timestamp,
         ..ListOffsetsPartition::default()
     });
@@ -155,7 +156,7 @@ async fn list_offsets(
             ..ListOffsetsTopic::default()
         });
     let request = ListOffsetsRequest {
-        replica_id,
+        replica_id: replica_id.get(),
         topics: topics.collect(),
         ..ListOffsetsRequest::default()
     };

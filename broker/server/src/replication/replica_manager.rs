@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::join_bounded::join_bounded;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogConfig, LogError, file};
@@ -27,8 +28,8 @@ use super::fetchers::{Fetchers, Following};
 
 /// Notified when this broker begins or ceases to lead a partition, for the coordinators.
 pub trait LeadershipListener: Send + Sync {
-    fn leads(&self, topic: &str, partition: i32, leader_epoch: i32);
-    fn leadership_lost(&self, topic: &str, partition: i32, leader_epoch: i32);
+    fn leads(&self, topic: &str, partition: i32, leader_epoch: LeaderEpoch);
+    fn leadership_lost(&self, topic: &str, partition: i32, leader_epoch: LeaderEpoch);
 }
 
 /// The log's configuration of a topic.
@@ -36,7 +37,7 @@ pub type ConfigOf<'a> = dyn Fn(&str) -> LogConfig + Send + Sync + 'a;
 
 /// All replicas of this broker.
 pub struct ReplicaManager {
-    id: i32,
+    id: BrokerId,
     shards: Shards,
     /// gone after [`Self::take_logs`]
     logs: RwLock<Option<LogManager>>,
@@ -51,7 +52,7 @@ pub struct ReplicaManager {
 }
 
 impl ReplicaManager {
-    pub(crate) fn new(id: i32, shards: Shards, logs: Option<LogManager>) -> Self {
+    pub(crate) fn new(id: BrokerId, shards: Shards, logs: Option<LogManager>) -> Self {
         Self {
             id,
             shards,
@@ -102,7 +103,7 @@ impl ReplicaManager {
         stored.find_map(|id| id.parse().ok())
     }
 
-    pub(super) fn id(&self) -> i32 {
+    pub(super) fn id(&self) -> BrokerId {
         self.id
     }
 
@@ -143,7 +144,7 @@ impl ReplicaManager {
     }
 
     /// Whether a controller of this epoch is to be obeyed.
-    pub fn accept_controller(&self, epoch: i32) -> bool {
+    pub fn accept_controller(&self, epoch: ControllerEpoch) -> bool {
         self.lock().accept_controller(epoch)
     }
 
@@ -156,7 +157,7 @@ impl ReplicaManager {
         config: &ConfigOf<'_>,
     ) -> LeaderAndIsrResponse {
         let _changing = self.changing.lock().await;
-        if !self.accept_controller(request.controller_epoch) {
+        if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
             warn!(
                 "LeaderAndIsr of controller {} with epoch {} ignored: a later one is known",
                 request.controller_id, request.controller_epoch
@@ -391,7 +392,7 @@ impl ReplicaManager {
             }
         }
         let following = Following {
-            leader: if leads { -1 } else { leader },
+            leader: if leads { BrokerId::NONE } else { leader },
             leader_epoch,
             topic_id,
         };
@@ -401,7 +402,7 @@ impl ReplicaManager {
     /// Stops replicas, with their data where the topic goes.
     pub async fn stop_replicas(&self, request: &StopReplicaRequest) -> StopReplicaResponse {
         let _changing = self.changing.lock().await;
-        if !self.accept_controller(request.controller_epoch) {
+        if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return StopReplicaResponse {
                 error_code,
@@ -448,7 +449,7 @@ impl ReplicaManager {
         self.lock().record_stopped(stopped);
         if !delete {
             let nobody = Assignment {
-                leader: -1,
+                leader: BrokerId::NONE,
                 leader_epoch: known.map_or(*leader_epoch, |known| known.leader_epoch),
                 ..Assignment::default()
             };
@@ -483,7 +484,7 @@ impl ReplicaManager {
 /// On the shard's thread. Whether the partition was led here before, without a break if it is led on.
 pub fn apply_role(
     partition: &mut Partition,
-    id: i32,
+    id: BrokerId,
     state: &Assignment,
 ) -> Result<bool, LogError> {
     let led = matches!(partition.role(), Role::Leader(_));
@@ -548,7 +549,7 @@ mod tests {
         let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
         let settings = LogManagerSettings::default();
         let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
-        let replicas = ReplicaManager::new(1, logs.shards().clone(), Some(logs));
+        let replicas = ReplicaManager::new(BrokerId(1), logs.shards().clone(), Some(logs));
         let config = |_: &str| LogConfig::default();
         let (old, new) = (assigned(1), assigned(2));
         let lost = HashSet::new();
@@ -574,7 +575,7 @@ mod tests {
         let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
         let settings = LogManagerSettings::default();
         let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
-        let replicas = ReplicaManager::new(1, logs.shards().clone(), Some(logs));
+        let replicas = ReplicaManager::new(BrokerId(1), logs.shards().clone(), Some(logs));
         let request = assigned(1);
         assert_eq!(replicas.missing_logs(&request).await.len(), 50);
         let lost = HashSet::from([TopicPartition::new("t", 8)]);

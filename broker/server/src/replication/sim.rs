@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::{EpochEnd, LeaderFeatures};
 use broker_storage::shard::{SimShard, Throttle, Window};
@@ -21,10 +22,14 @@ const MAX_BYTES: i32 = 1 << 20;
 /// Request to the leader.
 #[derive(Debug)]
 pub enum Request {
-    /// where an epoch ends, with the partition's leader epoch
-    EndOfEpoch(TopicPartition, i32, i32),
+    /// where the epoch `asked` ends
+    EndOfEpoch {
+        partition: TopicPartition,
+        leader_epoch: LeaderEpoch,
+        asked: LeaderEpoch,
+    },
     /// where the log starts and ends
-    Bounds(TopicPartition, i32),
+    Bounds(TopicPartition, LeaderEpoch),
     Fetch(FetchRequest),
 }
 
@@ -44,7 +49,7 @@ pub enum LeaderAnswer {
 
 pub struct SimFetcher {
     followers: Followers,
-    replica: i32,
+    replica: BrokerId,
     leader: LeaderFeatures,
     /// without a limit
     throttle: Throttle,
@@ -57,7 +62,7 @@ impl SimFetcher {
         clippy::disallowed_methods,
         reason = "only times between two moments count"
     )]
-    pub fn new(replica: i32, leader: LeaderFeatures, longest_pause: Duration) -> Self {
+    pub fn new(replica: BrokerId, leader: LeaderFeatures, longest_pause: Duration) -> Self {
         let mut followers = Followers::new(format!("[ReplicaFetcher replicaId={replica}]"));
         followers.longest_pause = longest_pause;
         Self {
@@ -73,7 +78,7 @@ impl SimFetcher {
         self.zero + Duration::from_millis(now_ms)
     }
 
-    pub fn follow(&mut self, partition: TopicPartition, leader_epoch: i32) {
+    pub fn follow(&mut self, partition: TopicPartition, leader_epoch: LeaderEpoch) {
         self.followers.follow(partition, Uuid::ZERO, leader_epoch);
         self.followers.refresh_topic_ids();
     }
@@ -126,7 +131,7 @@ impl SimFetcher {
             false => VERSION_WITHOUT_EPOCHS,
         };
         let mut request = FetchRequest {
-            replica_id: self.replica,
+            replica_id: self.replica.get(),
             ..FetchRequest::default()
         };
         self.followers
@@ -206,9 +211,11 @@ impl SimFetcher {
 
 fn to_request(asked: Asked) -> Request {
     match asked.question {
-        Question::EndOfEpoch(epoch) => {
-            Request::EndOfEpoch(asked.partition, asked.leader_epoch, epoch)
-        }
+        Question::EndOfEpoch(epoch) => Request::EndOfEpoch {
+            partition: asked.partition,
+            leader_epoch: asked.leader_epoch,
+            asked: epoch,
+        },
         Question::Bounds => Request::Bounds(asked.partition, asked.leader_epoch),
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::config::{KafkaConfig, Settings};
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings};
@@ -41,12 +42,12 @@ struct Knows {
 }
 
 impl Peers for Knows {
-    fn address_of(&self, broker: i32) -> Option<(String, u16)> {
-        (broker == 2).then(|| ("127.0.0.1".to_owned(), self.port))
+    fn address_of(&self, broker: BrokerId) -> Option<(String, u16)> {
+        (broker == BrokerId(2)).then(|| ("127.0.0.1".to_owned(), self.port))
     }
 
-    fn broker_epoch(&self) -> i64 {
-        33
+    fn broker_epoch(&self) -> BrokerEpoch {
+        BrokerEpoch(33)
     }
 
     fn config(&self) -> Arc<KafkaConfig> {
@@ -158,14 +159,14 @@ async fn follow(
     let settings = LogManagerSettings::default();
     let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
     let shards = logs.shards().clone();
-    let replicas = ReplicaManager::new(1, shards.clone(), Some(logs));
+    let replicas = ReplicaManager::new(BrokerId(1), shards.clone(), Some(logs));
     let purpose = Purpose {
         name: "fetch",
         sockets: true,
         blocking: 1,
     };
     let threads = Arc::new(Threads::start(purpose, 1).unwrap());
-    replicas.fetch_with(Fetchers::new(1, Arc::new(peers), shards, threads));
+    replicas.fetch_with(Fetchers::new(BrokerId(1), Arc::new(peers), shards, threads));
     assign(&replicas, partitions, LEADER_EPOCH).await;
     (dir, replicas)
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use arc_swap::{ArcSwap, Guard};
 use broker_common::clock::Clock;
 use broker_common::config::{KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides};
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::security::ScramUsers;
 use broker_common::zk::{ZkAccess, ZkError};
@@ -51,7 +52,7 @@ pub struct Broker {
     /// czxid of the registration; -1 before the first
     epoch: AtomicI64,
     /// of the first registration of this process
-    first_epoch: OnceLock<i64>,
+    first_epoch: OnceLock<BrokerEpoch>,
     /// open once there was a registration
     pub(crate) registered: Latch,
     pub(crate) lease: Arc<SharedLease>,
@@ -132,7 +133,7 @@ impl Broker {
             has_joined: AtomicBool::new(false),
             metrics: Arc::default(),
             shards: shards.clone(),
-            replicas: ReplicaManager::new(id, shards, logs),
+            replicas: ReplicaManager::new(BrokerId(id), shards, logs),
             zk: ZkAccess::default(),
             groups: OnceLock::new(),
             transactions: OnceLock::new(),
@@ -270,7 +271,7 @@ impl Broker {
             ),
         ] {
             let replicas = overrides.get(key).map(String::as_str);
-            throttle.set_replicas(topic, replicas, self.id);
+            throttle.set_replicas(topic, replicas, BrokerId(self.id));
         }
     }
 
@@ -306,19 +307,19 @@ impl Broker {
     }
 
     /// The broker epoch (KIP-380).
-    pub fn epoch(&self) -> i64 {
-        self.epoch.load(Ordering::Acquire)
+    pub fn epoch(&self) -> BrokerEpoch {
+        BrokerEpoch(self.epoch.load(Ordering::Acquire))
     }
 
-    pub(crate) fn set_epoch(&self, epoch: i64) {
-        self.epoch.store(epoch, Ordering::Release);
+    pub(crate) fn set_epoch(&self, epoch: BrokerEpoch) {
+        self.epoch.store(epoch.get(), Ordering::Release);
         let _ = self.first_epoch.set(epoch);
         self.registered.open();
     }
 
     /// The broker epoch of this process's first registration.
-    pub(super) fn first_epoch(&self) -> i64 {
-        self.first_epoch.get().copied().unwrap_or(-1)
+    pub(super) fn first_epoch(&self) -> BrokerEpoch {
+        self.first_epoch.get().copied().unwrap_or(BrokerEpoch::NONE)
     }
 
     /// Whether this broker believes to be the controller.
@@ -336,7 +337,8 @@ impl Broker {
         request: &LeaderAndIsrRequest,
     ) -> LeaderAndIsrResponse {
         let lease = &self.lease;
-        let wait_ms = lease.with(|lease, now| lease.before_leader_and_isr(self.id, request, now));
+        let wait_ms =
+            lease.with(|lease, now| lease.before_leader_and_isr(BrokerId(self.id), request, now));
         if wait_ms > 0 {
             tokio::time::sleep(std::time::Duration::from_millis(wait_ms)).await;
         }
@@ -353,7 +355,7 @@ impl Broker {
             .await;
         self.report_missing_logs(&missing, &lost);
         if response.error_code == ErrorCode::NONE {
-            lease.with(|lease, _| lease.on_leader_and_isr(request.broker_epoch));
+            lease.with(|lease, _| lease.on_leader_and_isr(BrokerEpoch(request.broker_epoch)));
         }
         response
     }
@@ -394,7 +396,10 @@ impl Broker {
         &self,
         request: &UpdateMetadataRequest,
     ) -> UpdateMetadataResponse {
-        if !self.replicas.accept_controller(request.controller_epoch) {
+        if !self
+            .replicas
+            .accept_controller(ControllerEpoch(request.controller_epoch))
+        {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return UpdateMetadataResponse {
                 error_code,
@@ -414,7 +419,14 @@ impl Broker {
         {
             proto_status::history::record(event);
         }
-        let live = self.metadata.load().nodes.keys().copied().collect();
+        let live = self
+            .metadata
+            .load()
+            .nodes
+            .keys()
+            .copied()
+            .map(BrokerId)
+            .collect();
         self.shards.set_live_brokers(live);
         let logged = self.logged_dead_coordinators.lock();
         let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
@@ -463,14 +475,14 @@ fn set_replication_quotas(shards: &Shards, config: &KafkaConfig) {
 }
 
 impl Peers for Broker {
-    fn address_of(&self, broker: i32) -> Option<(String, u16)> {
+    fn address_of(&self, broker: BrokerId) -> Option<(String, u16)> {
         let image = self.metadata.load();
-        let point = image.nodes.get(&broker)?;
+        let point = image.nodes.get(&broker.get())?;
         let point = point.end_point(&self.config().inter_broker_listener)?;
         Some((point.host.to_string(), u16::try_from(point.port).ok()?))
     }
 
-    fn broker_epoch(&self) -> i64 {
+    fn broker_epoch(&self) -> BrokerEpoch {
         self.epoch()
     }
 
@@ -483,7 +495,7 @@ impl Peers for Broker {
         all.replication_bytes_in.add(bytes as u64);
         let reassigned = self.replicas.reassigning_partitions();
         let adding = reassigned.get(partition);
-        if adding.is_some_and(|adding| adding.contains(&self.id)) {
+        if adding.is_some_and(|adding| adding.contains(&BrokerId(self.id))) {
             all.reassignment_bytes_in.add(bytes as u64);
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
+use broker_common::ids::BrokerId;
 use proto_client::kafka_client::{CallError, Connection, Options};
 
 use super::Broker;
@@ -43,7 +44,9 @@ impl Connections {
         if let Some(known) = self.lock().get(&id).filter(|known| !known.is_closed()) {
             return Ok(known.clone());
         }
-        let (host, port) = broker.address_of(id).ok_or(Unreachable::NoAddress)?;
+        let (host, port) = broker
+            .address_of(BrokerId(id))
+            .ok_or(Unreachable::NoAddress)?;
         let config = broker.config();
         let timeouts = Timeouts::from_config(&config);
         let client_id = format!("broker-{}-{}", broker.id, self.purpose);

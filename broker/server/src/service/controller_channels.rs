@@ -8,6 +8,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -25,9 +26,9 @@ const LOGGER: &str = "broker::controller";
 /// A queue and a task for each broker.
 pub(crate) struct Channels {
     broker: Arc<Broker>,
-    channels: HashMap<i32, Channel>,
+    channels: HashMap<BrokerId, Channel>,
     /// the watch on each other broker, as a set of one task that ends when it is dropped
-    watches: HashMap<i32, JoinSet<()>>,
+    watches: HashMap<BrokerId, JoinSet<()>>,
     events: mpsc::Sender<Event>,
 }
 
@@ -56,7 +57,7 @@ impl Channels {
     }
 
     /// Number of queued requests for each broker.
-    pub(crate) fn queued_counts(&self) -> Vec<(i32, usize)> {
+    pub(crate) fn queued_counts(&self) -> Vec<(BrokerId, usize)> {
         let channels = self.channels.iter();
         let mut waiting: Vec<_> = channels
             .map(|(id, one)| (*id, one.queued_count()))
@@ -68,7 +69,7 @@ impl Channels {
     /// Resolves once this broker itself has taken all that it has been sent until now.
     pub(crate) fn own_queue_drained(&self) -> oneshot::Receiver<()> {
         let (reached, when) = oneshot::channel();
-        if let Some(channel) = self.channels.get(&self.broker.id) {
+        if let Some(channel) = self.channels.get(&BrokerId(self.broker.id)) {
             channel.enqueue_marker(reached);
         }
         when
@@ -78,7 +79,7 @@ impl Channels {
 impl BrokerTransport for Channels {
     fn open(&mut self, broker: &LiveBroker) {
         let events = self.events.clone();
-        if broker.id == self.broker.id {
+        if broker.id == BrokerId(self.broker.id) {
             let own = || {
                 let broker = self.broker.clone();
                 Channel::start(|queue| apply(broker, queue, events))
@@ -101,12 +102,12 @@ impl BrokerTransport for Channels {
         }
     }
 
-    fn close(&mut self, id: i32) {
+    fn close(&mut self, id: BrokerId) {
         self.watches.remove(&id);
         self.channels.remove(&id);
     }
 
-    fn send(&mut self, id: i32, request: ControlRequest) -> Option<bool> {
+    fn send(&mut self, id: BrokerId, request: ControlRequest) -> Option<bool> {
         Some(self.channels.get(&id)?.send(request))
     }
 
@@ -122,7 +123,7 @@ impl BrokerTransport for Channels {
 
 /// Hands this broker what its own controller has for it, in order.
 async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mpsc::Sender<Event>) {
-    let id = broker.id;
+    let id = BrokerId(broker.id);
     while let Some(item) = queue.recv().await {
         let event = match item {
             Item::Request(ControlRequest::LeaderAndIsr(request)) => {
@@ -154,11 +155,11 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
     }
 }
 
-pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: i32) -> Rules {
+pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: ControllerEpoch) -> Rules {
     let config = broker.config();
     let (topics, logs) = (broker.clone(), broker.clone());
     Rules {
-        id: broker.id,
+        id: BrokerId(broker.id),
         epoch,
         inter_broker_listener: config.inter_broker_listener.clone(),
         delete_topics: config.delete_topic_enable,

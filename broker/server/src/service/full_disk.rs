@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::partition::Withdrawal;
 use tracing::debug;
@@ -38,7 +39,7 @@ async fn run(broker: Arc<Broker>) {
         }
         offers.retain(|(partition, offer)| may_apply(&broker, partition, offer));
         has_offers = !offers.is_empty();
-        match withdraw(&client, broker.id, offers).await {
+        match withdraw(&client, BrokerId(broker.id), offers).await {
             Ok(kept) => {
                 let cancelled = broker.shards().run_on_each(kept, |partition, epoch| {
                     partition.cancel_handover(epoch);

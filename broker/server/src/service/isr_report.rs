@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::partition::isr::ReplicaLag;
 use proto_status::history::{Event, Kind, Partitions, text};
@@ -10,13 +11,13 @@ use proto_status::history::{Event, Kind, Partitions, text};
 /// ISR changes since the last lines.
 #[derive(Debug, Default)]
 pub(crate) struct IsrReport {
-    left: BTreeMap<i32, Vec<(TopicPartition, ReplicaLag)>>,
-    back: BTreeMap<i32, usize>,
+    left: BTreeMap<BrokerId, Vec<(TopicPartition, ReplicaLag)>>,
+    back: BTreeMap<BrokerId, usize>,
     /// partitions that continue without a broker
-    without: BTreeMap<i32, BTreeSet<TopicPartition>>,
+    without: BTreeMap<BrokerId, BTreeSet<TopicPartition>>,
     /// replicas that this leader took out, by broker and by whether they were silent; with the one furthest behind
-    removed: BTreeMap<(i32, bool), (Partitions, ReplicaLag)>,
-    added: BTreeMap<i32, Partitions>,
+    removed: BTreeMap<(BrokerId, bool), (Partitions, ReplicaLag)>,
+    added: BTreeMap<BrokerId, Partitions>,
 }
 
 impl IsrReport {
@@ -44,7 +45,7 @@ impl IsrReport {
     }
 
     /// A replica is in sync. Counts if it was not.
-    pub(crate) fn record_joined(&mut self, partition: &TopicPartition, broker: i32) {
+    pub(crate) fn record_joined(&mut self, partition: &TopicPartition, broker: BrokerId) {
         let added = self.added.entry(broker).or_default();
         added.add(&partition.topic, partition.partition);
         let Some(without) = self.without.get_mut(&broker) else {
@@ -144,7 +145,7 @@ fn removal_reason(worst: &ReplicaLag) -> String {
     }
 }
 
-fn shrink_line(broker: i32, all: &[(TopicPartition, ReplicaLag)]) -> String {
+fn shrink_line(broker: BrokerId, all: &[(TopicPartition, ReplicaLag)]) -> String {
     let is_silent = all.iter().all(|(_, lagging)| is_silent(lagging));
     let worst = all.iter().max_by_key(|(_, lagging)| lagging.records);
     let Some((partition, worst)) = worst else {
@@ -199,7 +200,7 @@ mod tests {
     fn lagging(records: Option<i64>, silent_ms: i64) -> ReplicaLag {
         ReplicaLag {
             is_full: false,
-            replica: 3,
+            replica: BrokerId(3),
             records,
             behind_ms: 30_000,
             silent_ms,
@@ -221,16 +222,16 @@ mod tests {
             ]
         );
         for partition in &partitions[..49] {
-            report.record_joined(partition, 3);
+            report.record_joined(partition, BrokerId(3));
         }
         let back = "broker 3 has caught up: back in sync in ";
         assert_eq!(
             report.take_lines().1,
             [format!("{back}49 partitions, 1 to go")]
         );
-        report.record_joined(&partitions[49], 3);
+        report.record_joined(&partitions[49], BrokerId(3));
         assert_eq!(report.take_lines().1, [format!("{back}1 partition")]);
-        report.record_joined(&partitions[0], 3);
+        report.record_joined(&partitions[0], BrokerId(3));
         assert!(report.is_empty(), "a new partition changes nothing");
     }
 

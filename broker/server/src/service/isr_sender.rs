@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::zk::access::{self, ZkError};
 use broker_common::zk::json::{self, LeaderAndIsr};
 use broker_common::zk::paths;
@@ -239,7 +240,7 @@ impl IsrSender {
         });
         let (answer, answered) = oneshot::channel();
         let command = ControllerRequest::ChangeIsr {
-            leader: self.broker.id,
+            leader: BrokerId(self.broker.id),
             broker_epoch: self.broker.epoch(),
             proposals: proposals.collect(),
             answer,
@@ -265,7 +266,7 @@ impl IsrSender {
         }
         let request = AlterPartitionRequest {
             broker_id: self.broker.id,
-            broker_epoch: self.broker.epoch(),
+            broker_epoch: self.broker.epoch().get(),
             topics: request_topics(wanted, version, &image),
             ..AlterPartitionRequest::default()
         };
@@ -340,14 +341,14 @@ async fn write_one(
         let Some((data, stat)) = access::get(client, &path, false).await? else {
             return Ok(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         };
-        let now = LeaderAndIsr::decode(&data)?;
+        let now = LeaderAndIsr::decode(&data)?.into_typed();
         if (now.leader, now.leader_epoch) != (proposal.leader, proposal.leader_epoch) {
             return Ok(Err(ErrorCode::FENCED_LEADER_EPOCH));
         }
         if now.isr == proposal.isr {
-            return Ok(Ok(to_confirmed(now, stat.version)));
+            return Ok(Ok(to_confirmed(now, PartitionEpoch(stat.version))));
         }
-        if stat.version != proposal.partition_epoch {
+        if PartitionEpoch(stat.version) != proposal.partition_epoch {
             return Ok(Err(ErrorCode::INVALID_UPDATE_VERSION));
         }
         // the rest stays, above all the epoch of the controller that has chosen this leader
@@ -357,7 +358,7 @@ async fn write_one(
         };
         let data = next.encode();
         match client.set_data(&path, Some(&data), stat.version).await {
-            Ok(stat) => return Ok(Ok(to_confirmed(next, stat.version))),
+            Ok(stat) => return Ok(Ok(to_confirmed(next, PartitionEpoch(stat.version)))),
             Err(e) if e.is_connection_loss() => tokio::time::sleep(RETRY_BACKOFF).await,
             Err(e) if e.code() == Some(proto::zk::ErrorCode::BadVersion) => {}
             Err(e) => return Err(e.into()),
@@ -365,7 +366,7 @@ async fn write_one(
     }
 }
 
-fn to_confirmed(state: LeaderAndIsr, version: i32) -> ConfirmedIsr {
+fn to_confirmed(state: LeaderAndIsr<BrokerId>, version: PartitionEpoch) -> ConfirmedIsr {
     ConfirmedIsr {
         leader_epoch: state.leader_epoch,
         partition_epoch: version,
@@ -394,16 +395,16 @@ fn request_topics(
             });
         let mut data = RequestPartitionData {
             partition_index: partition.partition,
-            leader_epoch: proposal.leader_epoch,
-            partition_epoch: proposal.partition_epoch,
+            leader_epoch: proposal.leader_epoch.get(),
+            partition_epoch: proposal.partition_epoch.get(),
             ..RequestPartitionData::default()
         };
         if version < 3 {
-            data.new_isr.clone_from(&proposal.isr);
+            data.new_isr = BrokerId::numbers(&proposal.isr);
         } else {
             // brokers that live by ZooKeeper send no epochs here
             let states = proposal.isr.iter().map(|id| BrokerState {
-                broker_id: *id,
+                broker_id: id.get(),
                 ..BrokerState::default()
             });
             data.new_isr_with_epochs = states.collect();
@@ -430,9 +431,9 @@ fn match_answers(
         for one in topic.partitions {
             let answer = match one.error_code {
                 ErrorCode::NONE => Ok(ConfirmedIsr {
-                    leader_epoch: one.leader_epoch,
-                    partition_epoch: one.partition_epoch,
-                    isr: one.isr,
+                    leader_epoch: LeaderEpoch(one.leader_epoch),
+                    partition_epoch: PartitionEpoch(one.partition_epoch),
+                    isr: BrokerId::list(&one.isr),
                 }),
                 error => Err(error),
             };

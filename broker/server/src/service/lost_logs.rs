@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 use std::sync::PoisonError;
 
+use broker_common::ids::BrokerEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::zk::{access, paths};
 use tracing::{error, warn};
@@ -42,7 +43,7 @@ impl Broker {
         let lost = suspects.into_iter().filter(|_| {
             // A younger one was left without any log by a controller that died while it created the partition.
             let state = states.next().flatten();
-            state.is_none_or(|(_, stat)| stat.czxid <= self.first_epoch())
+            state.is_none_or(|(_, stat)| BrokerEpoch(stat.czxid) <= self.first_epoch())
         });
         lost.map(|one| one.partition.clone()).collect()
     }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_common::clock::Clock;
+use broker_common::ids::BrokerId;
 use broker_storage::metadata::PartitionImage;
 use tokio::sync::watch;
 
@@ -84,7 +85,7 @@ impl Broker {
         }
         let is_unclean = self.topic_config(topic).unclean_leader_election_enable;
         self.lease
-            .with(|lease, now| lease.may_lead(self.id, topic, partition, is_unclean, now))
+            .with(|lease, now| lease.may_lead(BrokerId(self.id), topic, partition, is_unclean, now))
     }
 
     /// As [`Self::may_lead`], for a partition by its index.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::TRANSACTIONS_TOPIC;
 use broker_storage::mutants::{self, Mutant};
@@ -481,12 +482,12 @@ impl Machine for TransactionCoordinator {
         self.partitions.set_count(count);
     }
 
-    fn begin_load(&mut self, partition: i32, epoch: i32) {
+    fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         self.unload(partition);
         self.partitions.begin_load(partition, epoch);
     }
 
-    fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Record>>) -> bool {
+    fn load(&mut self, partition: i32, epoch: LeaderEpoch, stored: Vec<Stored<Record>>) -> bool {
         let Some(loading) = self.partitions.load_in_progress(partition, epoch) else {
             return false;
         };
@@ -503,7 +504,7 @@ impl Machine for TransactionCoordinator {
         true
     }
 
-    fn finish_load(&mut self, now: Now, partition: i32, epoch: i32) {
+    fn finish_load(&mut self, now: Now, partition: i32, epoch: LeaderEpoch) {
         self.now = now;
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
@@ -535,7 +536,7 @@ impl Machine for TransactionCoordinator {
         }
     }
 
-    fn epoch_of(&self, partition: i32) -> Option<i32> {
+    fn epoch_of(&self, partition: i32) -> Option<LeaderEpoch> {
         self.partitions.epoch_of(partition)
     }
 }

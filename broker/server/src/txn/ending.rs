@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 
@@ -48,7 +49,9 @@ impl TransactionCoordinator {
         };
         let state = &transaction.state;
         let epoch = self.partitions.check(transaction.partition);
-        let (Some(commit), Ok(coordinator_epoch)) = (state.status.pending_decision(), epoch) else {
+        let (Some(commit), Ok(LeaderEpoch(coordinator_epoch))) =
+            (state.status.pending_decision(), epoch)
+        else {
             return;
         };
         if state.partitions.is_empty() {
@@ -78,7 +81,7 @@ impl TransactionCoordinator {
             return false;
         };
         let state = &transaction.state;
-        self.partitions.check(transaction.partition) == Ok(markers.coordinator_epoch)
+        self.partitions.check(transaction.partition) == Ok(LeaderEpoch(markers.coordinator_epoch))
             && state.status.pending_decision() == Some(markers.commit)
             && state.producer == markers.producer
     }

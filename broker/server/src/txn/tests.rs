@@ -5,6 +5,7 @@ mod histories;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 
@@ -52,8 +53,8 @@ impl World {
         };
         let mut coordinator = TransactionCoordinator::new(Config::default(), now);
         coordinator.set_partition_count(1);
-        coordinator.begin_load(0, 5);
-        coordinator.finish_load(now, 0, 5);
+        coordinator.begin_load(0, LeaderEpoch(5));
+        coordinator.finish_load(now, 0, LeaderEpoch(5));
         Self {
             coordinator,
             now,
@@ -166,6 +167,7 @@ impl World {
     fn move_away_and_back(&mut self, epoch: i32) {
         self.coordinator.unload(0);
         self.settle();
+        let epoch = LeaderEpoch(epoch);
         self.coordinator.begin_load(0, epoch);
         let log = self.log.iter().cloned();
         let stored = log.map(|record| Stored::Record(record, 0, None)).collect();
@@ -442,7 +444,7 @@ fn waiting_request_fails_when_coordinator_moves() {
     let moved = Reply::Done(ErrorCode::NOT_COORDINATOR);
     assert_eq!(replies.next(), Some((token, moved)));
     assert_eq!(w.end(producer, true), ErrorCode::NOT_COORDINATOR);
-    w.coordinator.begin_load(0, 9);
+    w.coordinator.begin_load(0, LeaderEpoch(9));
     let loading = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
     assert_eq!(w.end(producer, true), loading);
     let listed = w.coordinator.list(w.now, &Filter::default());

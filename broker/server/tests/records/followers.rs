@@ -1,5 +1,6 @@
 //! Followers that fetch: what their position brings about, and what they are answered.
 
+use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::isr::{ChangeKind, ConfirmedIsr, IsrChangeResult};
@@ -129,7 +130,7 @@ async fn confirm(server: &Server, wanted: RequestedIsrChange) -> IsrChangeResult
     let proposal = wanted.proposal;
     let confirmed = ConfirmedIsr {
         leader_epoch: proposal.leader_epoch,
-        partition_epoch: proposal.partition_epoch + 1,
+        partition_epoch: PartitionEpoch(proposal.partition_epoch.get() + 1),
         isr: proposal.isr.clone(),
     };
     with(server, move |p| p.on_isr_answer(&proposal, Ok(confirmed))).await
@@ -149,8 +150,10 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     request.timeout_ms = 60_000;
     client.send(9, &request).await;
     let leave = next(&mut wanted).await;
-    assert!(matches!(&leave.proposal.change, ChangeKind::Leave(gone) if gone[0].replica == 2));
-    assert_eq!(leave.proposal.isr, [1]);
+    assert!(
+        matches!(&leave.proposal.change, ChangeKind::Leave(gone) if gone[0].replica == BrokerId(2))
+    );
+    assert_eq!(leave.proposal.isr, [BrokerId(1)]);
     confirm(&server, leave).await;
     let code = |done: &proto::kafka::messages::produce::ProduceResponse| {
         done.responses[0].partition_responses[0].error_code
@@ -171,7 +174,10 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     let join = next(&mut wanted).await;
     assert_eq!(
         (&join.proposal.change, &join.proposal.isr[..]),
-        (&ChangeKind::Join(2), &[1, 2][..])
+        (
+            &ChangeKind::Join(BrokerId(2)),
+            &[BrokerId(1), BrokerId(2)][..]
+        )
     );
     confirm(&server, join).await;
     let (_, done) = client.receive::<ProduceRequest>(9).await;
@@ -196,10 +202,10 @@ async fn consumers_read_nothing_that_fewer_than_min_isr_have() {
     };
     server.topic("t", 1, topic, false).await;
     let alone = broker_storage::partition::Assignment {
-        leader: 1,
-        leader_epoch: 4,
-        replicas: vec![1, 2],
-        isr: vec![1],
+        leader: BrokerId(1),
+        leader_epoch: LeaderEpoch(4),
+        replicas: BrokerId::list(&[1, 2]),
+        isr: BrokerId::list(&[1]),
         ..Default::default()
     };
     with(&server, move |p| p.become_leader(&alone).unwrap()).await;
@@ -233,10 +239,10 @@ async fn a_follower_out_of_sync_waits_while_replication_takes_too_much() {
     let lead = |leader_epoch: i32, isr: &'static [i32]| {
         with(&server, move |p| {
             let assigned = broker_storage::partition::Assignment {
-                leader: 1,
-                leader_epoch,
-                replicas: vec![1, 2],
-                isr: isr.to_vec(),
+                leader: BrokerId(1),
+                leader_epoch: LeaderEpoch(leader_epoch),
+                replicas: BrokerId::list(&[1, 2]),
+                isr: BrokerId::list(isr),
                 ..Default::default()
             };
             p.become_leader(&assigned).unwrap();
@@ -284,14 +290,14 @@ async fn a_new_leader_does_not_send_consumers_back() {
     client.produce("t", values(&["a", "b"])).await;
     with(&server, |p| {
         let mut assigned = broker_storage::partition::Assignment {
-            leader: 2,
-            leader_epoch: 4,
-            replicas: vec![1, 2],
-            isr: vec![1, 2],
+            leader: BrokerId(2),
+            leader_epoch: LeaderEpoch(4),
+            replicas: BrokerId::list(&[1, 2]),
+            isr: BrokerId::list(&[1, 2]),
             ..Default::default()
         };
         p.become_follower(&assigned);
-        (assigned.leader, assigned.leader_epoch) = (1, 5);
+        (assigned.leader, assigned.leader_epoch) = (BrokerId(1), LeaderEpoch(5));
         p.become_leader(&assigned).unwrap();
     })
     .await;
@@ -360,8 +366,8 @@ async fn consumers_read_from_a_follower_in_their_rack() {
     // the one in the rack follows, and answers with what is committed
     with(&server, |p| {
         p.become_follower(&broker_storage::partition::Assignment {
-            leader: 2,
-            leader_epoch: 4,
+            leader: BrokerId(2),
+            leader_epoch: LeaderEpoch(4),
             ..Default::default()
         });
     })

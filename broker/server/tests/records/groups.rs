@@ -8,6 +8,7 @@ use broker::group::Groups;
 use broker::group::coordinator::GroupCoordinator;
 use broker::group::driver::start as start_groups;
 use broker::replication::replica_manager::LeadershipListener;
+use broker_common::ids::LeaderEpoch;
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::ErrorCode;
@@ -71,7 +72,7 @@ fn loader(server: &Server, groups: &Arc<Groups>) -> Loader<GroupCoordinator> {
 
 /// Leads the partition of the group until its records are read.
 async fn lead(server: &Server, groups: &Arc<Groups>, epoch: i32) {
-    loader(server, groups).leads(OFFSETS_TOPIC, 0, epoch);
+    loader(server, groups).leads(OFFSETS_TOPIC, 0, LeaderEpoch(epoch));
     let is_loading = || groups.with_machine(|c, _| c.list(&[]).0) != ErrorCode::NONE;
     while is_loading() {
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -108,7 +109,7 @@ async fn commits_outlive_the_coordinator() {
         assert_eq!(commit(&mut client, offset).await, ErrorCode::NONE);
     }
     assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
-    loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, 0);
+    loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, LeaderEpoch(0));
     assert_eq!(fetch(&mut client).await.0, ErrorCode::NOT_COORDINATOR);
     lead(&server, &groups, 4).await;
     assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
@@ -155,7 +156,7 @@ async fn damage_in_the_offsets_topic_costs_no_group_its_coordinator() {
     let size = sound.len() / 9;
     // in a header of 61 bytes: offset, size, checksum; then the records
     for (epoch, at) in (4..).zip([0, 8, 17, size - 20, size - 2]) {
-        loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, 0);
+        loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, LeaderEpoch(0));
         let mut bytes = sound.clone();
         bytes[5 * size + at] ^= 0x40;
         std::fs::write(&data, bytes).unwrap();
@@ -163,7 +164,7 @@ async fn damage_in_the_offsets_topic_costs_no_group_its_coordinator() {
         assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 8), "byte {at}");
     }
     // the last commit itself: the one before counts
-    loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, 0);
+    loader(&server, &groups).leadership_lost(OFFSETS_TOPIC, 0, LeaderEpoch(0));
     let mut bytes = sound.clone();
     bytes[9 * size - 20] ^= 0x40;
     std::fs::write(&data, bytes).unwrap();

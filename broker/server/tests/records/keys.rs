@@ -1,5 +1,6 @@
 //! Effects of server.properties on logs and connections that no client of Apache could see.
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings, Partition};
@@ -100,7 +101,8 @@ async fn as_many_logs_move_at_once_as_configured() {
     for (threads, at_once) in [("num.replica.alter.log.dirs.threads=1", 1), ("", 2)] {
         let folder = tempfile::tempdir().unwrap();
         let dirs = ["a", "b"].map(|name| folder.path().join(name));
-        let settings = LogManagerSettings::from_config(&config(&format!("{window}\n{threads}")), 1);
+        let settings =
+            LogManagerSettings::from_config(&config(&format!("{window}\n{threads}")), BrokerId(1));
         let logs = LogDirs::open(&dirs).unwrap();
         let logs = LogManager::start(logs, &settings, |_| LogConfig::default()).unwrap();
         let throttle = &logs.shards().throttles().log_dirs;
@@ -126,7 +128,7 @@ async fn as_many_logs_move_at_once_as_configured() {
         };
         wait_until(async || moving().await >= at_once).await;
         assert_eq!(moving().await, at_once);
-        tokio::task::spawn_blocking(move || logs.close(1))
+        tokio::task::spawn_blocking(move || logs.close(BrokerEpoch(1)))
             .await
             .unwrap();
     }

@@ -2,6 +2,7 @@
 
 use std::sync::mpsc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::shard::{CoordinatorAppend, Partition};
@@ -42,7 +43,7 @@ async fn stop_shard(server: &Server) -> mpsc::Sender<()> {
     let nothing = || {
         CoordinatorAppend::new(
             partition(1),
-            0,
+            LeaderEpoch(0),
             Bytes::new(),
             TEST_TIMEOUT,
             Box::new(|_| {}),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
@@ -130,10 +131,10 @@ async fn sessions_report_what_full_fetches_report() {
         random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         let index = (random >> 8) as i32 % PARTITIONS;
         let assigned = Assignment {
-            leader: 1 + i32::from(random >> 28 == 0),
-            leader_epoch: 4 + step as i32,
-            replicas: vec![1, 2],
-            isr: vec![1, 2],
+            leader: BrokerId(1 + i32::from(random >> 28 == 0)),
+            leader_epoch: LeaderEpoch(4 + step as i32),
+            replicas: BrokerId::list(&[1, 2]),
+            isr: BrokerId::list(&[1, 2]),
             ..Assignment::default()
         };
         let consumed = consumer.offsets[index as usize];

@@ -10,6 +10,7 @@ use broker::net::Net;
 use broker::service::Broker;
 use broker::txn::{Block, BlockSource, ProducerIds};
 use broker_common::config::{KafkaConfig, Settings};
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
@@ -87,7 +88,7 @@ pub(crate) fn start_with(lines: &str) -> Server {
     let dirs = LogDirs::open(&[PathBuf::from(dir.path())]).unwrap();
     let settings = LogManagerSettings {
         io_threads: 2,
-        ..LogManagerSettings::from_config(&config, 1)
+        ..LogManagerSettings::from_config(&config, BrokerId(1))
     };
     let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
     let broker = Arc::new(Broker::without_zookeeper(1, config, logs.shards().clone()));
@@ -147,16 +148,16 @@ impl Server {
                 .logs
                 .create(partition.clone(), None, true, config.clone());
             created.await.unwrap().unwrap();
-            let replicas = if sole { vec![1] } else { vec![1, 2] };
+            let replicas = BrokerId::list(if sole { &[1] } else { &[1, 2] });
             let assigned = Assignment {
-                leader: 1,
-                leader_epoch: 3,
+                leader: BrokerId(1),
+                leader_epoch: LeaderEpoch(3),
                 isr: replicas.clone(),
                 replicas,
                 ..Assignment::default()
             };
             let shards = self.logs.shards();
-            shards.set_live_brokers(vec![1, 2]);
+            shards.set_live_brokers(BrokerId::list(&[1, 2]));
             let lead = shards.run_on(partition, move |hosted| hosted.become_leader(&assigned));
             lead.await.unwrap().unwrap();
         }

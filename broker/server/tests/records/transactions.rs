@@ -8,6 +8,7 @@ use broker::replication::replica_manager::LeadershipListener;
 use broker::service::coordinators::{attach_groups, attach_transactions};
 use broker::txn::coordinator::TransactionCoordinator;
 use broker::txn::effect::Filter;
+use broker_common::ids::LeaderEpoch;
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::kafka::ErrorCode;
@@ -57,8 +58,8 @@ type Coordinators = (Loader<GroupCoordinator>, Loader<TransactionCoordinator>);
 /// Reads what both topics have.
 async fn lead((groups, transactions): &Coordinators, epoch: i32) {
     for topic in [OFFSETS_TOPIC, TRANSACTIONS_TOPIC] {
-        groups.leads(topic, 0, epoch);
-        transactions.leads(topic, 0, epoch);
+        groups.leads(topic, 0, LeaderEpoch(epoch));
+        transactions.leads(topic, 0, LeaderEpoch(epoch));
     }
     let is_loaded = async || {
         let groups = &groups.coordinator;

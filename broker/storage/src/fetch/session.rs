@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::LONGEST_TOPIC;
 use broker_common::security::Principal;
 use indexmap::IndexMap;
@@ -36,9 +37,9 @@ pub struct Wanted {
     pub fetch_offset: i64,
     pub max_bytes: i32,
     /// -1 where the client gives none
-    pub leader_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
     /// of the record before `fetch_offset`; -1 where the client gives none
-    pub last_fetched_epoch: i32,
+    pub last_fetched_epoch: LeaderEpoch,
     /// where a follower's log starts
     pub log_start_offset: i64,
 }
@@ -52,8 +53,8 @@ impl Wanted {
             partition: asked.partition,
             fetch_offset: asked.fetch_offset,
             max_bytes: asked.partition_max_bytes,
-            leader_epoch: asked.current_leader_epoch,
-            last_fetched_epoch: asked.last_fetched_epoch,
+            leader_epoch: LeaderEpoch(asked.current_leader_epoch),
+            last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
             log_start_offset: asked.log_start_offset,
         }
     }
@@ -102,7 +103,7 @@ pub struct ReadConditions {
     version: i16,
     isolation_level: i8,
     /// broker and the epoch of its registration
-    follower: Option<(i32, i64)>,
+    follower: Option<(BrokerId, BrokerEpoch)>,
     rack: Str,
     metadata_generation: u64,
     /// where ACLs apply: the client, and the generation of the ACLs
@@ -114,14 +115,15 @@ impl ReadConditions {
         Self {
             version,
             isolation_level: request.isolation_level,
-            follower: follower_id(request).map(|id| (id, request.replica_state.replica_epoch)),
+            follower: follower_id(request)
+                .map(|id| (id, BrokerEpoch(request.replica_state.replica_epoch))),
             rack: request.rack_id.detach(),
             metadata_generation: image.generation,
             access: None,
         }
     }
 
-    fn follower_id(&self) -> Option<i32> {
+    fn follower_id(&self) -> Option<BrokerId> {
         self.follower.map(|(id, _)| id)
     }
 
@@ -539,9 +541,9 @@ impl FetchSessions {
 }
 
 /// The broker that fetches to have a replica, if it is one.
-pub fn follower_id(request: &FetchRequest) -> Option<i32> {
+pub fn follower_id(request: &FetchRequest) -> Option<BrokerId> {
     let id = request.replica_id.max(request.replica_state.replica_id);
-    (id >= 0).then_some(id)
+    BrokerId(id).known()
 }
 
 fn requested_partitions(request: &FetchRequest, by_id: bool, image: &ClusterImage) -> Vec<Wanted> {

@@ -3,6 +3,7 @@
 
 use std::io;
 
+use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 use proto::records::{
     Batch, BatchHeader, Batches, EndTxnMarker, NO_TIMESTAMP, Origin, RecordsError, TimestampType,
@@ -67,7 +68,7 @@ impl Log {
         &mut self,
         records: &Bytes,
         origin: Origin,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         now_ms: i64,
         scratch: &mut Vec<u8>,
     ) -> Result<AppendInfo, LogError> {
@@ -82,7 +83,7 @@ impl Log {
         &mut self,
         records: &Bytes,
         origin: Origin,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         now_ms: i64,
         scratch: &mut Vec<u8>,
     ) -> Result<AppendInfo, LogError> {
@@ -99,7 +100,7 @@ impl Log {
         &mut self,
         batch: Option<Validated>,
         origin: Origin,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         now_ms: i64,
     ) -> Result<AppendInfo, LogError> {
         self.check_usable()?;
@@ -115,7 +116,7 @@ impl Log {
                 converted: None,
             });
         };
-        batch.assign_offset(self.log_end, leader_epoch);
+        batch.assign_offset(self.log_end, leader_epoch.get());
         let log_append_time = match self.config.timestamp_type {
             TimestampType::LogAppendTime => batch.header.max_timestamp,
             TimestampType::CreateTime => NO_TIMESTAMP,
@@ -251,8 +252,8 @@ impl Log {
                 );
                 self.epochs.clear();
             }
-        } else if header.leader_epoch >= 0 {
-            self.epochs.assign(header.leader_epoch, header.offset);
+        } else if let Some(epoch) = LeaderEpoch(header.leader_epoch).known() {
+            self.epochs.assign(epoch, header.offset);
         }
         let roll_at = if header.magic >= 2 {
             header.offset

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use broker_common::ids::BrokerEpoch;
 use broker_common::log_files::checkpoint::{format_lines, parse_lines};
 use broker_common::names::TopicPartition;
 
@@ -78,7 +79,7 @@ pub(crate) fn forget_boot(dir: &Path) -> io::Result<()> {
     file::remove_if_exists(&dir.join(BOOT)).map(|_| ())
 }
 
-pub(crate) fn write_clean_shutdown(dir: &Path, broker_epoch: i64) -> io::Result<()> {
+pub(crate) fn write_clean_shutdown(dir: &Path, broker_epoch: BrokerEpoch) -> io::Result<()> {
     let text = format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}");
     file::write_atomically(&dir.join(CLEAN_SHUTDOWN), text.as_bytes())
 }

@@ -5,6 +5,7 @@
 //! stored in format v2; older batches that are there already stay and are read.
 
 use broker_common::config::TopicConfig;
+use broker_common::ids::LeaderEpoch;
 use proto::records::{Compression, Origin, TimestampType, Validator};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -143,7 +144,7 @@ impl LogConfig {
         &self,
         partition: &'a str,
         origin: Origin,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         now: i64,
     ) -> Validator<'a> {
         // A large group is one record, which cannot be made smaller. Replicas take what their leader has, and so do
@@ -156,7 +157,7 @@ impl LogConfig {
             partition,
             origin,
             now,
-            leader_epoch,
+            leader_epoch: leader_epoch.get(),
             max_message_bytes,
             compacted: self.compact,
             compression: self.compression,
@@ -184,7 +185,11 @@ mod tests {
     #[test]
     fn a_coordinators_records_have_the_room_of_a_segment() {
         let config = LogConfig::default();
-        let most = |origin| config.validator("t-0", origin, 0, 0).max_message_bytes;
+        let most = |origin| {
+            config
+                .validator("t-0", origin, LeaderEpoch(0), 0)
+                .max_message_bytes
+        };
         assert_eq!(most(Origin::Client), (1 << 20) + 12);
         assert_eq!(most(Origin::Coordinator) as u64, config.segment_bytes);
     }

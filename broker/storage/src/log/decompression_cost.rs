@@ -5,6 +5,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use proto::records::{Batch, BatchHeader, Compression};
 
 use super::error::LogError;
@@ -62,11 +63,10 @@ pub(super) fn first_at(
     for record in batch.records(scratch, limit)? {
         let record = record?;
         if record.timestamp >= timestamp && record.offset >= from_offset {
-            let epoch = batch.header.leader_epoch;
             return Ok(Some(TimestampAndOffset {
                 timestamp: record.timestamp,
                 offset: record.offset,
-                leader_epoch: (epoch >= 0).then_some(epoch),
+                leader_epoch: LeaderEpoch(batch.header.leader_epoch).known(),
             }));
         }
     }

@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::EpochEntry;
 
 use super::file;
@@ -51,9 +52,9 @@ impl LeaderEpochs {
     }
 
     /// Records that `epoch` writes from `start_offset` on; whether that was new.
-    pub(crate) fn assign(&mut self, epoch: i32, start_offset: i64) -> bool {
+    pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start_offset: i64) -> bool {
         let is_known = |l: EpochEntry| l.epoch == epoch && l.start_offset <= start_offset;
-        if self.latest().is_some_and(is_known) || epoch < 0 || start_offset < 0 {
+        if self.latest().is_some_and(is_known) || epoch.known().is_none() || start_offset < 0 {
             return false;
         }
         // Entries that contradict the new one came from a leader whose records were truncated.
@@ -72,7 +73,7 @@ impl LeaderEpochs {
     }
 
     /// Adds an epoch that recovery found, which may be older than the known ones.
-    pub(super) fn recover(&mut self, epoch: i32, start_offset: i64) {
+    pub(super) fn recover(&mut self, epoch: LeaderEpoch, start_offset: i64) {
         if self.latest().is_none_or(|l| epoch > l.epoch) {
             self.assign(epoch, start_offset);
         }
@@ -116,21 +117,23 @@ impl LeaderEpochs {
     }
 
     /// The epoch that wrote `offset`.
-    pub(super) fn epoch_for(&self, offset: i64) -> Option<i32> {
+    pub(super) fn epoch_for(&self, offset: i64) -> Option<LeaderEpoch> {
         let n = self.entries.partition_point(|e| e.start_offset <= offset);
         n.checked_sub(1).map(|i| self.entries[i].epoch)
     }
 
     /// The largest epoch at or below the requested one and the offset where it ends
     /// (OffsetForLeaderEpoch); `None` where Java answers "undefined".
-    pub(crate) fn end_offset_for(&self, requested: i32, log_end: i64) -> Option<(i32, i64)> {
+    pub(crate) fn end_offset_for(
+        &self,
+        requested: LeaderEpoch,
+        log_end: i64,
+    ) -> Option<(LeaderEpoch, i64)> {
         let latest = self.latest()?;
         if requested == latest.epoch {
             return Some((requested, log_end));
         }
-        if requested < 0 {
-            return None; // no epoch at all
-        }
+        let requested = requested.known()?;
         let n = self.entries.partition_point(|e| e.epoch <= requested);
         let higher = self.entries.get(n)?;
         let epoch = if n == 0 {
@@ -225,18 +228,22 @@ mod tests {
 
     fn entries(epochs: &LeaderEpochs) -> Vec<(i32, i64)> {
         let entries = epochs.entries().iter();
-        entries.map(|e| (e.epoch, e.start_offset)).collect()
+        entries.map(|e| (e.epoch.get(), e.start_offset)).collect()
     }
 
     #[test]
     fn ends_of_epochs_as_java_answers() {
         let mut epochs = LeaderEpochs::default();
         for (epoch, offset) in [(2, 0), (2, 5), (4, 10), (7, 20)] {
-            epochs.assign(epoch, offset);
+            epochs.assign(LeaderEpoch(epoch), offset);
         }
         assert_eq!(epochs.to_text(), "0\n3\n2 0\n4 10\n7 20\n");
         let ends: Vec<_> = [0, 2, 3, 4, 6, 7, 8]
-            .map(|e| epochs.end_offset_for(e, 30))
+            .map(|e| {
+                epochs
+                    .end_offset_for(LeaderEpoch(e), 30)
+                    .map(|(epoch, end)| (epoch.get(), end))
+            })
             .into();
         assert_eq!(
             ends,
@@ -251,11 +258,11 @@ mod tests {
             ]
         );
         let holders = [9, 10, 99].map(|offset| epochs.epoch_for(offset));
-        assert_eq!(holders, [Some(2), Some(4), Some(7)]);
+        assert_eq!(holders, [2, 4, 7].map(LeaderEpoch).map(Some));
         epochs.truncate_from_start(15);
         assert_eq!(entries(&epochs), [(4, 15), (7, 20)]);
         epochs.truncate_from_end(20);
-        epochs.assign(9, 12);
+        epochs.assign(LeaderEpoch(9), 12);
         assert_eq!(entries(&epochs), [(9, 12)]);
     }
 
@@ -266,9 +273,9 @@ mod tests {
         let (of_log, read) = EpochFile::open(dir.path()).unwrap();
         let mut epochs = read.unwrap();
         assert!(of_log.to_write(&epochs).is_none());
-        epochs.assign(1, 0);
+        epochs.assign(LeaderEpoch(1), 0);
         let late = of_log.to_write(&epochs).unwrap();
-        epochs.assign(2, 5);
+        epochs.assign(LeaderEpoch(2), 5);
         of_log.write(&epochs).unwrap();
         late.run().unwrap();
         assert_eq!(text().unwrap(), "0\n2\n1 0\n2 5\n");
@@ -276,7 +283,7 @@ mod tests {
         let (_, again) = EpochFile::open(dir.path()).unwrap();
         assert_eq!(again.unwrap().entries(), epochs.entries());
 
-        epochs.assign(3, 9);
+        epochs.assign(LeaderEpoch(3), 9);
         let late = of_log.to_write(&epochs).unwrap();
         drop(of_log);
         file::remove_if_exists(&dir.path().join(FILE)).unwrap();

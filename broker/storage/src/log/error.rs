@@ -2,6 +2,7 @@
 
 use std::io;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use proto::kafka::ErrorCode;
 use proto::records::{Fault, RecordError, RecordsError};
 
@@ -68,7 +69,7 @@ pub enum LogError {
     },
     /// NOT_ENOUGH_REPLICAS, with which all clients try again: nothing was written, and there may be room again
     #[error("the disk of broker {broker} is full")]
-    DiskFull { broker: i32 },
+    DiskFull { broker: BrokerId },
     /// NOT_ENOUGH_REPLICAS, with which all clients try again: nothing was written, and others expire
     #[error(
         "{partition} cannot get to know another producer: this broker knows too many that are active"
@@ -79,7 +80,7 @@ pub enum LogError {
     #[error("Broker {broker} fetches {partition} and is not one of its replicas")]
     NotAReplica {
         partition: String,
-        broker: i32,
+        broker: BrokerId,
         is_ahead: bool,
     },
     /// OFFSET_NOT_AVAILABLE
@@ -91,8 +92,8 @@ pub enum LogError {
     )]
     FencedEpoch {
         partition: String,
-        epoch: i32,
-        current: i32,
+        epoch: LeaderEpoch,
+        current: LeaderEpoch,
     },
     /// UNKNOWN_LEADER_EPOCH
     #[error(
@@ -100,8 +101,8 @@ pub enum LogError {
     )]
     UnknownEpoch {
         partition: String,
-        epoch: i32,
-        current: i32,
+        epoch: LeaderEpoch,
+        current: LeaderEpoch,
     },
     /// KAFKA_STORAGE_ERROR
     #[error("the disk failed: {0}")]

@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use broker_common::ids::LeaderEpoch;
 use proto::records::{BatchHeader, EndTxnMarker, RecordsError};
 
 use super::AbortedTxn;
@@ -358,7 +359,8 @@ impl Log {
         if header.magic < 2 {
             return Ok(());
         }
-        self.epochs.recover(header.leader_epoch, header.offset);
+        self.epochs
+            .recover(LeaderEpoch(header.leader_epoch), header.offset);
         if let Some(done) = self
             .producers
             .apply(header, marker, 0)
@@ -519,7 +521,8 @@ impl Log {
             let mut scanner = segment.scan(0);
             while let Some((_, header)) = scanner.next_header_past_damage(base)? {
                 if header.magic >= 2 {
-                    self.epochs.recover(header.leader_epoch, header.offset);
+                    self.epochs
+                        .recover(LeaderEpoch(header.leader_epoch), header.offset);
                 }
             }
             segment.close_handles();

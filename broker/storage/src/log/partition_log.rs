@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use broker_common::ids::LeaderEpoch;
 use proto::records::BatchHeader;
 use proto_runtime::metrics::Latency;
 
@@ -243,17 +244,17 @@ impl Log {
         self.epochs.entries()
     }
 
-    pub fn latest_epoch(&self) -> Option<i32> {
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest().map(|e| e.epoch)
     }
 
     /// The epoch that wrote the last record: a leader that has written nothing leaves none here.
-    pub(super) fn last_record_epoch(&self) -> Option<i32> {
+    pub(super) fn last_record_epoch(&self) -> Option<LeaderEpoch> {
         (self.log_end > self.log_start).then(|| self.epochs.epoch_for(self.log_end - 1))?
     }
 
     /// OffsetForLeaderEpoch: the largest epoch at or below this one, and the offset it ends at.
-    pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
+    pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, i64)> {
         self.epochs.end_offset_for(epoch, self.log_end)
     }
 
@@ -284,7 +285,7 @@ impl Log {
     }
 
     /// A new leader records where its epoch begins.
-    pub fn start_epoch(&mut self, epoch: i32) -> Result<(), LogError> {
+    pub fn start_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.check_usable()?;
         self.epochs.assign(epoch, self.log_end);
         Ok(())

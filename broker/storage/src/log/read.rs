@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use proto::records::{Compression, NO_TIMESTAMP};
 
 use super::AbortedTxn;
@@ -51,14 +52,14 @@ pub struct ReadPlan {
     /// no bytes, since the reader's log is another one from here on
     pub diverging: Option<EpochEnd>,
     /// no bytes, since this replica is nearer to the reader
-    pub nearest: Option<i32>,
+    pub nearest: Option<BrokerId>,
     pub offsets: Offsets,
 }
 
 /// A leader epoch and the offset where it ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
-    pub epoch: i32,
+    pub epoch: LeaderEpoch,
     pub end_offset: i64,
 }
 
@@ -67,7 +68,7 @@ pub struct EpochEnd {
 pub struct TimestampAndOffset {
     pub timestamp: i64,
     pub offset: i64,
-    pub leader_epoch: Option<i32>,
+    pub leader_epoch: Option<LeaderEpoch>,
 }
 
 impl Log {
@@ -108,7 +109,11 @@ impl Log {
     }
 
     /// Where another log parts from this one, if it does: it ends at `offset`, with a record of this epoch.
-    pub fn find_divergence(&self, epoch: i32, offset: i64) -> Result<Option<EpochEnd>, LogError> {
+    pub fn find_divergence(
+        &self,
+        epoch: LeaderEpoch,
+        offset: i64,
+    ) -> Result<Option<EpochEnd>, LogError> {
         let end = self.end_offset_for_epoch(epoch);
         let Some((found, end_offset)) = end.filter(|_| offset >= self.log_start) else {
             return Err(self.out_of_range_error(offset));
@@ -233,7 +238,7 @@ impl Log {
     }
 
     /// The leader epoch that wrote an offset.
-    pub fn epoch_for(&self, offset: i64) -> Option<i32> {
+    pub fn epoch_for(&self, offset: i64) -> Option<LeaderEpoch> {
         self.epochs.epoch_for(offset)
     }
 

@@ -3,6 +3,8 @@
 
 use std::io;
 
+use broker_common::ids::BrokerId;
+
 use super::error::LogError;
 use super::file;
 use super::partition_log::Log;
@@ -10,7 +12,7 @@ use super::partition_log::Log;
 #[derive(Debug, Default)]
 pub(super) struct Room {
     /// whose disk it is; none: a disk without room has failed
-    pub(super) broker: Option<i32>,
+    pub(super) broker: Option<BrokerId>,
     /// no appends are taken for now
     pub(super) is_lacking: bool,
     /// the file of leader epochs may name records that were cut off
@@ -21,7 +23,7 @@ pub(super) struct Room {
 
 impl Log {
     /// A disk without room has not failed from now on.
-    pub fn tolerate_full_disk(&mut self, broker: i32) {
+    pub fn tolerate_full_disk(&mut self, broker: BrokerId) {
         self.room.broker = Some(broker);
     }
 

@@ -5,6 +5,7 @@
 use std::fs::OpenOptions;
 use std::path::Path;
 
+use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 use proptest::prelude::*;
 use proto::records::{BatchBuilder, BatchOptions, Batches, Compression, Origin};
@@ -55,7 +56,7 @@ fn append(log: &mut Log, values: &[Vec<u8>], timestamp: i64) -> AppendInfo {
         .append_as_leader(
             &batch(values, timestamp, BatchOptions::default()),
             Origin::Client,
-            0,
+            LeaderEpoch(0),
             NOW,
             &mut Vec::new(),
         )
@@ -148,7 +149,13 @@ impl World {
                     let bytes = batch(values, NOW + self.end, BatchOptions::default());
                     let mut scratch = Vec::new();
                     let log = self.log();
-                    let taken = log.stage_as_leader(&bytes, Origin::Client, 0, NOW, &mut scratch);
+                    let taken = log.stage_as_leader(
+                        &bytes,
+                        Origin::Client,
+                        LeaderEpoch(0),
+                        NOW,
+                        &mut scratch,
+                    );
                     self.appended(values, taken.unwrap());
                 }
                 let log = self.log();
@@ -327,7 +334,7 @@ fn timestamps_are_found() {
         .unwrap();
     assert_eq!(
         (max.timestamp, max.offset, max.leader_epoch),
-        (NOW + 492, 149, Some(0))
+        (NOW + 492, 149, Some(LeaderEpoch(0)))
     );
     assert_eq!(log.earliest_offset().offset, 0);
     assert_eq!(log.latest_offset(Isolation::LogEnd).offset, 150);
@@ -392,7 +399,7 @@ fn a_retry_is_answered_with_the_first_offset() {
     };
     let mut send = |sequence| {
         let bytes = batch(&[vec![1], vec![2]], NOW, from_producer(sequence));
-        log.append_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new())
+        log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
     };
     assert_eq!(send(0).unwrap().first_offset, 0);
     assert_eq!(send(2).unwrap().first_offset, 2);
@@ -415,7 +422,7 @@ fn producer_state_survives_a_crash() {
         log.append_as_leader(
             &batch(&[vec![0; 150]], NOW, o),
             Origin::Client,
-            0,
+            LeaderEpoch(0),
             NOW,
             &mut Vec::new(),
         )
@@ -452,7 +459,7 @@ fn readers_of_committed_records_get_aborted_transactions() {
     log.append_as_leader(
         &batch(&[vec![1], vec![2]], NOW, o),
         Origin::Client,
-        0,
+        LeaderEpoch(0),
         NOW,
         &mut Vec::new(),
     )
@@ -470,8 +477,14 @@ fn readers_of_committed_records_get_aborted_transactions() {
         coordinator_epoch: 1,
     };
     let control = Bytes::from(control_batch(marker, NOW, 7, 0).unwrap());
-    log.append_as_leader(&control, Origin::Coordinator, 0, NOW, &mut Vec::new())
-        .unwrap();
+    log.append_as_leader(
+        &control,
+        Origin::Coordinator,
+        LeaderEpoch(0),
+        NOW,
+        &mut Vec::new(),
+    )
+    .unwrap();
     log.set_high_watermark(log.log_end());
     assert_eq!(log.last_stable(), 4);
     let want = AbortedTxn {
@@ -518,7 +531,7 @@ fn a_follower_keeps_bytes_and_epochs() {
             .append_as_leader(
                 &bytes,
                 Origin::Client,
-                i32::from(i / 4),
+                LeaderEpoch(i32::from(i / 4)),
                 NOW,
                 &mut Vec::new(),
             )
@@ -542,7 +555,7 @@ fn a_follower_keeps_bytes_and_epochs() {
         Err(LogError::UnexpectedOffset { .. })
     ));
     follower.truncate_to(11, NOW).unwrap();
-    assert_eq!(follower.latest_epoch(), Some(1));
+    assert_eq!(follower.latest_epoch(), Some(LeaderEpoch(1)));
     follower.set_high_watermark(5);
     assert!(
         read_all(&mut follower, 0, 10_000).iter().all(|r| r.0 < 5),
@@ -603,7 +616,7 @@ fn after_a_failed_write_nothing_is_appended() {
     log.poison_on_error::<()>(Err(std::io::Error::other("disk gone")))
         .unwrap_err();
     let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
-    let again = log.append_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new());
+    let again = log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
     assert!(matches!(again, Err(LogError::Poisoned { .. })));
     assert!(log.close(NOW).is_err(), "such a log is not closed cleanly");
     let log = reload(dir.path());

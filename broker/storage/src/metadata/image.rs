@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use broker_common::ids::PartitionEpoch;
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
 };
@@ -45,7 +46,7 @@ pub struct PartitionImage {
     pub leader: i32,
     pub leader_epoch: i32,
     pub controller_epoch: i32,
-    pub partition_epoch: i32,
+    pub partition_epoch: PartitionEpoch,
     pub isr: Vec<i32>,
     pub replicas: Vec<i32>,
     pub offline: Vec<i32>,
@@ -217,7 +218,7 @@ fn to_partition_image(state: &UpdateMetadataPartitionState) -> PartitionImage {
         leader: state.leader,
         leader_epoch: state.leader_epoch,
         controller_epoch: state.controller_epoch,
-        partition_epoch: state.zk_version,
+        partition_epoch: PartitionEpoch(state.zk_version),
         isr: state.isr.clone(),
         replicas: state.replicas.clone(),
         offline: state.offline_replicas.clone(),

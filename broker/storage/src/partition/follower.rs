@@ -6,6 +6,8 @@
 //! an older one is asked with OffsetForLeaderEpoch before the first fetch. Only a log without epochs, of records
 //! in old formats, is cut to its high watermark.
 
+use broker_common::ids::LeaderEpoch;
+
 use crate::mutants::{self, Mutant};
 
 /// The ends of a follower's own log.
@@ -14,7 +16,7 @@ pub struct OwnLog {
     pub start: i64,
     pub end: i64,
     /// epoch of the last record; none in a log of old formats
-    pub last_epoch: Option<i32>,
+    pub last_epoch: Option<LeaderEpoch>,
 }
 
 /// Protocol features of the leader.
@@ -31,11 +33,11 @@ pub struct LeaderFeatures {
 pub enum Next {
     Fetch {
         offset: i64,
-        last_epoch: Option<i32>,
+        last_epoch: Option<LeaderEpoch>,
         log_start: i64,
     },
     /// ask where the leader's log of this epoch ends, then [`cut_by_epoch`]
-    AskEpoch(i32),
+    AskEpoch(LeaderEpoch),
     /// ask where the leader's log starts and ends, then [`cut_to_bounds`]
     AskBounds,
     /// nothing can be compared
@@ -54,13 +56,13 @@ enum State {
 /// One partition that follows in one leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Follower {
-    leader_epoch: i32,
+    leader_epoch: LeaderEpoch,
     log: OwnLog,
     state: State,
 }
 
 impl Follower {
-    pub fn new(leader_epoch: i32, log: OwnLog) -> Self {
+    pub fn new(leader_epoch: LeaderEpoch, log: OwnLog) -> Self {
         debug_assert!(log.start <= log.end, "{log:?}");
         Self {
             leader_epoch,
@@ -69,7 +71,7 @@ impl Follower {
         }
     }
 
-    pub fn leader_epoch(&self) -> i32 {
+    pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
 
@@ -132,7 +134,7 @@ impl Follower {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     /// `None` from leaders that do not name it (OffsetForLeaderEpoch v0)
-    pub epoch: Option<i32>,
+    pub epoch: Option<LeaderEpoch>,
     /// `None`: the leader knows no such epoch
     pub end: Option<i64>,
 }
@@ -141,7 +143,7 @@ impl EpochEnd {
     /// Converts from the fields of Kafka's messages, where -1 means absent.
     pub fn from_wire(epoch: i32, end: i64) -> Self {
         Self {
-            epoch: Some(epoch).filter(|epoch| *epoch >= 0),
+            epoch: LeaderEpoch(epoch).known(),
             end: Some(end).filter(|end| *end >= 0),
         }
     }
@@ -160,7 +162,7 @@ pub struct Cut {
 /// own answer to the same question, epoch and offset.
 pub fn cut_by_epoch(
     leader: EpochEnd,
-    own_end: Option<(i32, i64)>,
+    own_end: Option<(LeaderEpoch, i64)>,
     log_end: i64,
     high_watermark: i64,
 ) -> Cut {
@@ -204,7 +206,7 @@ pub fn cut_to_bounds(
     leader_start: i64,
     leader_end: i64,
     log_end: i64,
-    own_end: Option<(i32, i64)>,
+    own_end: Option<(LeaderEpoch, i64)>,
 ) -> Range {
     let foreign = own_end.map(|(_, end)| end).filter(|end| *end < log_end);
     if log_end > leader_end {

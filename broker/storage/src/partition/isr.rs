@@ -1,6 +1,7 @@
 //! The in-sync replicas of one partition, as its leader knows them: what the controller has confirmed, and
 //! the one change that is on its way. Mirrors kafka.cluster.PartitionState (KIP-497).
 
+use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 use proto::kafka::ErrorCode;
 
 use crate::mutants::{self, Mutant};
@@ -8,7 +9,7 @@ use crate::mutants::{self, Mutant};
 /// A replica that leaves the ISR, and how far it is behind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaLag {
-    pub replica: i32,
+    pub replica: BrokerId,
     /// records that it is missing; `None`: it has not fetched from this leader yet
     pub records: Option<i64>,
     /// since it had all there was
@@ -22,27 +23,27 @@ pub struct ReplicaLag {
 /// A change of the ISR.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangeKind {
-    Join(i32),
+    Join(BrokerId),
     Leave(Vec<ReplicaLag>),
 }
 
 /// A change of the ISR, as the leader requests it from the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrChange {
-    pub leader: i32,
-    pub leader_epoch: i32,
+    pub leader: BrokerId,
+    pub leader_epoch: LeaderEpoch,
     /// what is to be changed is the state of this version
-    pub partition_epoch: i32,
-    pub isr: Vec<i32>,
+    pub partition_epoch: PartitionEpoch,
+    pub isr: Vec<BrokerId>,
     pub change: ChangeKind,
 }
 
 /// A partition's state as the controller has written it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfirmedIsr {
-    pub leader_epoch: i32,
-    pub partition_epoch: i32,
-    pub isr: Vec<i32>,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
+    pub isr: Vec<BrokerId>,
 }
 
 /// Result of a requested ISR change.
@@ -65,15 +66,15 @@ const REFUSED_MS: i64 = 1000;
 
 #[derive(Debug)]
 pub struct Isr {
-    committed: Vec<i32>,
-    partition_epoch: i32,
+    committed: Vec<BrokerId>,
+    partition_epoch: PartitionEpoch,
     pending: Option<IsrChange>,
     /// no replica joins before this time
     closed_until_ms: i64,
 }
 
 impl Isr {
-    pub fn new(committed: Vec<i32>, partition_epoch: i32) -> Self {
+    pub fn new(committed: Vec<BrokerId>, partition_epoch: PartitionEpoch) -> Self {
         Self {
             committed,
             partition_epoch,
@@ -83,17 +84,17 @@ impl Isr {
     }
 
     /// The ISR that the controller has confirmed.
-    pub fn committed(&self) -> &[i32] {
+    pub fn committed(&self) -> &[BrokerId] {
         &self.committed
     }
 
-    pub fn partition_epoch(&self) -> i32 {
+    pub fn partition_epoch(&self) -> PartitionEpoch {
         self.partition_epoch
     }
 
     /// Whether the controller may regard a replica as in sync, since it may have written a pending change already. A leaving
     /// replica counts until the change is confirmed, and a joining replica counts from the start.
-    pub fn maximal_contains(&self, replica: i32) -> bool {
+    pub fn maximal_contains(&self, replica: BrokerId) -> bool {
         if let Some(pending) = self
             .pending
             .as_ref()
@@ -109,7 +110,7 @@ impl Isr {
         self.committed.len() + usize::from(self.joining_replica().is_some())
     }
 
-    fn joining_replica(&self) -> Option<i32> {
+    fn joining_replica(&self) -> Option<BrokerId> {
         match self.pending.as_ref()?.change {
             ChangeKind::Join(replica) => Some(replica),
             ChangeKind::Leave(_) => None,
@@ -121,7 +122,7 @@ impl Isr {
         self.pending.is_none()
     }
 
-    pub fn may_join(&self, replica: i32, now_ms: i64) -> bool {
+    pub fn may_join(&self, replica: BrokerId, now_ms: i64) -> bool {
         self.is_settled() && !self.committed.contains(&replica) && now_ms >= self.closed_until_ms
     }
 
@@ -131,7 +132,12 @@ impl Isr {
     }
 
     /// Begins a change. No other change may be pending.
-    pub fn propose(&mut self, change: ChangeKind, leader: i32, leader_epoch: i32) -> IsrChange {
+    pub fn propose(
+        &mut self,
+        change: ChangeKind,
+        leader: BrokerId,
+        leader_epoch: LeaderEpoch,
+    ) -> IsrChange {
         debug_assert!(self.is_settled(), "two pending changes of the ISR");
         let mut isr = self.committed.clone();
         match &change {
@@ -208,13 +214,13 @@ mod tests {
 
     fn confirmed(isr: &[i32], partition_epoch: i32) -> Result<ConfirmedIsr, ErrorCode> {
         Ok(ConfirmedIsr {
-            leader_epoch: 5,
-            partition_epoch,
-            isr: isr.to_vec(),
+            leader_epoch: LeaderEpoch(5),
+            partition_epoch: PartitionEpoch(partition_epoch),
+            isr: BrokerId::list(isr),
         })
     }
 
-    fn leaving(replica: i32) -> ChangeKind {
+    fn leaving(replica: BrokerId) -> ChangeKind {
         ChangeKind::Leave(vec![ReplicaLag {
             replica,
             records: None,
@@ -226,21 +232,22 @@ mod tests {
 
     #[test]
     fn the_larger_isr_counts_while_a_change_is_on_its_way() {
-        let mut isr = Isr::new(vec![1, 2], 7);
-        let join = isr.propose(ChangeKind::Join(3), 1, 5);
-        assert_eq!(
-            (join.isr.as_slice(), join.partition_epoch),
-            (&[1, 2, 3][..], 7)
-        );
-        assert!(isr.maximal_contains(3) && isr.maximal_size() == 3 && !isr.is_settled());
-        assert_eq!(isr.committed(), [1, 2]);
+        let mut isr = Isr::new(BrokerId::list(&[1, 2]), PartitionEpoch(7));
+        let join = isr.propose(ChangeKind::Join(BrokerId(3)), BrokerId(1), LeaderEpoch(5));
+        assert_eq!(join.isr, [1, 2, 3].map(BrokerId));
+        assert_eq!(join.partition_epoch, PartitionEpoch(7));
+        assert!(isr.maximal_contains(BrokerId(3)) && isr.maximal_size() == 3 && !isr.is_settled());
+        assert_eq!(isr.committed(), [1, 2].map(BrokerId));
         let joined = isr.on_answer(&join, confirmed(&[1, 2, 3], 8), 0);
-        assert_eq!(joined, IsrChangeResult::Changed(ChangeKind::Join(3)));
-        let leave = isr.propose(leaving(2), 1, 5);
-        assert_eq!(leave.isr, [1, 3]);
-        assert!(isr.maximal_contains(2) && isr.maximal_size() == 3);
+        assert_eq!(
+            joined,
+            IsrChangeResult::Changed(ChangeKind::Join(BrokerId(3)))
+        );
+        let leave = isr.propose(leaving(BrokerId(2)), BrokerId(1), LeaderEpoch(5));
+        assert_eq!(leave.isr, [1, 3].map(BrokerId));
+        assert!(isr.maximal_contains(BrokerId(2)) && isr.maximal_size() == 3);
         isr.on_answer(&leave, confirmed(&[1, 3], 9), 0);
-        assert!(!isr.maximal_contains(2) && isr.partition_epoch() == 9);
+        assert!(!isr.maximal_contains(BrokerId(2)) && isr.partition_epoch() == PartitionEpoch(9));
     }
 
     #[test]
@@ -256,34 +263,37 @@ mod tests {
             (E::UNKNOWN_SERVER_ERROR, false, true),
             (E::REQUEST_TIMED_OUT, false, true),
         ] {
-            let mut isr = Isr::new(vec![1], 7);
-            let join = isr.propose(ChangeKind::Join(3), 1, 5);
+            let mut isr = Isr::new(BrokerId::list(&[1]), PartitionEpoch(7));
+            let join = isr.propose(ChangeKind::Join(BrokerId(3)), BrokerId(1), LeaderEpoch(5));
             let outcome = isr.on_answer(&join, Err(error), 100);
             assert_eq!(isr.is_settled(), settled, "{error:?}");
-            assert_eq!(isr.maximal_contains(3), !settled, "{error:?}");
+            assert_eq!(isr.maximal_contains(BrokerId(3)), !settled, "{error:?}");
             assert_eq!(
                 matches!(outcome, IsrChangeResult::Again(_)),
                 again,
                 "{error:?}"
             );
-            assert!(!isr.may_join(3, 100) && isr.may_join(3, 9999) == settled);
+            assert!(!isr.may_join(BrokerId(3), 100) && isr.may_join(BrokerId(3), 9999) == settled);
         }
     }
 
     #[test]
     fn answers_of_other_times_change_nothing() {
-        let mut isr = Isr::new(vec![1], 7);
-        let join = isr.propose(ChangeKind::Join(3), 1, 5);
+        let mut isr = Isr::new(BrokerId::list(&[1]), PartitionEpoch(7));
+        let join = isr.propose(ChangeKind::Join(BrokerId(3)), BrokerId(1), LeaderEpoch(5));
         let older = isr.on_answer(&join, confirmed(&[1], 6), 0);
         assert_eq!((older, isr.is_settled()), (IsrChangeResult::Unknown, false));
-        let mut known = Isr::new(vec![1, 3], 8);
+        let mut known = Isr::new(BrokerId::list(&[1, 3]), PartitionEpoch(8));
         let same = known.on_answer(&join, confirmed(&[1, 3], 8), 0);
-        assert_eq!(same, IsrChangeResult::Changed(ChangeKind::Join(3)));
-        let mut next = Isr::new(vec![1, 2], 9);
+        assert_eq!(
+            same,
+            IsrChangeResult::Changed(ChangeKind::Join(BrokerId(3)))
+        );
+        let mut next = Isr::new(BrokerId::list(&[1, 2]), PartitionEpoch(9));
         assert_eq!(
             next.on_answer(&join, confirmed(&[1, 3], 8), 0),
             IsrChangeResult::Late
         );
-        assert_eq!(next.committed(), [1, 2]);
+        assert_eq!(next.committed(), [1, 2].map(BrokerId));
     }
 }

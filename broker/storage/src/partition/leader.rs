@@ -1,6 +1,7 @@
 //! Leader of a partition: the positions of its followers, the high watermark, and the replicas that leave and join the ISR.
 //! Mirrors kafka.cluster.Replica and the leader's half of Partition.
 
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use proto::kafka::ErrorCode;
 
 use super::Assignment;
@@ -20,11 +21,11 @@ pub struct LagInputs<'a> {
     /// replica.lag.time.max.ms
     pub max_lag_ms: i64,
     /// brokers that live, in order
-    pub live: &'a [i32],
+    pub live: &'a [BrokerId],
 }
 
 impl LagInputs<'_> {
-    fn is_alive(&self, broker: i32) -> bool {
+    fn is_alive(&self, broker: BrokerId) -> bool {
         self.live.binary_search(&broker).is_ok()
     }
 }
@@ -32,9 +33,9 @@ impl LagInputs<'_> {
 /// Position of a follower, as its fetch reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    pub replica: i32,
+    pub replica: BrokerId,
     /// of its broker's registration; -1 where the request's version has none
-    pub broker_epoch: i64,
+    pub broker_epoch: BrokerEpoch,
     /// its log ends here
     pub offset: i64,
     pub log_start: i64,
@@ -63,8 +64,8 @@ pub enum RejectedFetch {
 
 #[derive(Debug)]
 struct Follower {
-    id: i32,
-    broker_epoch: i64,
+    id: BrokerId,
+    broker_epoch: BrokerEpoch,
     log_end: i64,
     log_start: i64,
     /// the leader's log ended here when the last fetch came
@@ -76,10 +77,10 @@ struct Follower {
 }
 
 impl Follower {
-    fn new(id: i32, caught_up_ms: i64) -> Self {
+    fn new(id: BrokerId, caught_up_ms: i64) -> Self {
         Self {
             id,
-            broker_epoch: -1,
+            broker_epoch: BrokerEpoch::NONE,
             log_end: UNKNOWN,
             log_start: UNKNOWN,
             leaders_end: UNKNOWN,
@@ -107,11 +108,11 @@ impl Follower {
 /// The leader's knowledge of one partition.
 #[derive(Debug)]
 pub struct Leader {
-    id: i32,
-    epoch: i32,
+    id: BrokerId,
+    epoch: LeaderEpoch,
     /// it has led without a break since this epoch
-    since: i32,
-    /// its first record in this epoch has this offset
+    since: LeaderEpoch,
+    /// offset of the leader's first record in this epoch
     epoch_start: i64,
     /// the highest end that the whole ISR has had; the high watermark is lower while the ISR is too small
     replicated_end: i64,
@@ -158,7 +159,7 @@ impl Leader {
         };
         let gone = self.followers.iter().filter(gone);
         let gone = gone.map(|f| f.lag(log_end, now_ms)).collect();
-        let missed = assigned.leader_epoch > self.epoch + 1;
+        let missed = assigned.leader_epoch > self.epoch.next();
         if missed && !mutants::is_active(Mutant::TrustFormerPositions) {
             *self = Self::new(assigned, log_end, now_ms);
             return gone;
@@ -198,12 +199,12 @@ impl Leader {
         }
     }
 
-    pub fn epoch(&self) -> i32 {
+    pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
     /// The epoch since which the log keeps all appended records: this broker has not been a follower since.
-    pub fn since(&self) -> i32 {
+    pub fn since(&self) -> LeaderEpoch {
         self.since
     }
 
@@ -234,7 +235,11 @@ impl Leader {
     ) -> Result<(), RejectedFetch> {
         let follower = self.followers.iter_mut().find(|f| f.id == at.replica);
         let follower = follower.ok_or(RejectedFetch::NoReplica)?;
-        if at.broker_epoch >= 0 && at.broker_epoch < follower.broker_epoch {
+        if at
+            .broker_epoch
+            .known()
+            .is_some_and(|epoch| epoch < follower.broker_epoch)
+        {
             return Err(RejectedFetch::FormerRun);
         }
         // Under steady load a follower never reaches the end, but where it was at the last fetch.
@@ -256,13 +261,13 @@ impl Leader {
     }
 
     /// Whether a follower is in the ISR, and known to end at this offset.
-    pub fn is_in_sync_at(&self, replica: i32, offset: i64) -> bool {
+    pub fn is_in_sync_at(&self, replica: BrokerId, offset: i64) -> bool {
         let is_there = |f: &Follower| f.id == replica && f.log_end == offset;
         self.isr.committed().contains(&replica) && self.followers.iter().any(is_there)
     }
 
     /// Records a fetch that did not name this partition. It arrived at `fetched_ms`, while both logs ended at `offset`.
-    pub fn record_idle_fetch(&mut self, replica: i32, offset: i64, fetched_ms: i64) {
+    pub fn record_idle_fetch(&mut self, replica: BrokerId, offset: i64, fetched_ms: i64) {
         let is_there = |f: &&mut Follower| f.id == replica && f.log_end == offset;
         let follower = self.followers.iter_mut().find(is_there);
         let counts = self.isr.committed().contains(&replica);
@@ -297,14 +302,14 @@ impl Leader {
     }
 
     /// Where the logs of all replicas that live have started: what DeleteRecords has reached.
-    pub fn low_watermark(&self, log_start: i64, live: &[i32]) -> i64 {
+    pub fn low_watermark(&self, log_start: i64, live: &[BrokerId]) -> i64 {
         let alive = |f: &&Follower| live.binary_search(&f.id).is_ok();
         let starts = self.followers.iter().filter(alive).map(|f| f.log_start);
         starts.fold(log_start, i64::min)
     }
 
     /// The replica of these that a consumer reads on from: in sync, and the furthest of them.
-    pub fn preferred_read_replica(&self, near: &[i32], offset: i64) -> Option<i32> {
+    pub fn preferred_read_replica(&self, near: &[BrokerId], offset: i64) -> Option<BrokerId> {
         let has_it = |f: &&Follower| {
             let is_in_sync = near.contains(&f.id) && self.isr.committed().contains(&f.id);
             is_in_sync && (f.log_start..=f.log_end).contains(&offset)
@@ -319,7 +324,7 @@ impl Leader {
     /// leader before.
     pub fn propose_expand(
         &mut self,
-        replica: i32,
+        replica: BrokerId,
         high_watermark: i64,
         inputs: &LagInputs<'_>,
     ) -> Option<IsrChange> {
@@ -341,7 +346,7 @@ impl Leader {
 
     /// Whether a follower without room belongs outside the ISR. It does if it is behind, since it cannot catch up, and if
     /// the partition takes writes without it. Otherwise it is a complete copy, and may have to lead.
-    pub fn is_barred(&self, replica: i32, room: &RoomInputs) -> bool {
+    pub fn is_barred(&self, replica: BrokerId, room: &RoomInputs) -> bool {
         let is_full = |f: &&Follower| f.id == replica && !f.has_room;
         let Some(follower) = self.followers.iter().find(is_full) else {
             return false;
@@ -371,7 +376,7 @@ impl Leader {
 
     /// Returns the followers that can lead without a loss, even of records with acks=1: they are in the ISR, have room,
     /// have the whole log, and have fetched since `heard_ms`. A silent follower stays in the ISR of an idle partition.
-    pub fn successors(&self, log_end: i64, heard_ms: i64) -> Vec<i32> {
+    pub fn successors(&self, log_end: i64, heard_ms: i64) -> Vec<BrokerId> {
         let has_all = |f: &Follower| {
             f.log_end == log_end || mutants::is_active(Mutant::HandOverBeforeCaughtUp)
         };
@@ -428,266 +433,4 @@ impl Leader {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LIVE: [i32; 3] = [1, 2, 3];
-
-    fn at(now_ms: i64) -> LagInputs<'static> {
-        LagInputs {
-            now_ms,
-            max_lag_ms: 100,
-            live: &LIVE,
-        }
-    }
-
-    fn assigned(leader_epoch: i32, isr: &[i32]) -> Assignment {
-        Assignment {
-            leader: 1,
-            leader_epoch,
-            partition_epoch: leader_epoch * 10,
-            replicas: LIVE.to_vec(),
-            isr: isr.to_vec(),
-            ..Assignment::default()
-        }
-    }
-
-    fn position(replica: i32, offset: i64) -> Position {
-        Position {
-            replica,
-            broker_epoch: 7,
-            offset,
-            log_start: 0,
-            has_room: true,
-        }
-    }
-
-    fn full_at(replica: i32, offset: i64) -> Position {
-        Position {
-            has_room: false,
-            ..position(replica, offset)
-        }
-    }
-
-    fn room(has_room: bool, min_isr: usize, log_end: i64) -> RoomInputs {
-        RoomInputs {
-            has_room,
-            min_isr,
-            log_end,
-        }
-    }
-
-    #[test]
-    fn full_follower_leaves_isr_if_it_is_behind_or_not_needed() {
-        for (room, isr) in [
-            (room(true, 2, 5), Some(vec![1, 3])),
-            (room(true, 3, 5), None),
-            (room(false, 2, 5), None),
-            (room(true, 3, 6), Some(vec![1, 3])),
-            (room(false, 2, 6), Some(vec![1, 3])),
-        ] {
-            let mut leader = Leader::new(&assigned(1, &LIVE), 5, 0);
-            leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
-            assert_eq!(leader.is_barred(2, &room), isr.is_some(), "{room:?}");
-            let proposal = leader.propose_full_shrink(&room, 1);
-            assert_eq!(proposal.map(|proposal| proposal.isr), isr, "{room:?}");
-        }
-    }
-
-    #[test]
-    fn full_follower_outside_isr_does_not_hold_the_high_watermark() {
-        let mut leader = Leader::new(&assigned(1, &[1]), 5, 0);
-        leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
-        assert_eq!(leader.high_watermark(9, &at(2)), 9);
-    }
-
-    #[test]
-    fn successors_have_room_and_the_whole_log() {
-        let mut leader = Leader::new(&assigned(1, &LIVE), 5, 0);
-        leader.record_fetch(&full_at(2, 5), 5, 1).unwrap();
-        leader.record_fetch(&position(3, 4), 5, 1).unwrap();
-        assert!(leader.successors(5, 0).is_empty());
-        leader.record_fetch(&position(3, 5), 5, 2).unwrap();
-        assert_eq!(leader.successors(5, 0), [3]);
-        assert!(leader.successors(5, 3).is_empty(), "3 is silent");
-    }
-
-    #[test]
-    fn follower_joins_small_isr_only_with_all_that_the_isr_has() {
-        let mut leader = Leader::new(&assigned(1, &[1]), 5, 0);
-        leader.record_replicated(9);
-        leader.record_fetch(&position(2, 5), 9, 1).unwrap();
-        assert!(leader.propose_expand(2, 5, &at(1)).is_none());
-        leader.record_fetch(&position(2, 9), 9, 2).unwrap();
-        assert!(leader.propose_expand(2, 5, &at(2)).is_some());
-    }
-
-    #[test]
-    fn isr_and_joining_replica_hold_the_high_watermark() {
-        let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        assert_eq!(
-            leader.high_watermark(10, &at(0)),
-            -1,
-            "nothing is known of 2"
-        );
-        leader.record_fetch(&position(2, 8), 10, 1).unwrap();
-        assert_eq!(
-            leader.high_watermark(10, &at(1)),
-            8,
-            "3 has never been there"
-        );
-        leader.record_fetch(&position(3, 0), 0, 2).unwrap();
-        assert_eq!(
-            leader.high_watermark(10, &at(3)),
-            0,
-            "3 had everything a moment ago"
-        );
-        let without_3 = LagInputs {
-            live: &[1, 2],
-            ..at(3)
-        };
-        assert_eq!(leader.high_watermark(10, &without_3), 8);
-        assert_eq!(leader.high_watermark(10, &at(103)), 8);
-    }
-
-    #[test]
-    fn to_join_takes_what_is_committed_and_the_start_of_the_epoch() {
-        let mut leader = Leader::new(&assigned(1, &[1]), 20, 0);
-        leader.record_fetch(&position(2, 15), 20, 1).unwrap();
-        assert_eq!(
-            leader.propose_expand(2, 10, &at(1)),
-            None,
-            "20 may have been committed"
-        );
-        leader.record_fetch(&position(2, 20), 30, 2).unwrap();
-        assert_eq!(
-            leader.propose_expand(2, 25, &at(2)),
-            None,
-            "25 is committed"
-        );
-        let dead = LagInputs {
-            live: &[1, 3],
-            ..at(2)
-        };
-        assert_eq!(leader.propose_expand(2, 20, &dead), None);
-        assert_eq!(leader.propose_expand(2, 20, &at(2)).unwrap().isr, [1, 2]);
-        leader.record_fetch(&position(3, 30), 30, 2).unwrap();
-        assert_eq!(
-            leader.propose_expand(3, 20, &at(2)),
-            None,
-            "one change at a time"
-        );
-    }
-
-    #[test]
-    fn lagging_follower_leaves_isr() {
-        let mut leader = Leader::new(&assigned(1, &[1, 2, 3]), 0, 0);
-        for (now_ms, end) in [(10, 5), (110, 9), (210, 13)] {
-            // always one fetch behind, never at the end
-            leader
-                .record_fetch(&position(2, end - 4), end, now_ms)
-                .unwrap();
-        }
-        leader.record_fetch(&position(3, 5), 9, 110).unwrap();
-        assert_eq!(leader.propose_shrink(13, &at(100)), None);
-        let gone = leader.propose_shrink(13, &at(210)).unwrap();
-        let lagging = ReplicaLag {
-            replica: 3,
-            records: Some(8),
-            behind_ms: 210,
-            silent_ms: 100,
-            is_full: false,
-        };
-        assert_eq!(
-            (gone.change, gone.isr),
-            (ChangeKind::Leave(vec![lagging]), vec![1, 2])
-        );
-        assert_eq!(
-            leader.propose_shrink(13, &at(9999)),
-            None,
-            "one change at a time"
-        );
-        // a pause of this broker's own is no delay
-        let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        leader.discount_pause(1000, 1100);
-        assert_eq!(leader.propose_shrink(5, &at(1100)), None);
-        assert!(leader.propose_shrink(5, &at(1101)).is_some());
-        // all there is, however long ago
-        let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        leader.record_fetch(&position(2, 5), 5, 1).unwrap();
-        assert_eq!(leader.propose_shrink(5, &at(9999)), None);
-    }
-
-    #[test]
-    fn idle_follower_lags_from_the_last_request_of_its_session() {
-        let mut leader = Leader::new(&assigned(1, &[1, 2]), 5, 0);
-        assert!(!leader.is_in_sync_at(2, 5), "its position is not known");
-        leader.record_fetch(&position(2, 5), 5, 1).unwrap();
-        assert!(leader.is_in_sync_at(2, 5));
-        leader.record_idle_fetch(2, 5, 5000);
-        leader.record_idle_fetch(2, 4, 9000);
-        assert_eq!(leader.propose_shrink(6, &at(5100)), None);
-        assert!(leader.propose_shrink(6, &at(5101)).is_some());
-    }
-
-    #[test]
-    fn consumers_are_sent_to_a_replica_that_has_what_they_want() {
-        let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        leader.record_fetch(&position(2, 8), 10, 1).unwrap();
-        leader.record_fetch(&position(3, 9), 10, 1).unwrap();
-        assert_eq!(
-            leader.preferred_read_replica(&[2, 3], 5),
-            Some(2),
-            "3 is not in sync"
-        );
-        assert_eq!(leader.preferred_read_replica(&[2, 3], 9), None);
-        assert_eq!(leader.preferred_read_replica(&[3], 5), None);
-        assert_eq!(leader.low_watermark(7, &[1, 2]), 0);
-        assert_eq!(leader.low_watermark(7, &[1]), 7);
-    }
-
-    #[test]
-    fn strangers_are_distinguished() {
-        let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
-        assert_eq!(
-            leader.record_fetch(&position(9, 0), 0, 0),
-            Err(RejectedFetch::NoReplica)
-        );
-        leader.record_fetch(&position(2, 5), 5, 0).unwrap();
-        let former = Position {
-            broker_epoch: 6,
-            ..position(2, 9)
-        };
-        assert_eq!(
-            leader.record_fetch(&former, 9, 0),
-            Err(RejectedFetch::FormerRun)
-        );
-    }
-
-    #[test]
-    fn only_what_is_newer_counts() {
-        let mut leader = Leader::new(&assigned(1, &[1]), 0, 0);
-        leader.record_fetch(&position(2, 0), 0, 0).unwrap();
-        let join = leader.propose_expand(2, 0, &at(0)).unwrap();
-        leader.update_assignment(&assigned(1, &[1]), 5, 1);
-        assert!(
-            leader.isr().maximal_contains(2),
-            "the controller may have written it"
-        );
-        leader.update_assignment(&assigned(2, &[1, 3]), 5, 1);
-        assert_eq!(
-            (leader.epoch(), leader.since(), leader.epoch_start()),
-            (2, 1, 5)
-        );
-        assert_eq!(leader.isr().committed(), [1, 3]);
-        let late = ConfirmedIsr {
-            leader_epoch: 1,
-            partition_epoch: 99,
-            isr: vec![1, 2],
-        };
-        assert_eq!(
-            leader.on_isr_answer(&join, Ok(late), 1),
-            IsrChangeResult::Late
-        );
-    }
-}
+mod tests;

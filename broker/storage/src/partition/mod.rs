@@ -5,6 +5,8 @@ pub mod follower;
 pub mod isr;
 pub mod leader;
 
+use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
+
 /// `partition_max_bytes` in the fetch of a follower that has no room for records. Java's leader takes it for a small limit.
 /// It is neither 0 nor 1, which operators may set.
 pub const NO_ROOM_MAX_BYTES: i32 = 7;
@@ -13,20 +15,20 @@ pub const NO_ROOM_MAX_BYTES: i32 = 7;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Withdrawal {
     Leader {
-        epoch: i32,
+        epoch: LeaderEpoch,
         /// followers with room that have the leader's whole log
-        successors: Vec<i32>,
+        successors: Vec<BrokerId>,
         /// number of them that have to be in the ISR
         min_isr: usize,
     },
     /// a follower that has dropped records
-    Follower { epoch: i32 },
+    Follower { epoch: LeaderEpoch },
     /// a replica whose log could not be created
-    WithoutLog { epoch: i32 },
+    WithoutLog { epoch: LeaderEpoch },
 }
 
 impl Withdrawal {
-    pub fn epoch(&self) -> i32 {
+    pub fn epoch(&self) -> LeaderEpoch {
         let (Self::Leader { epoch, .. } | Self::Follower { epoch } | Self::WithoutLog { epoch }) =
             self;
         *epoch
@@ -36,16 +38,16 @@ impl Withdrawal {
 /// The state of one partition as the controller sends it to a broker that has a replica of it (LeaderAndIsr).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {
-    pub leader: i32,
-    pub leader_epoch: i32,
+    pub leader: BrokerId,
+    pub leader_epoch: LeaderEpoch,
     /// version of the partition's state in ZooKeeper
-    pub partition_epoch: i32,
+    pub partition_epoch: PartitionEpoch,
     /// with those that come and go in a reassignment
-    pub replicas: Vec<i32>,
+    pub replicas: Vec<BrokerId>,
     /// those that a reassignment adds
-    pub adding: Vec<i32>,
+    pub adding: Vec<BrokerId>,
     /// those that a reassignment takes away
-    pub removing: Vec<i32>,
-    pub isr: Vec<i32>,
+    pub removing: Vec<BrokerId>,
+    pub isr: Vec<BrokerId>,
     pub is_new: bool,
 }

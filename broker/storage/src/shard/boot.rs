@@ -118,6 +118,7 @@ impl BootNotes {
 #[allow(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use broker_common::ids::BrokerEpoch;
 
     #[test]
     fn records_may_be_lost_after_reboot_or_unplugged_disk() {
@@ -137,7 +138,7 @@ mod tests {
         assert!(notes().may_lack_records(), "its disk was unplugged");
         checkpoint::write_boot(&path, "another boot").unwrap();
         assert!(notes().may_lack_records());
-        checkpoint::write_clean_shutdown(&path, 1).unwrap();
+        checkpoint::write_clean_shutdown(&path, BrokerEpoch(1)).unwrap();
         let stopped = notes();
         assert!(!stopped.may_lack_records());
         stopped.write().unwrap();

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -38,7 +39,7 @@ pub enum AppendCondition {
     Nothing,
     /// The broker has led without interruption since this epoch: a coordinator decides by what it has read
     /// then.
-    LedSince(i32),
+    LedSince(LeaderEpoch),
     /// The producer's transaction is open, or none has ended since this status was read and the coordinator verified
     /// it.
     InTransaction(i64, ProducerTxnStatus),
@@ -110,15 +111,15 @@ pub struct ReadItem {
     pub max_bytes: usize,
     pub isolation: Isolation,
     /// the leader epoch that the reader knows; checked if given
-    pub leader_epoch: Option<i32>,
+    pub leader_epoch: Option<LeaderEpoch>,
     /// of the record before `offset`, where the reader gives it: its log may be another one
-    pub last_fetched_epoch: Option<i32>,
+    pub last_fetched_epoch: Option<LeaderEpoch>,
     /// the follower, if the fetch is for replication
     pub follower: Option<FollowerFetch>,
     /// a follower may answer too, with what it knows to be committed (KIP-392)
     pub any_replica: bool,
     /// brokers that are nearer to the reader than this one
-    pub near: Option<Arc<[i32]>>,
+    pub near: Option<Arc<[BrokerId]>>,
     /// give the first batch even if it is larger than `max_bytes`
     pub min_one_batch: bool,
 }
@@ -126,16 +127,16 @@ pub struct ReadItem {
 /// Part of a follower's fetch that concerns its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerFetch {
-    pub broker: i32,
+    pub broker: BrokerId,
     /// -1 where the request's version has none
-    pub broker_epoch: i64,
+    pub broker_epoch: BrokerEpoch,
     pub log_start: i64,
     /// the leader has recorded it
     pub(super) is_recorded: bool,
 }
 
 impl FollowerFetch {
-    pub fn new(broker: i32, broker_epoch: i64, log_start: i64) -> Self {
+    pub fn new(broker: BrokerId, broker_epoch: BrokerEpoch, log_start: i64) -> Self {
         Self {
             broker,
             broker_epoch,
@@ -195,7 +196,7 @@ pub(super) struct LogCheckpoint {
     pub(super) offsets: Offsets,
     pub(super) first_segment: i64,
     pub(super) cleaned_to: Option<i64>,
-    pub(super) sole_isr_epoch: Option<i32>,
+    pub(super) sole_isr_epoch: Option<LeaderEpoch>,
     /// bytes of its segments
     pub(super) size: u64,
     /// it has a role here
@@ -250,7 +251,7 @@ pub(super) enum Command {
         tries: Tries,
     },
     ListOffsets {
-        items: Vec<(TopicPartition, OffsetQuery, Option<i32>)>,
+        items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     },

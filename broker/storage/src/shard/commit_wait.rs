@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::ids::LeaderEpoch;
 use proto::kafka::ErrorCode;
 use tokio::time::Instant;
 
@@ -25,7 +26,7 @@ pub(super) const MIN_WAITERS_TO_SWEEP: usize = 1024;
 pub(super) struct Uncommitted {
     end: i64,
     /// of the leader that took it
-    epoch: i32,
+    epoch: LeaderEpoch,
     waiter: u64,
     /// its place among those that its waiter waits for
     item: usize,
@@ -114,7 +115,7 @@ impl Partition {
         if self.log.high_watermark() >= end || mutants::is_active(Mutant::AcknowledgeAtOnce) {
             return self.min_isr_error();
         }
-        let epoch = self.leader().map_or(-1, Leader::epoch);
+        let epoch = self.leader().map_or(LeaderEpoch::NONE, Leader::epoch);
         let append = Uncommitted {
             end,
             epoch,

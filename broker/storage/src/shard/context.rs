@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use broker_common::clock::Clock;
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -41,7 +42,7 @@ pub(super) struct ShardContext {
     /// `log.flush.before.ack`
     pub(super) syncs_first: bool,
     /// in order
-    pub(super) live: ArcSwap<Vec<i32>>,
+    pub(super) live: ArcSwap<Vec<BrokerId>>,
     /// a few for a partition at most: one change is on its way, and the controller makes few
     events: UnboundedSender<IsrEvent>,
     listener: Mutex<Option<UnboundedReceiver<IsrEvent>>>,

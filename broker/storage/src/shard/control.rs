@@ -89,7 +89,7 @@ pub(super) fn write_checkpoints(
             checkpoint::RECOVERY_POINT => Some(l.offsets.recovery_point),
             checkpoint::HIGH_WATERMARK => Some(l.offsets.high_watermark),
             checkpoint::CLEANED => l.cleaned_to,
-            checkpoint::ALONE => l.sole_isr_epoch.map(i64::from),
+            checkpoint::ALONE => l.sole_isr_epoch.map(|epoch| epoch.get().into()),
             // A start that is in the first segment's name needs no entry.
             _ => (l.offsets.log_start > l.first_segment).then_some(l.offsets.log_start),
         };

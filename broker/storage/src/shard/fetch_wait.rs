@@ -2,6 +2,8 @@
 //! when its partition changes, so its cost does not depend on the other partitions of its fetch. Part of the shard's thread.
 //! Mirrors kafka.server.DelayedFetch.
 
+use broker_common::ids::BrokerId;
+
 use super::command::{Command, ReadItem, Tries};
 use super::partition::Partition;
 use super::subscription::{Found, PendingShard, StandingRead};
@@ -54,7 +56,7 @@ impl StandingReads {
     }
 
     /// Broker, offset and time of the last request of each follower whose session has this partition as idle.
-    pub(super) fn idle_followers(&self) -> impl Iterator<Item = (i32, i64, i64)> {
+    pub(super) fn idle_followers(&self) -> impl Iterator<Item = (BrokerId, i64, i64)> {
         let idle = self.followers.iter().filter(|read| read.is_idle);
         idle.filter_map(|read| {
             let broker = read.item.follower?.broker;

@@ -9,6 +9,7 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use broker_common::clock::now_ms;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 
 use super::boot;
@@ -36,7 +37,7 @@ pub(super) struct Job {
     recovery_point: i64,
     high_watermark: i64,
     cleaned_to: Option<i64>,
-    sole_isr_epoch: Option<i32>,
+    sole_isr_epoch: Option<LeaderEpoch>,
     clean: bool,
     whole: bool,
 }
@@ -224,7 +225,9 @@ fn jobs_for_dir(
                 let (log_start, recovery_point) = (of(&starts), of(&recovery));
                 let high_watermark = of(&marks);
                 let cleaned_to = cleaned.get(&partition).copied();
-                let sole_isr_epoch = alone.get(&partition).map(|epoch| *epoch as i32);
+                let sole_isr_epoch = alone
+                    .get(&partition)
+                    .map(|epoch| LeaderEpoch(*epoch as i32));
                 let folder = dir.join(&name);
                 let to_check = match clean {
                     true => 0,

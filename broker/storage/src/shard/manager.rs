@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 
 use broker_common::clock::{Clock, now_ms};
+use broker_common::ids::BrokerEpoch;
 use broker_common::names::TopicPartition;
 use proto_runtime::metrics::Latency;
 use proto_runtime::process::disk_space::Shortage;
@@ -424,7 +425,7 @@ impl LogManager {
 
     /// Flushes and closes all logs, writes the checkpoints and, where all went well, the marker of a
     /// clean shutdown. Blocks: not for async code (`spawn_blocking`).
-    pub fn close(mut self, broker_epoch: i64) {
+    pub fn close(mut self, broker_epoch: BrokerEpoch) {
         self.shards.recovery().close();
         self.shards.cleaner().close();
         self.moves.close();

@@ -457,7 +457,7 @@ fn empty_log_options(partition: &TopicPartition, config: LogConfig) -> LoadOptio
 /// Does to a copy what its log has had: more records, or a cut. Gives the bytes that were copied.
 fn apply_to_copy(copy: &mut Log, plan: &ReadPlan) -> Result<usize, LogError> {
     if let Some(end) = plan.diverging {
-        let end = EpochEnd::from_wire(end.epoch, end.end_offset);
+        let end = EpochEnd::from_wire(end.epoch.get(), end.end_offset);
         let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
         let cut = cut_by_epoch(end, own_end, copy.log_end(), copy.log_start());
         copy.truncate_to(cut.offset, now_ms())?;

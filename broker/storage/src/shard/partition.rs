@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -34,8 +35,8 @@ pub enum Role {
     Unknown,
     Leader(Leader),
     Follower {
-        leader: i32,
-        epoch: i32,
+        leader: BrokerId,
+        epoch: LeaderEpoch,
     },
 }
 
@@ -126,9 +127,9 @@ impl Partition {
 
     /// After a power cut: the last leader epoch in which this broker is known to have lived. If records count only once they
     /// are on the disk, it has the records of every epoch.
-    pub fn last_active_epoch(&self) -> i32 {
+    pub fn last_active_epoch(&self) -> LeaderEpoch {
         match self.context.syncs_first {
-            true => i32::MAX,
+            true => LeaderEpoch::MAX,
             false => self.log.last_active_epoch(),
         }
     }
@@ -355,7 +356,7 @@ impl Partition {
     pub fn append_as_follower(
         &mut self,
         records: &Bytes,
-        leader_epoch: i32,
+        leader_epoch: LeaderEpoch,
         high_watermark: i64,
         log_start: i64,
         now_ms: i64,
@@ -380,7 +381,7 @@ impl Partition {
         Ok(end)
     }
 
-    fn check_epoch(&self, epoch: i32, current: i32) -> Result<(), LogError> {
+    fn check_epoch(&self, epoch: LeaderEpoch, current: LeaderEpoch) -> Result<(), LogError> {
         let partition = || self.name.to_string();
         match epoch.cmp(&current) {
             std::cmp::Ordering::Equal => Ok(()),
@@ -399,7 +400,7 @@ impl Partition {
 
     /// The checks of `Partition.readRecords`: only a leader answers, and only to readers of its
     /// epoch.
-    pub fn check_leader(&self, reader_epoch: Option<i32>) -> Result<(), LogError> {
+    pub fn check_leader(&self, reader_epoch: Option<LeaderEpoch>) -> Result<(), LogError> {
         let current = self.leader()?.epoch();
         reader_epoch.map_or(Ok(()), |epoch| self.check_epoch(epoch, current))
     }
@@ -407,7 +408,7 @@ impl Partition {
     /// Whether this replica answers such a reader.
     pub(super) fn check_reader(
         &self,
-        reader_epoch: Option<i32>,
+        reader_epoch: Option<LeaderEpoch>,
         any_replica: bool,
     ) -> Result<(), LogError> {
         match self.role {
@@ -464,7 +465,7 @@ impl Partition {
 
     /// Whether a follower gets nothing for now, as replication takes more than it may. One in sync always gets what
     /// there is: it would leave the ISR.
-    fn is_throttled(&self, broker: i32) -> bool {
+    fn is_throttled(&self, broker: BrokerId) -> bool {
         let throttle = &self.context.throttles.leader;
         let Role::Leader(leader) = &self.role else {
             return false;
@@ -556,7 +557,7 @@ impl Partition {
     pub(super) fn find_offsets(
         &mut self,
         query: OffsetQuery,
-        reader_epoch: Option<i32>,
+        reader_epoch: Option<LeaderEpoch>,
         now_ms: i64,
         scratch: &mut Vec<u8>,
         disk: Disk,
@@ -619,7 +620,7 @@ impl Partition {
     }
 }
 
-fn lag_inputs<'a>(context: &ShardContext, live: &'a [i32]) -> LagInputs<'a> {
+fn lag_inputs<'a>(context: &ShardContext, live: &'a [BrokerId]) -> LagInputs<'a> {
     LagInputs {
         now_ms: context.now_ms(),
         max_lag_ms: context.max_lag_ms,

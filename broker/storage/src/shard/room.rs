@@ -1,5 +1,6 @@
 //! A partition on a full disk: it takes no further records, and offers its place in the ISR to replicas that have room.
 
+use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 
 use super::partition::{Partition, Role};
@@ -127,7 +128,7 @@ impl Partition {
     }
 
     /// Ends the offer of a leader, when ZooKeeper is known to have its epoch still.
-    pub fn cancel_handover(&mut self, epoch: i32) {
+    pub fn cancel_handover(&mut self, epoch: LeaderEpoch) {
         if self.leader().is_ok_and(|leader| leader.epoch() == epoch) {
             self.room.is_handing_over = false;
         }

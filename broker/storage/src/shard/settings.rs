@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
+use broker_common::ids::BrokerId;
 
 use super::cleaner::CleanerSettings;
 use super::load::CHECKED_BEFORE;
@@ -40,7 +41,7 @@ pub struct LogManagerSettings {
     /// `log.dir.min.free.bytes`
     pub min_free_bytes: Option<u64>,
     /// for clients that are refused; none: a full disk is one that has failed
-    pub broker_id: Option<i32>,
+    pub broker_id: Option<BrokerId>,
 }
 
 impl Default for LogManagerSettings {
@@ -70,7 +71,7 @@ impl Default for LogManagerSettings {
 }
 
 impl LogManagerSettings {
-    pub fn from_config(config: &KafkaConfig, broker_id: i32) -> Self {
+    pub fn from_config(config: &KafkaConfig, broker_id: BrokerId) -> Self {
         let ms = |value: i64| u64::try_from(value).map_or(Duration::MAX, Duration::from_millis);
         Self {
             io_threads: usize::try_from(config.num_io_threads).unwrap_or(1),

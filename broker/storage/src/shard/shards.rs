@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::records::Origin;
@@ -65,7 +66,7 @@ impl WeakShards {
 /// from a commit to its answer there are two hops, as for any produce.
 pub struct CoordinatorAppend {
     partition: TopicPartition,
-    led_since: i32,
+    led_since: LeaderEpoch,
     records: Bytes,
     /// longest wait for those that are in sync
     commit_within: Duration,
@@ -77,7 +78,7 @@ impl CoordinatorAppend {
     /// epoch.
     pub fn new(
         partition: TopicPartition,
-        led_since: i32,
+        led_since: LeaderEpoch,
         records: Bytes,
         commit_within: Duration,
         done: WhenAppended,
@@ -191,7 +192,7 @@ impl Shards {
     }
 
     /// The brokers that live, in order: leaders wait for no others.
-    pub fn set_live_brokers(&self, ids: Vec<i32>) {
+    pub fn set_live_brokers(&self, ids: Vec<BrokerId>) {
         self.context.live.store(Arc::new(ids));
     }
 
@@ -408,7 +409,7 @@ impl Shards {
     /// Offsets by time; the epoch is the reader's, checked if given.
     pub async fn list_offsets(
         &self,
-        items: Vec<(TopicPartition, OffsetQuery, Option<i32>)>,
+        items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
     ) -> Result<Vec<Result<OffsetsFound, LogError>>, ShardGone> {
         let count = items.len();
         let mut parts = Vec::new();

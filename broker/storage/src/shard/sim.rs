@@ -6,6 +6,7 @@ use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
 use broker_common::clock::Clock;
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::records::Origin;
 use proto_runtime::process::disk_space::Shortage;
@@ -62,7 +63,7 @@ impl SimShard {
     }
 
     /// The brokers that live, in order.
-    pub fn set_live_brokers(&self, ids: Vec<i32>) {
+    pub fn set_live_brokers(&self, ids: Vec<BrokerId>) {
         self.context.live.store(Arc::new(ids));
     }
 
@@ -104,7 +105,7 @@ impl SimShard {
     }
 
     /// Treats a disk without room as full, and not as failed. To be called before partitions are added.
-    pub fn tolerate_full_disk(&self, broker: i32) {
+    pub fn tolerate_full_disk(&self, broker: BrokerId) {
         self.context.full.enable(broker);
     }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use broker_common::ids::BrokerId;
 use proto_runtime::process::disk_space::{DiskState, Shortage, Volume, format_megabytes};
 
 use super::manager::Dirs;
@@ -25,7 +26,7 @@ pub(super) const RETAIN_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct FullDirs {
     /// none: a full disk is one that has failed, as for Java
-    broker: OnceLock<i32>,
+    broker: OnceLock<BrokerId>,
     dirs: ArcSwap<BTreeMap<PathBuf, Shortage>>,
     /// rises whenever a replica may have lost or regained its room
     generation: AtomicU64,
@@ -33,12 +34,12 @@ pub(super) struct FullDirs {
 
 impl FullDirs {
     /// Disks of this broker may be full from now on.
-    pub(super) fn enable(&self, broker: i32) {
+    pub(super) fn enable(&self, broker: BrokerId) {
         let _ = self.broker.set(broker);
     }
 
     /// Log directories whose disks may be full.
-    pub(super) fn broker(&self) -> Option<i32> {
+    pub(super) fn broker(&self) -> Option<BrokerId> {
         self.broker.get().copied()
     }
 
@@ -60,7 +61,7 @@ impl FullDirs {
     }
 
     pub(super) fn error(&self) -> LogError {
-        let broker = self.broker().unwrap_or(-1);
+        let broker = self.broker().unwrap_or(BrokerId::NONE);
         LogError::DiskFull { broker }
     }
 

@@ -80,6 +80,7 @@ impl Shards {
 
 #[cfg(test)]
 mod tests {
+    use broker_common::ids::{BrokerId, LeaderEpoch};
     use std::sync::{Arc, Mutex};
     use std::time::Duration;
 
@@ -106,10 +107,10 @@ mod tests {
         };
         shard.add_partition(name.clone(), Log::load(dir, options).unwrap(), 0);
         let alone = Assignment {
-            leader: 1,
-            leader_epoch: 1,
-            replicas: vec![1],
-            isr: vec![1],
+            leader: BrokerId(1),
+            leader_epoch: LeaderEpoch(1),
+            replicas: vec![BrokerId(1)],
+            isr: vec![BrokerId(1)],
             ..Assignment::default()
         };
         let lead = move |partition: &mut Partition| partition.become_leader(&alone);

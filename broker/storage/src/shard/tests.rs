@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::task::Poll;
 use std::time::Duration;
 
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -43,10 +44,10 @@ fn start_with(dirs: &[PathBuf]) -> LogManager {
 /// All replicas are in sync.
 fn assigned(leader: i32, leader_epoch: i32, replicas: &[i32]) -> Assignment {
     Assignment {
-        leader,
-        leader_epoch,
-        replicas: replicas.to_vec(),
-        isr: replicas.to_vec(),
+        leader: BrokerId(leader),
+        leader_epoch: LeaderEpoch(leader_epoch),
+        replicas: BrokerId::list(replicas),
+        isr: BrokerId::list(replicas),
         ..Assignment::default()
     }
 }
@@ -157,7 +158,7 @@ fn a_write_that_fails_fails_every_append_in_it() {
     let dir = tempfile::tempdir().unwrap();
     let manager = start(dir.path());
     run(lead(&manager, 0));
-    manager.close(7);
+    manager.close(BrokerEpoch(7));
     let data = dir.path().join("t-0/00000000000000000000.log");
     std::fs::remove_file(&data).unwrap();
     std::os::unix::fs::symlink("/dev/full", data).unwrap();
@@ -183,7 +184,7 @@ fn an_empty_partition_metadata_does_not_keep_a_log_from_its_leader() {
         lead(&manager, 0).await;
         assert_eq!(append(manager.shards(), 0, b"x").await, 0);
     });
-    manager.close(7);
+    manager.close(BrokerEpoch(7));
     std::fs::write(dir.path().join("t-0/partition.metadata"), "").unwrap();
     let manager = start(dir.path());
     run(async {
@@ -216,7 +217,7 @@ fn records_survive_a_restart_and_a_deletion_does_too() {
             .unwrap();
         assert!(matches!(gone, Err(LogError::NotHere { .. })));
     });
-    manager.close(7);
+    manager.close(BrokerEpoch(7));
     let text = std::fs::read_to_string(dir.path().join(".kafka_cleanshutdown")).unwrap();
     assert_eq!(text, r#"{"version":0,"brokerEpoch":7}"#);
     let text =
@@ -256,7 +257,7 @@ fn records_survive_a_restart_and_a_deletion_does_too() {
             Some("AAAAAAAAAAAAAAAAAAAAAQ")
         );
     });
-    manager.close(8);
+    manager.close(BrokerEpoch(8));
 }
 
 #[test]
@@ -316,7 +317,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
             Err(LogError::NotHere { .. })
         ));
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 /// Brings a read of partitions 0 to 3 to where only something new ends it: it looks at each, and then waits at each.
@@ -373,7 +374,7 @@ fn dropped_requests_leave_the_waiters() {
         append(shards, 0, b"x").await;
         assert!(stays.await.unwrap()[0].as_ref().unwrap().len > 0);
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 /// The controller's connection may end at any moment; it asks again on the next one.
@@ -395,7 +396,7 @@ fn cancelled_deletion_completes_when_it_is_repeated() {
         assert!(!dir.path().join("t-0").exists());
         assert!(!manager.delete(tp(0)).await.unwrap().unwrap());
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 /// As a killed process leaves them.
@@ -425,7 +426,7 @@ fn recreated_partition_inherits_no_checkpoints() {
         let deleted = manager.shards().run_on(tp(0), work).await;
         assert!(deleted.unwrap().unwrap());
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
     let marks = dir.path().join("replication-offset-checkpoint");
     let noted = || std::fs::read_to_string(&marks).unwrap();
     let manager = start(dir.path());
@@ -445,8 +446,8 @@ fn recreated_partition_inherits_no_checkpoints() {
         let offsets = offsets.unwrap().unwrap();
         assert_eq!((offsets.log_start, offsets.log_end), (0, 1));
     });
-    after.close(-1);
-    manager.close(-1);
+    after.close(BrokerEpoch::NONE);
+    manager.close(BrokerEpoch::NONE);
 }
 
 #[test]
@@ -457,7 +458,7 @@ fn epochs_of_readers_are_checked() {
         lead(&manager, 0).await;
         for (epoch, want) in [(2, Some(74)), (3, None), (4, Some(75))] {
             let item = ReadItem {
-                leader_epoch: Some(epoch),
+                leader_epoch: Some(LeaderEpoch(epoch)),
                 ..read(0, 0)
             };
             let got = manager
@@ -488,7 +489,7 @@ fn epochs_of_readers_are_checked() {
             .unwrap();
         assert!(matches!(found, OffsetsFound::One(Some(t)) if t.offset == 0));
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 #[test]
@@ -595,7 +596,7 @@ fn files_of_deleted_segments_go_in_the_background() {
         std::thread::sleep(Duration::from_millis(5));
     }
     assert!(there(0, ".log.deleted") && there(0, ".timeindex.deleted"));
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 /// The partitions of a disk that is missing at the start are unavailable, and are not recreated elsewhere.
@@ -625,7 +626,7 @@ fn a_directory_that_cannot_be_used_is_left_out() {
         std::fs::write(&paths[1], "").unwrap();
         assert!(make(2, true).await.unwrap().is_err());
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 #[test]
@@ -642,7 +643,7 @@ fn a_file_in_the_place_of_a_partition_takes_no_other_with_it() {
         assert_eq!(append(manager.shards(), 0, b"x").await, 0);
         assert!(manager.watch_failed_dirs().borrow().is_empty());
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
 }
 
 #[test]
@@ -656,7 +657,7 @@ fn a_partition_that_is_there_twice_is_named_with_what_each_has() {
         }
         append(manager.shards(), 0, b"x").await;
     });
-    manager.close(-1);
+    manager.close(BrokerEpoch::NONE);
     for partition in ["t-0", "t-1"] {
         std::fs::create_dir_all(two.join(partition)).unwrap();
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use broker_common::clock::Clock;
+use broker_common::ids::BrokerId;
 
 /// No limit.
 const NONE: i64 = i64::MAX;
@@ -92,13 +93,13 @@ enum Throttled {
 
 impl Throttled {
     /// `*`, or pairs of partition and broker; none of this broker: `None`.
-    fn parse(text: &str, broker: i32) -> Option<Self> {
+    fn parse(text: &str, broker: BrokerId) -> Option<Self> {
         if text.trim() == "*" {
             return Some(Self::All);
         }
         let pairs = text.split(',').filter_map(|pair| pair.split_once(':'));
         let here = pairs.filter_map(|(partition, of)| {
-            let of: i32 = of.trim().parse().ok()?;
+            let of: BrokerId = of.trim().parse().ok()?;
             partition.trim().parse().ok().filter(|_| of == broker)
         });
         let partitions: BTreeSet<i32> = here.collect();
@@ -135,7 +136,7 @@ impl Throttle {
     }
 
     /// Applies a topic's `...replication.throttled.replicas` to this broker.
-    pub fn set_replicas(&self, topic: &str, text: Option<&str>, broker: i32) {
+    pub fn set_replicas(&self, topic: &str, text: Option<&str>, broker: BrokerId) {
         let throttled = text.and_then(|text| Throttled::parse(text, broker));
         if self.topics.load().get(topic) == throttled.as_ref() {
             return;
@@ -234,7 +235,7 @@ mod tests {
     fn replicas_are_pairs_of_partition_and_broker() {
         let throttle = Throttle::new(Window::default());
         let concerned = |text: &str| {
-            throttle.set_replicas("t", Some(text), 7);
+            throttle.set_replicas("t", Some(text), BrokerId(7));
             let of = |n: &i32| throttle.applies_to("t", *n);
             (0..4).filter(of).collect::<Vec<i32>>()
         };
@@ -242,9 +243,9 @@ mod tests {
         assert_eq!(concerned("*"), [0, 1, 2, 3]);
         assert!(concerned("1:8").is_empty());
         assert!(concerned("").is_empty());
-        throttle.set_replicas("t", Some("*"), 7);
+        throttle.set_replicas("t", Some("*"), BrokerId(7));
         assert!(!throttle.applies_to("u", 0));
-        throttle.set_replicas("t", None, 7);
+        throttle.set_replicas("t", None, BrokerId(7));
         assert!(!throttle.applies_to("t", 0));
     }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, mpsc as std_mpsc};
 use std::task::Waker;
 
 use broker_common::clock::now_ms;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto_runtime::metrics::Latency;
 use tokio::sync::{mpsc, oneshot};
@@ -350,7 +351,7 @@ impl Worker {
 
     fn list_offsets(
         &mut self,
-        items: Vec<(TopicPartition, OffsetQuery, Option<i32>)>,
+        items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     ) {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use broker::membership::controller_watch::DeadController;
 use broker::membership::election::{ElectionResult, try_become_controller};
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use harness::broker::{BrokerConfig, RawKafka, create_on, metadata};
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
@@ -334,12 +335,20 @@ async fn second_successor_leaves_the_new_controller_in_place() {
         (client, events)
     };
     let ((former, _events), (slower, _more_events)) = (connect().await, connect().await);
-    let elected = try_become_controller(&former, 1, 0, None).await.unwrap();
-    assert!(matches!(elected, ElectionResult::Here { epoch: 1, .. }));
+    let elected = try_become_controller(&former, BrokerId(1), 0, None)
+        .await
+        .unwrap();
+    assert!(matches!(
+        elected,
+        ElectionResult::Here {
+            epoch: ControllerEpoch(1),
+            ..
+        }
+    ));
     let dead = DeadController {
         session: former.session().id,
-        id: 1,
-        broker_epoch: 0,
+        id: BrokerId(1),
+        broker_epoch: BrokerEpoch(0),
     };
     let takeover = [
         Op::Delete {
@@ -362,7 +371,7 @@ async fn second_successor_leaves_the_new_controller_in_place() {
     // One session orders the takeover right behind the first request of the election.
     let (election, taken) = tokio::join!(
         biased;
-        try_become_controller(&slower, 3, 0, Some(dead)),
+        try_become_controller(&slower, BrokerId(3), 0, Some(dead)),
         slower.multi(&takeover)
     );
     taken.unwrap();

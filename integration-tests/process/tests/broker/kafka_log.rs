@@ -13,6 +13,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use broker_common::ids::LeaderEpoch;
 use broker_storage::log::{Disk, Isolation, LoadOptions, Log, LogConfig};
 use bytes::Bytes;
 use harness::java_or_skip;
@@ -341,7 +342,7 @@ fn write_all_kinds(dir: &Path) -> Log {
             log.append_as_leader(
                 &records,
                 Origin::Client,
-                i32::from(codec),
+                LeaderEpoch(i32::from(codec)),
                 NOW,
                 &mut scratch,
             )
@@ -356,8 +357,14 @@ fn write_all_kinds(dir: &Path) -> Log {
             }
             let mut set = Vec::new();
             b.finish_into(&mut set).unwrap();
-            log.append_as_leader(&Bytes::from(set), Origin::Client, 9, NOW, &mut scratch)
-                .unwrap();
+            log.append_as_leader(
+                &Bytes::from(set),
+                Origin::Client,
+                LeaderEpoch(9),
+                NOW,
+                &mut scratch,
+            )
+            .unwrap();
         }
     }
     for (n, commit) in [true, false, false].into_iter().enumerate() {
@@ -370,15 +377,21 @@ fn write_all_kinds(dir: &Path) -> Log {
         });
         b.append(NOW, None, Some(b"in a transaction"), std::iter::empty());
         let records = Bytes::from(b.build().unwrap());
-        log.append_as_leader(&records, Origin::Client, 9, NOW, &mut scratch)
+        log.append_as_leader(&records, Origin::Client, LeaderEpoch(9), NOW, &mut scratch)
             .unwrap();
         let marker = EndTxnMarker {
             commit,
             coordinator_epoch: 2,
         };
         let control = Bytes::from(control_batch(marker, NOW, 5000, 0).unwrap());
-        log.append_as_leader(&control, Origin::Coordinator, 9, NOW, &mut scratch)
-            .unwrap();
+        log.append_as_leader(
+            &control,
+            Origin::Coordinator,
+            LeaderEpoch(9),
+            NOW,
+            &mut scratch,
+        )
+        .unwrap();
     }
     log.set_high_watermark(log.log_end());
     log

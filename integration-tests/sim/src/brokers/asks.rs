@@ -6,6 +6,7 @@ use broker::controller::{ControlRequest, SubmittedIsrChange};
 use broker::group::effect::{CommitRequest, JoinRequest, Reply, SyncRequest};
 use broker::replication::sim::LeaderAnswer;
 use broker::txn;
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::{AbortedTxn, Isolation};
 use bytes::Bytes;
@@ -21,23 +22,23 @@ use super::transactions::{Asked, TRANSACTIONS};
 pub(super) enum Ask {
     Control(ControlRequest),
     /// with the follower's broker epoch, where it sends one
-    Fetch(FetchRequest, i64),
+    Fetch(FetchRequest, BrokerEpoch),
     /// partition, its leader epoch, and the epoch whose end is wanted
-    EndOfEpoch(TopicPartition, i32, i32),
-    Bounds(TopicPartition, i32),
+    EndOfEpoch(TopicPartition, LeaderEpoch, LeaderEpoch),
+    Bounds(TopicPartition, LeaderEpoch),
     Isr {
-        leader: i32,
-        broker_epoch: i64,
+        leader: BrokerId,
+        broker_epoch: BrokerEpoch,
         proposals: Vec<SubmittedIsrChange>,
     },
     ControlledShutdown {
-        broker: i32,
-        broker_epoch: i64,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
     },
     /// from a watcher
     Ping,
     /// from the broker with this id
-    Vouch(i32),
+    Vouch(BrokerId),
     /// the leader of this partition
     Leader(TopicPartition),
     Produce {

@@ -13,6 +13,7 @@ use broker::group::coordinator::GroupCoordinator;
 use broker::replication::fence::Fence;
 use broker::txn::coordinator::TransactionCoordinator;
 use broker_common::clock::Clock;
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::metadata::ClusterImage;
@@ -38,7 +39,7 @@ use super::space::{Space, Withdrawals};
 use super::task::Task;
 use super::transactions::{self, Errands};
 use super::watchers::Watcher;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of};
 use super::zookeeper::MORNING_MS;
 
 /// A machine and what lasts on it.
@@ -78,8 +79,8 @@ pub(super) struct Process {
     pub(super) fence: Fence,
     pub(super) image: ClusterImage,
     /// of its registration
-    pub(super) epoch: i64,
-    pub(super) following: BTreeMap<i32, Following>,
+    pub(super) epoch: BrokerEpoch,
+    pub(super) following: BTreeMap<BrokerId, Following>,
     pub(super) isr: IsrSender,
     pub(super) sessions: FetchSessions,
     pub(super) parked: Vec<Parked>,
@@ -87,12 +88,12 @@ pub(super) struct Process {
     pub(super) transactions: Coordinator<TransactionCoordinator>,
     pub(super) errands: BTreeMap<i32, Errands>,
     /// controller in this epoch
-    pub(super) rules: Option<i32>,
-    pub(super) channels: BTreeMap<i32, Channel>,
+    pub(super) rules: Option<ControllerEpoch>,
+    pub(super) channels: BTreeMap<BrokerId, Channel>,
     pub(super) lease: Rc<SharedLease>,
-    pub(super) vouchers: BTreeMap<i32, Voucher>,
+    pub(super) vouchers: BTreeMap<BrokerId, Voucher>,
     /// by the broker that is watched
-    pub(super) watchers: BTreeMap<i32, Watcher>,
+    pub(super) watchers: BTreeMap<BrokerId, Watcher>,
     /// the connections over which others watch this one
     pub(super) watched_over: BTreeSet<u64>,
     pub(super) withdrawals: Withdrawals,
@@ -174,17 +175,17 @@ impl World {
         let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
         node.lives += 1;
         node.is_dark = false;
-        let (id, life) = (index as i32 + 1, node.lives);
+        let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
         let lease = SharedLease::new(self.plan.lease_ms);
         let member = Member {
             id,
-            seed: self.plan.seed ^ (id as u64) << 32 ^ life << 40,
+            seed: self.plan.seed ^ (id.get() as u64) << 32 ^ life << 40,
             session_ms: self.plan.session_timeout_ms(),
             lease_ms: self.plan.lease_ms,
             lease: lease.clone(),
-            epoch: (-1).into(),
+            epoch: BrokerEpoch::NONE.into(),
             former: node.former.clone(),
             may_lack_records: node.has_lost_power.into(),
             shared: shared.clone(),
@@ -198,7 +199,7 @@ impl World {
             shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
             fence: Fence::new(id),
             image: ClusterImage::default(),
-            epoch: -1,
+            epoch: BrokerEpoch::NONE,
             following: BTreeMap::new(),
             isr: IsrSender::default(),
             sessions: FetchSessions::new(limits.max_incremental_fetch_session_cache_slots, || 0),

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use broker::controller::{ControlRequest, Event as Happened, LiveBroker};
 use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
 use broker::replication::replica_manager::apply_role;
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 
@@ -13,7 +14,7 @@ use super::facts::Seen;
 use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::session::Input;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of, node_of};
 
 /// Between two tries after a connection that was short, and before a request is repeated.
 const BACKOFF: u64 = 100 * MS;
@@ -45,7 +46,7 @@ impl World {
         self.watch(node, broker, None);
     }
 
-    pub(super) fn close_channel(&mut self, node: usize, id: i32) {
+    pub(super) fn close_channel(&mut self, node: usize, id: BrokerId) {
         self.unwatch(node, |of, watcher| of == id && !watcher.is_of_controller);
         let closed = self
             .at(node)
@@ -55,7 +56,7 @@ impl World {
         }
     }
 
-    pub(super) fn connect_channel(&mut self, node: usize, id: i32) {
+    pub(super) fn connect_channel(&mut self, node: usize, id: BrokerId) {
         let Some(process) = self.at(node) else { return };
         let life = process.life;
         let idle = process.channels.get(&id).is_some_and(|c| c.conn.is_none());
@@ -68,7 +69,7 @@ impl World {
             life,
             purpose,
         };
-        let conn = self.dial(client, id as usize - 1);
+        let conn = self.dial(client, node_of(id));
         if let Some(channel) = self.at(node).and_then(|p| p.channels.get_mut(&id)) {
             channel.conn = Some(conn);
             channel.is_connected = false;
@@ -78,7 +79,7 @@ impl World {
     pub(super) fn channel_dialled(
         &mut self,
         node: usize,
-        id: i32,
+        id: BrokerId,
         conn: u64,
         tried: ConnectOutcome,
     ) {
@@ -100,7 +101,7 @@ impl World {
         self.schedule(now + BACKOFF, Event::Channel { node, life, id });
     }
 
-    pub(super) fn channel_broken(&mut self, node: usize, id: i32, conn: u64) {
+    pub(super) fn channel_broken(&mut self, node: usize, id: BrokerId, conn: u64) {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
@@ -118,7 +119,7 @@ impl World {
         self.schedule(at, Event::Channel { node, life, id });
     }
 
-    pub(super) fn send_control(&mut self, node: usize, id: i32, request: ControlRequest) {
+    pub(super) fn send_control(&mut self, node: usize, id: BrokerId, request: ControlRequest) {
         self.log(|| {
             let what = match &request {
                 ControlRequest::LeaderAndIsr(_) => "LeaderAndIsr",
@@ -133,7 +134,7 @@ impl World {
         self.send_next(node, id);
     }
 
-    fn send_next(&mut self, node: usize, id: i32) {
+    fn send_next(&mut self, node: usize, id: BrokerId) {
         let Some(channel) = self.at(node).and_then(|p| p.channels.get_mut(&id)) else {
             return;
         };
@@ -150,7 +151,7 @@ impl World {
     pub(super) fn control_answered(
         &mut self,
         node: usize,
-        id: i32,
+        id: BrokerId,
         results: Vec<(TopicPartition, ErrorCode)>,
     ) {
         let Some(process) = self.at(node) else { return };
@@ -179,7 +180,7 @@ impl World {
         let wait_ms = match &request {
             ControlRequest::LeaderAndIsr(request) => {
                 let mut lease = process.lease.machine.borrow_mut();
-                lease.before_leader_and_isr(node as i32 + 1, request, now_ms)
+                lease.before_leader_and_isr(id_of(node), request, now_ms)
             }
             _ => 0,
         };
@@ -210,6 +211,7 @@ impl World {
         let Some(process) = self.at(node) else {
             return Vec::new();
         };
+        let (epoch, controller_epoch) = (BrokerEpoch(epoch), ControllerEpoch(controller_epoch));
         let current = process.epoch;
         if is_for_former_run(epoch, current) {
             self.coverage.happened("request for a former run refused");
@@ -245,7 +247,7 @@ impl World {
             ControlRequest::UpdateMetadata(request) => {
                 if let Some(process) = self.at(node) {
                     process.image = process.image.with_update(&request).0;
-                    let live = process.image.nodes.keys().copied().collect();
+                    let live = process.image.nodes.keys().copied().map(BrokerId).collect();
                     process.shard.set_live_brokers(live);
                     let mut lease = process.lease.machine.borrow_mut();
                     lease.on_update_metadata();
@@ -269,7 +271,7 @@ impl World {
     }
 
     fn assign(&mut self, node: usize, assigned: AssignedRole) -> Result<(), ErrorCode> {
-        let id = node as i32 + 1;
+        let id = id_of(node);
         let partition = assigned.partition.clone();
         let gone = ErrorCode::KAFKA_STORAGE_ERROR;
         let process = self.at(node).ok_or(gone)?;
@@ -305,7 +307,11 @@ impl World {
         if leads {
             self.begins_to_lead(node, &partition, epoch);
         }
-        let leader = if leads { -1 } else { assigned.state.leader };
+        let leader = if leads {
+            BrokerId::NONE
+        } else {
+            assigned.state.leader
+        };
         self.follow(node, &partition, leader, epoch);
         Ok(())
     }
@@ -321,7 +327,7 @@ impl World {
             process.looked.remove(partition);
         } else {
             let nobody = broker_storage::partition::Assignment {
-                leader: -1,
+                leader: BrokerId::NONE,
                 leader_epoch: epoch,
                 ..Default::default()
             };
@@ -334,7 +340,7 @@ impl World {
         if known.is_some_and(|known| known.leads) {
             self.tell_coordinators(node, partition, epoch, false);
         }
-        self.follow(node, partition, -1, epoch);
+        self.follow(node, partition, BrokerId::NONE, epoch);
         if stopped.delete {
             self.delete_log(node, partition);
         }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use broker::coordinator::{AppendId, Effect, Machine, Now, Token, batches};
 use broker::group::coordinator::GroupCoordinator;
 use broker::txn::coordinator::TransactionCoordinator;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::shard::AppendCondition;
 use proto::kafka::ErrorCode;
@@ -82,7 +83,7 @@ impl World {
         &mut self,
         node: usize,
         partition: &TopicPartition,
-        epoch: i32,
+        epoch: LeaderEpoch,
         leads: bool,
     ) {
         let (topic, index) = (&*partition.topic, partition.partition);
@@ -93,7 +94,7 @@ impl World {
         }
     }
 
-    fn lead<M: Simulated>(&mut self, node: usize, partition: i32, epoch: i32, leads: bool) {
+    fn lead<M: Simulated>(&mut self, node: usize, partition: i32, epoch: LeaderEpoch, leads: bool) {
         let delay = 1 + self.rng.next_u64() % LOADS_WITHIN;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
@@ -112,14 +113,14 @@ impl World {
         self.schedule(self.now + delay, loaded);
     }
 
-    pub(super) fn load(&mut self, node: usize, which: Which, partition: i32, epoch: i32) {
+    pub(super) fn load(&mut self, node: usize, which: Which, partition: i32, epoch: LeaderEpoch) {
         match which {
             Which::Groups => self.load_of::<GroupCoordinator>(node, partition, epoch),
             Which::Transactions => self.load_of::<TransactionCoordinator>(node, partition, epoch),
         }
     }
 
-    fn load_of<M: Simulated>(&mut self, node: usize, partition: i32, epoch: i32) {
+    fn load_of<M: Simulated>(&mut self, node: usize, partition: i32, epoch: LeaderEpoch) {
         let now = at(self.now);
         let Some(process) = self.at(node) else { return };
         let name = TopicPartition::new(M::TOPIC, partition);
@@ -222,7 +223,8 @@ impl World {
                         Ok(batch) => {
                             let name = TopicPartition::new(M::TOPIC, partition);
                             let mut item = to_append(name, batch);
-                            item.provided = AppendCondition::LedSince(epoch.unwrap_or(-1));
+                            item.provided =
+                                AppendCondition::LedSince(epoch.unwrap_or(LeaderEpoch::NONE));
                             self.append(node, item, true, Appender::Coordinator(M::WHICH, id));
                         }
                         Err(code) => self.coordinator_appended(node, M::WHICH, id, Err(code)),

@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
 use broker_storage::shard::{Partition, SimShard};
@@ -21,7 +22,7 @@ pub(super) struct Checkpoint {
     recovery_point: i64,
     high_watermark: i64,
     log_start: i64,
-    sole_isr_epoch: Option<i32>,
+    sole_isr_epoch: Option<LeaderEpoch>,
 }
 
 /// Where the files of a run are.
@@ -161,7 +162,7 @@ impl World {
         let last = partitions.into_iter().map(|partition| {
             let with = |hosted: &mut Partition| Ok(hosted.last_active_epoch());
             let epoch = process.shard.run_on(&partition, with).ok();
-            (partition, epoch.unwrap_or(-1))
+            (partition, epoch.unwrap_or(LeaderEpoch::NONE))
         });
         process.shared.set_last_epochs(last.collect());
     }

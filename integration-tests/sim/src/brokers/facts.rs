@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use broker_common::ids::{BrokerEpoch, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 
@@ -41,7 +42,7 @@ pub enum Seen<'a> {
     Leads {
         broker: usize,
         partition: &'a TopicPartition,
-        epoch: i32,
+        epoch: LeaderEpoch,
         end: i64,
         /// the last records below what is committed
         records: &'a [(i64, Entry)],
@@ -132,14 +133,17 @@ pub enum Seen<'a> {
         writer: Option<i32>,
     },
     /// a controller was elected
-    Elected { epoch: i32, session: i64 },
+    Elected {
+        epoch: ControllerEpoch,
+        session: i64,
+    },
     /// a broker does what a controller sends, for a registration of this epoch
     Obeys {
         broker: usize,
         life: u64,
-        controller_epoch: i32,
-        for_epoch: i64,
-        epoch: i64,
+        controller_epoch: ControllerEpoch,
+        for_epoch: BrokerEpoch,
+        epoch: BrokerEpoch,
     },
     /// a broker has registered, or its registration is gone
     Registered { broker: i32 },
@@ -229,10 +233,10 @@ pub struct Facts {
     pub written: BTreeMap<TopicPartition, u64>,
     pub registered: BTreeMap<i32, u64>,
     pub leaders: Leaders,
-    pub controller_epoch: i32,
+    pub controller_epoch: ControllerEpoch,
     pub controller_session: i64,
     /// the latest controller that each run of a broker has obeyed
-    pub obeyed: BTreeMap<(usize, u64), i32>,
+    pub obeyed: BTreeMap<(usize, u64), ControllerEpoch>,
     /// they wait for their end, and lead nothing
     pub handed_over: BTreeSet<i32>,
     /// the last commit that was answered, and the largest that was sent

@@ -4,6 +4,7 @@ use broker::group::coordinator::GroupCoordinator;
 use broker::group::effect::{
     CommitRequest, Config, Identity, JoinRequest, Notice, Reply, SyncRequest,
 };
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 
@@ -23,7 +24,7 @@ pub(super) enum Heard {
     Commit(CommitRequest),
 }
 
-pub(super) fn machine(limits: &Limits, now: u64, id: i32, life: u64) -> GroupCoordinator {
+pub(super) fn machine(limits: &Limits, now: u64, id: BrokerId, life: u64) -> GroupCoordinator {
     let mut members = 0;
     let random_id = move || {
         members += 1;

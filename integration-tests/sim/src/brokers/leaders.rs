@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 
@@ -28,7 +29,7 @@ pub struct Successor {
 #[derive(Debug)]
 struct Deposed {
     /// the first leader epoch without it
-    epoch: i32,
+    epoch: LeaderEpoch,
     successor: Option<Successor>,
 }
 
@@ -88,7 +89,12 @@ impl Leaders {
         }
     }
 
-    fn learn_of_leader(&mut self, partition: &TopicPartition, epoch: i32, leader: Successor) {
+    fn learn_of_leader(
+        &mut self,
+        partition: &TopicPartition,
+        epoch: LeaderEpoch,
+        leader: Successor,
+    ) {
         self.deposed.retain(|(of, former), deposed| {
             if of != partition || epoch < deposed.epoch {
                 return true;

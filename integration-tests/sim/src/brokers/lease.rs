@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use broker::lease::{self, Lease, Renewal};
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto_client::zk_client::ZkClient;
 use proto_runtime::process::pause::pause;
@@ -17,7 +18,7 @@ use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
 use super::scenarios::UNCLEAN;
 use super::session::{Member, Output};
-use super::world::World;
+use super::world::{World, id_of, node_of};
 
 /// Wait after a renewal has failed.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -162,29 +163,29 @@ impl World {
         if now_ms < lease.valid_until_ms() {
             return Some(true);
         }
-        let (id, topic) = (node as i32 + 1, &*partition.topic);
+        let (id, topic) = (id_of(node), &*partition.topic);
         let known = process.image.partition(topic, partition.partition);
-        let led = known.filter(|known| known.leader == id)?;
+        let led = known.filter(|known| BrokerId(known.leader) == id)?;
         Some(lease.may_lead(id, topic, led, topic == UNCLEAN, now_ms))
     }
 
     pub(super) fn ask_for_vouches(&mut self, node: usize) {
         let Some(process) = self.at(node) else { return };
-        let peers = process.image.nodes.keys().copied();
-        let peers: Vec<i32> = peers.filter(|peer| *peer != node as i32 + 1).collect();
+        let peers = process.image.nodes.keys().copied().map(BrokerId);
+        let peers: Vec<BrokerId> = peers.filter(|peer| *peer != id_of(node)).collect();
         for peer in peers {
             self.ask_for_vouch(node, peer);
         }
     }
 
-    fn ask_for_vouch(&mut self, node: usize, peer: i32) {
+    fn ask_for_vouch(&mut self, node: usize, peer: BrokerId) {
         let now_ms = self.now / MS;
         let Some(process) = self.at(node) else { return };
         let life = process.life;
         let conn = match process.vouchers.get(&peer) {
             Some(voucher) if voucher.busy_since_ms.is_some() => return,
             Some(&Voucher { conn, .. }) => {
-                self.ask(conn, Ask::Vouch(node as i32 + 1));
+                self.ask(conn, Ask::Vouch(id_of(node)));
                 conn
             }
             None => {
@@ -194,7 +195,7 @@ impl World {
                     life,
                     purpose,
                 };
-                self.dial(client, peer as usize - 1)
+                self.dial(client, node_of(peer))
             }
         };
         if let Some(process) = self.at(node) {
@@ -207,7 +208,7 @@ impl World {
         }
     }
 
-    pub(super) fn voucher_dialled(&mut self, node: usize, peer: i32, tried: ConnectOutcome) {
+    pub(super) fn voucher_dialled(&mut self, node: usize, peer: BrokerId, tried: ConnectOutcome) {
         if tried != ConnectOutcome::Connected {
             return self.voucher_broken(node, peer);
         }
@@ -217,13 +218,13 @@ impl World {
         }
     }
 
-    pub(super) fn voucher_broken(&mut self, node: usize, peer: i32) {
+    pub(super) fn voucher_broken(&mut self, node: usize, peer: BrokerId) {
         if let Some(process) = self.at(node) {
             process.vouchers.remove(&peer);
         }
     }
 
-    pub(super) fn vouch_answered(&mut self, node: usize, peer: i32, vouches: bool) {
+    pub(super) fn vouch_answered(&mut self, node: usize, peer: BrokerId, vouches: bool) {
         let Some(process) = self.at(node) else { return };
         let voucher = process.vouchers.get_mut(&peer);
         let sent_ms = voucher.and_then(|voucher| voucher.busy_since_ms.take());

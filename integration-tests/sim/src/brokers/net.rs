@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use broker_common::ids::BrokerId;
 use bytes::Bytes;
 
 use super::asks::{Answer, Ask};
@@ -34,15 +35,15 @@ pub(super) enum ConnectOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// the controller's way to this broker
-    Channel(i32),
+    Channel(BrokerId),
     /// to the leader with this id
-    Fetcher(i32),
+    Fetcher(BrokerId),
     /// to the controller, for ISRs
     Isr,
     /// to this broker, to notice its death
-    Watch(i32),
+    Watch(BrokerId),
     /// to this broker, for vouches
-    Vouch(i32),
+    Vouch(BrokerId),
     /// to the controller, by a broker that wants to stop
     Stop,
     /// to a leader or a coordinator, for transactions

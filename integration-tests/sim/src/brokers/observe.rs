@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use broker_common::ids::{ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark};
 use broker_common::zk::paths;
@@ -144,7 +145,12 @@ impl World {
         entries(&bytes, from, to)
     }
 
-    pub(super) fn begins_to_lead(&mut self, node: usize, partition: &TopicPartition, epoch: i32) {
+    pub(super) fn begins_to_lead(
+        &mut self,
+        node: usize,
+        partition: &TopicPartition,
+        epoch: LeaderEpoch,
+    ) {
         let committed = self.facts.committed.get(partition).map_or(0, Vec::len) as i64;
         let Some(process) = self.at(node) else { return };
         let offsets = process.shard.offsets().get(partition).copied();
@@ -246,7 +252,7 @@ impl World {
             let epoch = std::str::from_utf8(data)
                 .ok()
                 .and_then(|text| text.parse().ok());
-            if let Some(epoch) = epoch.filter(|epoch| *epoch > 0) {
+            if let Some(epoch) = epoch.filter(|epoch| *epoch > ControllerEpoch(0)) {
                 let session = *session;
                 self.see(&Seen::Elected { epoch, session });
             }
@@ -301,7 +307,10 @@ impl World {
     fn is_registered(&self, broker: usize) -> bool {
         let node = &self.nodes[broker];
         // a process that has just started knows the session of the last one
-        let has_registered = node.process.as_ref().is_some_and(|one| one.epoch >= 0);
+        let has_registered = node
+            .process
+            .as_ref()
+            .is_some_and(|one| one.epoch.known().is_some());
         let own = node.former.as_ref().filter(|_| has_registered);
         own.is_some_and(|own| Some(own.id) == node.registered_by)
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use broker::controller::SubmittedIsrChange;
 use broker::replication::sim::{Request, SimFetcher};
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
 use broker_storage::log::{Isolation, LogError, ReadPlan};
@@ -26,7 +27,7 @@ use super::broker::Commander;
 use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
 use super::session::{Input, IsrAnswer};
-use super::world::{Event, World};
+use super::world::{Event, World, id_of, node_of};
 
 /// Of fetches: it names topics, not their ids.
 const FETCH_VERSION: i16 = 12;
@@ -58,18 +59,18 @@ pub(super) struct IsrSender {
     asked: Vec<RequestedIsrChange>,
     conn: Option<u64>,
     /// the controller that it leads to
-    controller: i32,
+    controller: BrokerId,
     paused_until: u64,
 }
 
 impl World {
-    /// Follows `leader` for a partition from now on; -1: there is no leader to follow.
+    /// Follows `leader` for a partition from now on, or none for [`BrokerId::NONE`].
     pub(super) fn follow(
         &mut self,
         node: usize,
         partition: &TopicPartition,
-        leader: i32,
-        epoch: i32,
+        leader: BrokerId,
+        epoch: LeaderEpoch,
     ) {
         let abilities = LeaderFeatures {
             compares_on_fetch: !self.plan.asks_epochs,
@@ -85,10 +86,10 @@ impl World {
         {
             following.fetcher.leave(partition);
         }
-        if leader < 0 {
+        if leader.known().is_none() {
             return;
         }
-        let id = node as i32 + 1;
+        let id = id_of(node);
         let following = process
             .following
             .entry(leader)
@@ -109,7 +110,7 @@ impl World {
     }
 
     /// New partitions are not to wait for an answer.
-    pub(super) fn interrupt_fetch(&mut self, node: usize, leader: i32) {
+    pub(super) fn interrupt_fetch(&mut self, node: usize, leader: BrokerId) {
         let Some(following) = self.at(node).and_then(|p| p.following.get_mut(&leader)) else {
             return;
         };
@@ -125,11 +126,11 @@ impl World {
     }
 
     /// Asks a leader for what is to be asked now.
-    pub(super) fn fetch(&mut self, node: usize, leader: i32) {
+    pub(super) fn fetch(&mut self, node: usize, leader: BrokerId) {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
         let (life, epoch) = (process.life, process.epoch);
-        let is_known = process.image.nodes.contains_key(&leader);
+        let is_known = process.image.nodes.contains_key(&leader.get());
         let Some(following) = process.following.get_mut(&leader) else {
             return;
         };
@@ -153,7 +154,7 @@ impl World {
                 life,
                 purpose,
             };
-            let conn = self.dial(client, leader as usize - 1);
+            let conn = self.dial(client, node_of(leader));
             if let Some(following) = self.at(node).and_then(|p| p.following.get_mut(&leader)) {
                 following.conn = Some(conn);
             }
@@ -178,9 +179,13 @@ impl World {
         let mut asked = BTreeSet::new();
         for request in requests {
             let ask = match request {
-                Request::EndOfEpoch(partition, current, epoch) => {
+                Request::EndOfEpoch {
+                    partition,
+                    leader_epoch,
+                    asked,
+                } => {
                     self.coverage.happened("follower asked where an epoch ends");
-                    Ask::EndOfEpoch(partition, current, epoch)
+                    Ask::EndOfEpoch(partition, leader_epoch, asked)
                 }
                 Request::Bounds(partition, current) => Ask::Bounds(partition, current),
                 Request::Fetch(request) => Ask::Fetch(request, epoch),
@@ -193,7 +198,7 @@ impl World {
     }
 
     /// Schedules the retry of a failed fetch after 10 ms, then after twice as long each time.
-    fn fetch_failed(&mut self, node: usize, leader: i32) {
+    fn fetch_failed(&mut self, node: usize, leader: BrokerId) {
         let Some(process) = self.at(node) else { return };
         let life = process.life;
         let Some(following) = process.following.get_mut(&leader) else {
@@ -208,7 +213,7 @@ impl World {
         self.schedule(at, Event::Fetch { node, life, leader });
     }
 
-    pub(super) fn fetcher_dialled(&mut self, node: usize, leader: i32, tried: ConnectOutcome) {
+    pub(super) fn fetcher_dialled(&mut self, node: usize, leader: BrokerId, tried: ConnectOutcome) {
         if tried != ConnectOutcome::Connected {
             return self.fetch_failed(node, leader);
         }
@@ -218,14 +223,20 @@ impl World {
         self.fetch(node, leader);
     }
 
-    pub(super) fn fetcher_broken(&mut self, node: usize, leader: i32, conn: u64) {
+    pub(super) fn fetcher_broken(&mut self, node: usize, leader: BrokerId, conn: u64) {
         let following = self.at(node).and_then(|p| p.following.get_mut(&leader));
         if following.is_some_and(|following| following.conn == Some(conn)) {
             self.fetch_failed(node, leader);
         }
     }
 
-    pub(super) fn fetch_answered(&mut self, node: usize, leader: i32, number: u64, answer: Answer) {
+    pub(super) fn fetch_answered(
+        &mut self,
+        node: usize,
+        leader: BrokerId,
+        number: u64,
+        answer: Answer,
+    ) {
         let now_ms = self.now / MS;
         let Some(process) = self.at(node) else { return };
         let Some(following) = process.following.get_mut(&leader) else {
@@ -255,11 +266,11 @@ impl World {
         node: usize,
         asker: Asker,
         request: &FetchRequest,
-        broker_epoch: i64,
+        broker_epoch: BrokerEpoch,
     ) {
         // those that do not compare epochs have none either
         let epoch = if self.plan.asks_epochs {
-            -1
+            BrokerEpoch::NONE
         } else {
             broker_epoch
         };
@@ -277,10 +288,10 @@ impl World {
                 _ => max_bytes,
             },
             isolation: Isolation::LogEnd,
-            leader_epoch: Some(wanted.leader_epoch).filter(|epoch| *epoch >= 0),
-            last_fetched_epoch: Some(wanted.last_fetched_epoch).filter(|epoch| *epoch >= 0),
+            leader_epoch: wanted.leader_epoch.known(),
+            last_fetched_epoch: wanted.last_fetched_epoch.known(),
             follower: Some(FollowerFetch::new(
-                request.replica_id,
+                BrokerId(request.replica_id),
                 epoch,
                 wanted.log_start_offset,
             )),
@@ -388,8 +399,8 @@ impl World {
             offset,
             max_bytes: 4096,
             isolation,
-            leader_epoch: Some(leader_epoch).filter(|epoch| *epoch >= 0),
-            last_fetched_epoch: Some(last_epoch).filter(|epoch| *epoch >= 0),
+            leader_epoch: LeaderEpoch(leader_epoch).known(),
+            last_fetched_epoch: LeaderEpoch(last_epoch).known(),
             follower: None,
             any_replica: false,
             near: None,
@@ -424,10 +435,10 @@ impl World {
         if sender.wanted.is_empty() || !sender.asked.is_empty() || now < sender.paused_until {
             return;
         }
-        let Some(controller) = process.image.controller_id else {
+        let Some(controller) = process.image.controller_id.map(BrokerId) else {
             return self.isr_broken(node);
         };
-        let id = node as i32 + 1;
+        let id = id_of(node);
         let is_here = controller == id;
         if sender.controller != controller {
             sender.controller = controller;
@@ -445,7 +456,7 @@ impl World {
                 life,
                 purpose,
             };
-            let conn = self.dial(client, controller as usize - 1);
+            let conn = self.dial(client, node_of(controller));
             if let Some(process) = self.at(node) {
                 process.isr.conn = Some(conn);
             }
@@ -582,7 +593,7 @@ fn data_of(partition_index: i32, result: Result<ReadPlan, LogError>) -> Partitio
         diverging_epoch: plan
             .diverging
             .map_or_else(Default::default, |end| EpochEndOffset {
-                epoch: end.epoch,
+                epoch: end.epoch.get(),
                 end_offset: end.end_offset,
                 ..EpochEndOffset::default()
             }),

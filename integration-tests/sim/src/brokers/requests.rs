@@ -1,6 +1,7 @@
 //! Routes what arrives at a simulated broker to the part that it is for: requests, answers, and changes of connections.
 
 use broker::replication::sim::LeaderAnswer;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 
@@ -10,7 +11,7 @@ use super::groups::Heard;
 use super::net::{ConnectOutcome, Purpose};
 use super::plan::MS;
 use super::session::Input;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of};
 
 impl World {
     /// A request has come.
@@ -30,7 +31,7 @@ impl World {
         process.set_clock(now_ms);
         let answer = match ask {
             // which of its runs is meant shows once it has registered
-            Ask::Control(_) if process.epoch < 0 => {
+            Ask::Control(_) if process.epoch.known().is_none() => {
                 process.early.push((asker, ask));
                 return;
             }
@@ -41,7 +42,7 @@ impl World {
             }
             Ask::Vouch(peer) => {
                 let mut lease = process.lease.machine.borrow_mut();
-                let is_listed = process.image.nodes.contains_key(&peer);
+                let is_listed = process.image.nodes.contains_key(&peer.get());
                 Answer::Vouch(is_listed && lease.vouch_for(peer, now_ms))
             }
             Ask::Leader(_) if !may_serve => Answer::Leader(None),
@@ -52,9 +53,15 @@ impl World {
             Ask::EndOfEpoch(partition, current, epoch) => {
                 let end = process.shard.run_on(&partition, move |hosted| {
                     hosted.check_leader(Some(current))?;
-                    Ok(hosted.log.end_offset_for_epoch(epoch).unwrap_or((-1, -1)))
+                    Ok(hosted
+                        .log
+                        .end_offset_for_epoch(epoch)
+                        .unwrap_or((LeaderEpoch::NONE, -1)))
                 });
-                let end = end.map(|(epoch, end)| LeaderAnswer::EndOfEpoch { epoch, end });
+                let end = end.map(|(epoch, end)| LeaderAnswer::EndOfEpoch {
+                    epoch: epoch.get(),
+                    end,
+                });
                 Answer::ToFollower(partition, end.map_err(|e| e.code()))
             }
             Ask::Bounds(partition, current) => {
@@ -158,7 +165,7 @@ impl World {
             Purpose::Transactions(id) => self.errands_dialled(node, id, conn, tried),
             Purpose::Stop => {
                 let Some(process) = self.at(node) else { return };
-                let (id, epoch, life) = (node as i32 + 1, process.epoch, process.life);
+                let (id, epoch, life) = (id_of(node), process.epoch, process.life);
                 if tried == ConnectOutcome::Connected {
                     let ask = Ask::ControlledShutdown {
                         broker: id,

@@ -20,6 +20,7 @@ use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
 use broker_common::config::{EndPoint, SecurityProtocol};
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::retry;
 use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark, LeaseTerms};
@@ -43,14 +44,14 @@ pub(super) enum Input {
     /// for the controller that is here
     Controller(controller::Event),
     ChangeIsr {
-        leader: i32,
-        broker_epoch: i64,
+        leader: BrokerId,
+        broker_epoch: BrokerEpoch,
         proposals: Vec<SubmittedIsrChange>,
         ask: u64,
     },
     ControlledShutdown {
-        broker: i32,
-        broker_epoch: i64,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
         ask: u64,
     },
     /// time to stand for election again
@@ -60,27 +61,28 @@ pub(super) enum Input {
     Reassign(BTreeMap<TopicPartition, Vec<i32>>),
 }
 
-pub(super) type IsrAnswer = Result<Vec<Result<(LeaderAndIsr, i32), ErrorCode>>, ErrorCode>;
+pub(super) type IsrAnswer =
+    Result<Vec<Result<(LeaderAndIsr<BrokerId>, PartitionEpoch), ErrorCode>>, ErrorCode>;
 
 /// Output of the task.
 pub(super) enum Output {
     /// it has a new session, whose machine is to be driven
     Opened(Box<Session>, ByHand),
-    Registered(i64, Credentials),
+    Registered(BrokerEpoch, Credentials),
     /// with this broker epoch, in the same session
-    RegisteredAgain(i64),
+    RegisteredAgain(BrokerEpoch),
     AskForVouches,
     /// the handovers of these partitions, with their leader epochs, are off
-    KeepsLeading(Vec<(TopicPartition, i32)>),
+    KeepsLeading(Vec<(TopicPartition, LeaderEpoch)>),
     /// controller, in this epoch
-    Elected(i32),
+    Elected(ControllerEpoch),
     Resigned,
     /// another broker is the controller: its process is to be watched
     Watch(Option<(DeadController, BrokerInfo)>),
     /// the controller wants a way to this broker
     Open(LiveBroker),
-    Close(i32),
-    Send(i32, ControlRequest),
+    Close(BrokerId),
+    Send(BrokerId, ControlRequest),
     IsrChanged(u64, IsrAnswer),
     ShutDown(u64, Result<Vec<TopicPartition>, ErrorCode>),
     GaveUp(String),
@@ -94,7 +96,7 @@ pub(super) struct Line {
     waker: Option<Waker>,
     pub(super) wall_ms: i64,
     /// of the last record in each log, when the broker has started
-    last_epochs: BTreeMap<TopicPartition, i32>,
+    last_epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     sessions: u64,
     /// of the last session
     client: Option<ZkClient>,
@@ -116,7 +118,7 @@ impl Shared {
         self.0.borrow_mut().wall_ms = wall_ms;
     }
 
-    pub(super) fn set_last_epochs(&self, epochs: BTreeMap<TopicPartition, i32>) {
+    pub(super) fn set_last_epochs(&self, epochs: BTreeMap<TopicPartition, LeaderEpoch>) {
         self.0.borrow_mut().last_epochs = epochs;
     }
 
@@ -194,7 +196,7 @@ impl Shared {
 /// The controller's ways to brokers are the world's.
 struct SimWays {
     shared: Shared,
-    open: BTreeSet<i32>,
+    open: BTreeSet<BrokerId>,
 }
 
 impl BrokerTransport for SimWays {
@@ -203,12 +205,12 @@ impl BrokerTransport for SimWays {
         self.shared.out(Output::Open(broker.clone()));
     }
 
-    fn close(&mut self, id: i32) {
+    fn close(&mut self, id: BrokerId) {
         self.open.remove(&id);
         self.shared.out(Output::Close(id));
     }
 
-    fn send(&mut self, id: i32, request: ControlRequest) -> Option<bool> {
+    fn send(&mut self, id: BrokerId, request: ControlRequest) -> Option<bool> {
         self.open.contains(&id).then(|| {
             self.shared.out(Output::Send(id, request));
             true
@@ -224,7 +226,7 @@ impl Drop for SimWays {
     }
 }
 
-fn rules(id: i32, epoch: i32) -> Rules {
+fn rules(id: BrokerId, epoch: ControllerEpoch) -> Rules {
     Rules {
         id,
         epoch,
@@ -254,14 +256,14 @@ enum Controllership {
 }
 
 pub(super) struct Member {
-    pub(super) id: i32,
+    pub(super) id: BrokerId,
     pub(super) seed: u64,
     pub(super) session_ms: u64,
     /// `failover.lease.ms`
     pub(super) lease_ms: u64,
     pub(super) lease: Rc<SharedLease>,
     /// of its registration
-    pub(super) epoch: Cell<i64>,
+    pub(super) epoch: Cell<BrokerEpoch>,
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
     /// its machine has lost power, and the cluster does not know yet
@@ -336,8 +338,8 @@ impl Member {
         };
         if self.may_lack_records.get() {
             let last_epochs = self.shared.0.borrow().last_epochs.clone();
-            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = i32> + Send>> {
-                let last = last_epochs.get(&tp).copied().unwrap_or(-1);
+            let last_epoch = move |tp| -> Pin<Box<dyn Future<Output = LeaderEpoch> + Send>> {
+                let last = last_epochs.get(&tp).copied().unwrap_or(LeaderEpoch::NONE);
                 Box::pin(std::future::ready(last))
             };
             match leave_all_isrs(client, self.id, &Reason::MayLackRecords, &last_epoch).await {
@@ -348,7 +350,7 @@ impl Member {
             }
         }
         let sent_ms = self.shared.uptime_ms();
-        match register(client, self.id, &self.info()).await {
+        match register(client, self.id.get(), &self.info()).await {
             Ok(Registration::Done(epoch)) => {
                 self.record_renewal(sent_ms);
                 self.epoch.set(epoch);

@@ -1,6 +1,7 @@
 //! Full disks and retention. A disk is full as the control thread's look at its free space finds it: writes still succeed.
 
 use broker::controller::full_disk::withdraw;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::shard::Partition;
 
@@ -8,7 +9,7 @@ use super::facts::Seen;
 use super::plan::{MS, SECOND};
 use super::session::Output;
 use super::task::Task;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of};
 use super::zookeeper::MORNING_MS;
 
 /// Time beyond `retention.ms` in which a full replica deletes its records. It follows its leader's retention, and each of
@@ -87,7 +88,7 @@ impl World {
 
     /// Begins a round of offers, once the last one is over. A leader's offer has to be settled even if there is room again.
     pub(super) fn withdraw(&mut self, node: usize) {
-        let (id, is_filled) = (node as i32 + 1, self.nodes[node].space.is_filled);
+        let (id, is_filled) = (id_of(node), self.nodes[node].space.is_filled);
         let Some(process) = self.at(node) else { return };
         process.withdrawals.is_planned = false;
         if process
@@ -113,7 +114,11 @@ impl World {
         }
     }
 
-    pub(super) fn cancel_handovers(&mut self, node: usize, kept: Vec<(TopicPartition, i32)>) {
+    pub(super) fn cancel_handovers(
+        &mut self,
+        node: usize,
+        kept: Vec<(TopicPartition, LeaderEpoch)>,
+    ) {
         let Some(process) = self.at(node) else { return };
         for (partition, epoch) in kept {
             // the partition may be gone

@@ -6,6 +6,7 @@ use std::time::Duration;
 use broker::controller::LiveBroker;
 use broker::lease::{self, FailureDetector};
 use broker::membership::controller_watch::DeadController;
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use proto_client::zk_client::ZkClient;
 use proto_runtime::process::pause::pause;
 use tokio::sync::watch;
@@ -15,7 +16,7 @@ use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
 use super::session::{Input, Shared};
 use super::task::Task;
-use super::world::{Event, World};
+use super::world::{Event, World, id_of, node_of};
 
 /// Wait before the next attempt to connect.
 const RECONNECT_BACKOFF: u64 = 50 * MS;
@@ -36,7 +37,7 @@ pub(super) struct Watcher {
 async fn replace_when_suspected(
     shared: &Shared,
     client: &ZkClient,
-    (id, epoch): (i32, i64),
+    (id, epoch): (BrokerId, BrokerEpoch),
     mut observed: watch::Receiver<FailureDetector>,
 ) {
     let latest = observed.clone();
@@ -70,7 +71,7 @@ impl World {
         let LiveBroker { id, epoch, .. } = *watched;
         self.unwatch(node, |of, _| of == id);
         let now_ms = self.now / MS;
-        let Some(process) = self.at(node).filter(|_| id != node as i32 + 1) else {
+        let Some(process) = self.at(node).filter(|_| id != id_of(node)) else {
             return;
         };
         let (Some(terms), Some(client)) = (watched.info.lease, process.shared.client()) else {
@@ -96,7 +97,7 @@ impl World {
     }
 
     /// Ends the watches that `is_meant` selects by the id of their broker.
-    pub(super) fn unwatch(&mut self, node: usize, is_meant: impl Fn(i32, &Watcher) -> bool) {
+    pub(super) fn unwatch(&mut self, node: usize, is_meant: impl Fn(BrokerId, &Watcher) -> bool) {
         let Some(process) = self.at(node) else { return };
         let mut conns = Vec::new();
         process.watchers.retain(|id, watcher| {
@@ -109,12 +110,12 @@ impl World {
         }
     }
 
-    fn watcher(&mut self, node: usize, id: i32, conn: u64) -> Option<&mut Watcher> {
+    fn watcher(&mut self, node: usize, id: BrokerId, conn: u64) -> Option<&mut Watcher> {
         let watcher = self.at(node)?.watchers.get_mut(&id);
         watcher.filter(|watcher| watcher.conn == conn)
     }
 
-    fn plan_watch(&mut self, node: usize, id: i32, conn: u64, after: u64) {
+    fn plan_watch(&mut self, node: usize, id: BrokerId, conn: u64, after: u64) {
         let life = self.nodes[node].lives;
         let event = Event::Watch {
             node,
@@ -126,7 +127,7 @@ impl World {
     }
 
     /// Sends the next ping over `conn`, or makes a new connection in its place.
-    pub(super) fn continue_watch(&mut self, node: usize, id: i32, conn: u64) {
+    pub(super) fn continue_watch(&mut self, node: usize, id: BrokerId, conn: u64) {
         let Some(watcher) = self.watcher(node, id, conn) else {
             return;
         };
@@ -139,13 +140,19 @@ impl World {
             life: self.nodes[node].lives,
             purpose: Purpose::Watch(id),
         };
-        let next = self.dial(client, id as usize - 1);
+        let next = self.dial(client, node_of(id));
         if let Some(watcher) = self.watcher(node, id, conn) {
             watcher.conn = next;
         }
     }
 
-    pub(super) fn watch_dialled(&mut self, node: usize, id: i32, conn: u64, tried: ConnectOutcome) {
+    pub(super) fn watch_dialled(
+        &mut self,
+        node: usize,
+        id: BrokerId,
+        conn: u64,
+        tried: ConnectOutcome,
+    ) {
         let Some(watcher) = self.watcher(node, id, conn) else {
             return;
         };
@@ -161,7 +168,7 @@ impl World {
         self.plan_watch(node, id, conn, RECONNECT_BACKOFF);
     }
 
-    pub(super) fn ping_answered(&mut self, node: usize, id: i32, conn: u64) {
+    pub(super) fn ping_answered(&mut self, node: usize, id: BrokerId, conn: u64) {
         let now_ms = self.now / MS;
         let Some(watcher) = self.watcher(node, id, conn) else {
             return;
@@ -172,7 +179,7 @@ impl World {
         self.plan_watch(node, id, conn, interval_ms * MS);
     }
 
-    pub(super) fn watch_broken(&mut self, node: usize, id: i32, conn: u64, is_orderly: bool) {
+    pub(super) fn watch_broken(&mut self, node: usize, id: BrokerId, conn: u64, is_orderly: bool) {
         let now_ms = self.now / MS;
         let Some(watcher) = self.watcher(node, id, conn) else {
             return;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use broker::controller::ControlRequest;
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::FlushJob;
 use harness::rng::Rng;
@@ -79,7 +80,7 @@ pub(super) enum Event {
     Channel {
         node: usize,
         life: u64,
-        id: i32,
+        id: BrokerId,
     },
     /// a controller's request has waited
     Obey {
@@ -96,18 +97,18 @@ pub(super) enum Event {
     Watch {
         node: usize,
         life: u64,
-        id: i32,
+        id: BrokerId,
         conn: u64,
     },
     Fetch {
         node: usize,
         life: u64,
-        leader: i32,
+        leader: BrokerId,
     },
     InterruptFetch {
         node: usize,
         life: u64,
-        leader: i32,
+        leader: BrokerId,
     },
     Parked {
         node: usize,
@@ -142,7 +143,7 @@ pub(super) enum Event {
         life: u64,
         which: Which,
         partition: i32,
-        epoch: i32,
+        epoch: LeaderEpoch,
     },
     AskToStop {
         node: usize,
@@ -248,6 +249,16 @@ pub struct World {
     pub trace: bool,
     /// gone with the world
     _dir: Option<tempfile::TempDir>,
+}
+
+/// Returns the id of the broker on a machine.
+pub(super) fn id_of(node: usize) -> BrokerId {
+    BrokerId(node as i32 + 1)
+}
+
+/// Returns the machine of a broker.
+pub(super) fn node_of(id: BrokerId) -> usize {
+    id.get() as usize - 1
 }
 
 impl World {

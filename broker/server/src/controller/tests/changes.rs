@@ -38,7 +38,7 @@ fn each_cause_of_another_leader_has_its_sentence() {
     world.create("t", &[&[1, 0]]);
     let moved = "Broker 0 took the leadership of t-0 from broker 1";
     let restarted = LiveBroker {
-        epoch: 500,
+        epoch: BrokerEpoch(500),
         ..broker(1)
     };
     world.on(Event::Brokers(vec![broker(0), restarted]));
@@ -52,7 +52,10 @@ fn each_cause_of_another_leader_has_its_sentence() {
          auto.leader.rebalance.enable is true.",
     );
     let results = vec![(TopicPartition::new("t", 0), ErrorCode::KAFKA_STORAGE_ERROR)];
-    world.on(Event::Assigned { broker: 1, results });
+    world.on(Event::Assigned {
+        broker: BrokerId(1),
+        results,
+    });
     assert_recorded(
         &mut world,
         &format!("{moved}: a log directory of broker 1 failed."),
@@ -88,7 +91,7 @@ fn unwritten_state_is_not_recorded() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1, 0]]);
     world.lost = |_| true;
-    world.on(Event::ControlledShutdown(1));
+    world.on(Event::ControlledShutdown(BrokerId(1)));
     assert_eq!(sentences(&mut world), [""; 0]);
 }
 
@@ -105,7 +108,10 @@ fn refused_deletions_name_the_obstacle() {
     world.controller.rules.delete_topics = true;
     world.on(Event::Deletions(vec!["t".into()]));
     let results = vec![(TopicPartition::new("t", 0), ErrorCode::KAFKA_STORAGE_ERROR)];
-    world.on(Event::Stopped { broker: 1, results });
+    world.on(Event::Stopped {
+        broker: BrokerId(1),
+        results,
+    });
     assert_recorded(
         &mut world,
         "The deletion of topic t waits for broker 1, which answered KAFKA_STORAGE_ERROR. The controller asks again when that \

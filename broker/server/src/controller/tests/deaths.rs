@@ -5,7 +5,7 @@ use super::*;
 /// Broker 1 with a later registration, between brokers 0 and 2.
 fn registered_again() -> Event {
     let again = LiveBroker {
-        epoch: 200,
+        epoch: BrokerEpoch(200),
         ..broker(1)
     };
     Event::Brokers(vec![broker(0), again, broker(2)])
@@ -94,7 +94,7 @@ fn leader_that_restarts_at_once_loses_leadership() {
     world.create("t", &[&[1, 0]]);
     world.take();
     let mut again = broker(1);
-    again.epoch = 200;
+    again.epoch = BrokerEpoch(200);
     world.on(Event::Brokers(vec![broker(0), again]));
     assert_eq!(world.leader("t", 0), Some((0, 1)));
     assert_eq!(leaders_sent(&world.take(), 1), [0]);
@@ -109,10 +109,10 @@ fn any_former_isr_member_may_return_first() {
     world.on(Event::Brokers(vec![broker(0)]));
     let tp = TopicPartition::new("t", 0);
     assert_eq!(world.leader("t", 0), Some((-1, 1)));
-    assert_eq!(world.states[&tp].0.isr, [1, 2]);
+    assert_eq!(world.states[&tp].0.isr, [1, 2].map(BrokerId));
     world.on(Event::Brokers([0, 2].map(broker).to_vec()));
     assert_eq!(world.leader("t", 0), Some((2, 2)));
-    assert_eq!(world.states[&tp].0.isr, [2]);
+    assert_eq!(world.states[&tp].0.isr, [2].map(BrokerId));
 }
 
 /// The sole ISR member may just have died, and lost records with its machine.
@@ -123,7 +123,7 @@ fn state_records_the_previous_isr_of_a_sole_member() {
     let tp = TopicPartition::new("t", 0);
     world.on(Event::Brokers([0, 2].map(broker).to_vec()));
     assert_eq!(world.states[&tp].0.before, None);
-    world.on(Event::ControlledShutdown(2));
+    world.on(Event::ControlledShutdown(BrokerId(2)));
     let alone = &world.states[&tp].0;
     let before = alone
         .before
@@ -131,12 +131,12 @@ fn state_records_the_previous_isr_of_a_sole_member() {
         .map(|before| (before.leader_epoch, before.isr));
     assert_eq!(
         (alone.leader, before),
-        (0, Some((alone.leader_epoch, vec![2])))
+        (BrokerId(0), Some((alone.leader_epoch, vec![BrokerId(2)])))
     );
     // it stays so while nothing else is known
     world.on(Event::Brokers(vec![broker(2)]));
     assert!(world.states[&tp].0.before.is_some());
     world.on(Event::Brokers([0, 2].map(broker).to_vec()));
-    assert_eq!(world.states[&tp].0.leader, 0);
+    assert_eq!(world.states[&tp].0.leader, BrokerId(0));
     assert!(world.states[&tp].0.before.is_some());
 }

@@ -5,7 +5,7 @@ use super::*;
 fn reassign(world: &mut World, index: i32, target: Option<&[i32]>) -> Result<(), ErrorCode> {
     let mut out = Vec::new();
     let tp = TopicPartition::new("t", index);
-    let requests = [(tp, target.map(<[i32]>::to_vec))];
+    let requests = [(tp, target.map(BrokerId::list))];
     let answers = world.controller.reassign(&requests, &mut out);
     world.carry_out(out);
     answers[0].clone().map_err(|(code, _)| code)
@@ -14,12 +14,16 @@ fn reassign(world: &mut World, index: i32, target: Option<&[i32]>) -> Result<(),
 /// Replicas, adding and removing as the topic's znode has them.
 fn znode(world: &World, index: i32) -> [Vec<i32>; 3] {
     let assignment = world.topics["t"].0.partitions[&index].clone();
-    [assignment.replicas, assignment.adding, assignment.removing]
+    [assignment.replicas, assignment.adding, assignment.removing].map(|ids| BrokerId::numbers(&ids))
 }
 
 fn state(world: &World) -> (i32, i32, Vec<i32>) {
     let (state, _) = &world.states[&TopicPartition::new("t", 0)];
-    (state.leader, state.leader_epoch, state.isr.clone())
+    (
+        state.leader.get(),
+        state.leader_epoch.get(),
+        BrokerId::numbers(&state.isr),
+    )
 }
 
 /// Partitions whose replicas a broker is to delete.
@@ -116,7 +120,7 @@ fn a_new_controller_ends_one_reassignment_and_begins_another_of_the_same_topic()
         assert_eq!(reassign(&mut world, 0, Some(&[2])), Ok(()));
         world.lost = |write| matches!(write, Write::SetState(..));
         world.in_sync("t", 0, &[1, 2]);
-        let wanted = (TopicPartition::new("t", wanted), vec![2]);
+        let wanted = (TopicPartition::new("t", wanted), vec![BrokerId(2)]);
         world.reassignments = Some(([wanted.clone()].into(), 0));
         world.fail_over(&[1, 2], None);
         assert_eq!(znode(&world, 0), [vec![2], vec![], vec![]]);
@@ -185,7 +189,8 @@ fn the_znode_of_a_tool_loses_what_is_done() {
     world.create("t", &[&[1], &[1]]);
     world.take();
     let tp = |index| TopicPartition::new("t", index);
-    let wanted = [(tp(0), vec![2]), (tp(1), vec![2]), (tp(7), vec![1])];
+    let wanted = [(tp(0), vec![2]), (tp(1), vec![2]), (tp(7), vec![1])]
+        .map(|(tp, ids)| (tp, BrokerId::list(&ids)));
     let wanted: Reassignments = Some((wanted.into(), 5));
     world.on(Event::Reassignments(wanted));
     let left = |world: &mut World| {
@@ -211,7 +216,8 @@ fn plan_in_zookeeper_counts_each_broker_once_and_empties_no_partition() {
     let mut world = World::new(&[1, 2]);
     world.create("t", &[&[1], &[1], &[1]]);
     let tp = |index| TopicPartition::new("t", index);
-    let wanted = [(tp(0), vec![1, 1, 1]), (tp(1), vec![2, 2]), (tp(2), vec![])];
+    let wanted = [(tp(0), vec![1, 1, 1]), (tp(1), vec![2, 2]), (tp(2), vec![])]
+        .map(|(tp, ids)| (tp, BrokerId::list(&ids)));
     world.on(Event::Reassignments(Some((wanted.into(), 0))));
     assert_eq!(znode(&world, 0), [vec![1], vec![], vec![]]);
     assert_eq!(znode(&world, 1), [vec![2, 1], vec![2], vec![1]]);
@@ -253,7 +259,7 @@ fn a_tool_that_writes_the_topic_meanwhile_is_respected() {
     let mut world = World::new(&[1, 2]);
     world.create("t", &[&[1]]);
     let mut out = Vec::new();
-    let requests = [(TopicPartition::new("t", 0), Some(vec![2]))];
+    let requests = [(TopicPartition::new("t", 0), Some(vec![BrokerId(2)]))];
     world.controller.reassign(&requests, &mut out);
     let [Effect::Write(write @ Write::SetTopic(..))] = &out[..] else {
         panic!("{out:?}")
@@ -291,6 +297,9 @@ fn internal_topics_get_their_missing_replica() {
     world.create("__consumer_offsets", &[&[0, 1], &[1, 0]]);
     world.on(Event::Brokers([0, 1, 2].map(broker).to_vec()));
     let partitions = &world.topics["__consumer_offsets"].0.partitions;
-    let replicas: Vec<_> = partitions.values().map(|p| p.replicas.clone()).collect();
+    let replicas: Vec<_> = partitions
+        .values()
+        .map(|p| BrokerId::numbers(&p.replicas))
+        .collect();
     assert_eq!(replicas, [[0, 1, 2], [1, 0, 2]]);
 }

@@ -114,12 +114,13 @@ impl History {
             }
         }
         self.epoch += 1;
-        self.coordinator.begin_load(0, self.epoch);
+        let epoch = LeaderEpoch(self.epoch);
+        self.coordinator.begin_load(0, epoch);
         let stored = self.log.iter().cloned();
         let stored = stored.map(|record| Stored::Record(record, 0, None));
         let stored = stored.collect();
-        assert!(self.coordinator.load(0, self.epoch, stored));
-        self.coordinator.finish_load(self.now, 0, self.epoch);
+        assert!(self.coordinator.load(0, epoch, stored));
+        self.coordinator.finish_load(self.now, 0, epoch);
         self.settle();
     }
 

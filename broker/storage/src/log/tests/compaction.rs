@@ -317,7 +317,13 @@ impl World {
         let bytes = batch.build().unwrap().into();
         let mut scratch = Vec::new();
         let log = &mut self.log;
-        let done = log.append_as_leader(&bytes, Origin::Client, 0, self.now, &mut scratch);
+        let done = log.append_as_leader(
+            &bytes,
+            Origin::Client,
+            LeaderEpoch(0),
+            self.now,
+            &mut scratch,
+        );
         assert_eq!(done.unwrap().first_offset, rows[0].0);
         self.sequences.insert(producer, last + records.len() as i32);
         let of = transactional.then_some(producer);
@@ -452,7 +458,7 @@ fn put(log: &mut Log, key: u8, value: Option<&[u8]>, now: i64) {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(now, Some(&[key]), value, std::iter::empty());
     let bytes = batch.build().unwrap().into();
-    log.append_as_leader(&bytes, Origin::Client, 0, now, &mut Vec::new())
+    log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), now, &mut Vec::new())
         .unwrap();
     log.set_high_watermark(log.log_end());
 }
@@ -605,7 +611,7 @@ fn idempotent_producer_continues_after_a_start_without_snapshots() {
         });
         batch.append(NOW, Some(b"k"), Some(b"v"), std::iter::empty());
         let bytes = batch.build().unwrap().into();
-        log.append_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new())
+        log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
     };
     for sequence in 0..3 {
         send(&mut log, sequence).unwrap();

@@ -82,29 +82,32 @@ fn write_back_is_due_once_for_each_complete_piece() {
 #[test]
 fn whether_a_log_has_everything_after_a_power_cut() {
     let (_dir, mut log) = fresh(config());
-    assert_eq!(log.last_active_epoch(), -1);
+    assert_eq!(log.last_active_epoch(), LeaderEpoch::NONE);
     append(&mut log, &[vec![1]], NOW);
     // a leader that writes nothing leaves nothing
-    log.start_epoch(5).unwrap();
-    assert_eq!(log.last_active_epoch(), 0);
+    log.start_epoch(LeaderEpoch(5)).unwrap();
+    assert_eq!(log.last_active_epoch(), LeaderEpoch(0));
     // but for one that was alone in sync, once the disk has what was there before
-    log.mark_sole_isr(5).unwrap();
-    assert_eq!((log.sole_isr_epoch(), log.last_active_epoch()), (None, 0));
+    log.mark_sole_isr(LeaderEpoch(5)).unwrap();
+    assert_eq!(
+        (log.sole_isr_epoch(), log.last_active_epoch()),
+        (None, LeaderEpoch(0))
+    );
     for job in log.take_flush_jobs() {
         log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }
     assert_eq!(
         (log.sole_isr_epoch(), log.last_active_epoch()),
-        (Some(5), 5)
+        (Some(LeaderEpoch(5)), LeaderEpoch(5))
     );
     append(&mut log, &[vec![2]], NOW);
-    log.mark_sole_isr(6).unwrap();
-    assert_eq!(log.sole_isr_epoch(), Some(5));
+    log.mark_sole_isr(LeaderEpoch(6)).unwrap();
+    assert_eq!(log.sole_isr_epoch(), Some(LeaderEpoch(5)));
     let (_dir, log) = fresh(LogConfig {
         flush_messages: 1,
         ..config()
     });
-    assert_eq!(log.last_active_epoch(), i32::MAX);
+    assert_eq!(log.last_active_epoch(), LeaderEpoch::MAX);
 }
 
 /// The copy of a log that moves to another log directory gets its name at the end.
@@ -142,7 +145,8 @@ fn batches_that_cannot_be_written_together_fail_together() {
     let mut log = Log::load(dir.path(), options(config())).unwrap();
     let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
     for offset in 0..2 {
-        let taken = log.stage_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new());
+        let taken =
+            log.stage_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
         assert_eq!(taken.unwrap().first_offset, offset);
     }
     assert!(matches!(log.write_staged(NOW), Err(LogError::Io(_))));

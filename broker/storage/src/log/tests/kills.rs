@@ -60,7 +60,8 @@ fn nothing_is_written_for_a_log_that_is_as_it_was() {
     };
     for sequence in 0..30 {
         let bytes = batch(&[vec![7; 100]], NOW, idempotent(sequence));
-        let taken = log.append_as_leader(&bytes, Origin::Client, 3, NOW, &mut Vec::new());
+        let taken =
+            log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(3), NOW, &mut Vec::new());
         taken.unwrap();
     }
     let offsets = log.offsets();
@@ -78,9 +79,12 @@ fn nothing_is_written_for_a_log_that_is_as_it_was() {
     let options = after_a_kill(offsets, LogConfig::default());
     let mut log = Log::load(dir.path(), options).unwrap();
     assert_eq!(files(), before);
-    assert_eq!((log.log_end(), log.latest_epoch()), (30, Some(3)));
+    assert_eq!(
+        (log.log_end(), log.latest_epoch()),
+        (30, Some(LeaderEpoch(3)))
+    );
     // and yet all is known
     let again = batch(&[vec![7; 100]], NOW, idempotent(29));
-    let taken = log.append_as_leader(&again, Origin::Client, 3, NOW, &mut Vec::new());
+    let taken = log.append_as_leader(&again, Origin::Client, LeaderEpoch(3), NOW, &mut Vec::new());
     assert!(taken.unwrap().duplicate);
 }

@@ -29,7 +29,7 @@ fn a_new_producer_begins_with_the_first_batch_that_has_been_here() {
     }
     let mut send = |sequence| {
         let bytes = in_transaction(sequence);
-        log.append_as_leader(&bytes, Origin::Client, 0, NOW, &mut Vec::new())
+        log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
     };
     assert!(matches!(send(2), Err(LogError::OutOfOrderSequence(_))));
     for sequence in [0, 2, 4] {
@@ -42,7 +42,7 @@ fn a_new_producer_begins_with_the_first_batch_that_has_been_here() {
 fn a_transaction_that_has_ended_is_not_open_again_when_its_producer_has_expired() {
     let (_dir, mut log) = fresh(config());
     let send = |log: &mut Log, bytes: &Bytes, origin| {
-        log.append_as_leader(bytes, origin, 0, NOW, &mut Vec::new())
+        log.append_as_leader(bytes, origin, LeaderEpoch(0), NOW, &mut Vec::new())
             .unwrap();
     };
     send(&mut log, &in_transaction(0), Origin::Client);

@@ -28,7 +28,7 @@ impl Chance {
 struct Batch {
     first: i64,
     last: i64,
-    epoch: i32,
+    epoch: LeaderEpoch,
     value: u64,
 }
 
@@ -50,7 +50,7 @@ impl Log {
         }
     }
 
-    fn end_of(&self, epoch: i32) -> Option<(i32, i64)> {
+    fn end_of(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, i64)> {
         self.epochs.end_offset_for(epoch, self.end)
     }
 
@@ -110,7 +110,7 @@ enum Answer {
 
 #[derive(Debug, Clone)]
 struct Leads {
-    epoch: i32,
+    epoch: LeaderEpoch,
     epoch_start: i64,
     isr: Vec<usize>,
     /// ends of the replicas' logs, by their fetches
@@ -121,7 +121,7 @@ struct Leads {
 struct Replica {
     log: Log,
     /// of the last assignment that has come
-    epoch: i32,
+    epoch: LeaderEpoch,
     leads: Option<Leads>,
     follows: Option<(usize, Follower)>,
     /// on its way: the offset that was asked for, and the answer
@@ -134,7 +134,7 @@ struct World {
     chance: Chance,
     replicas: [Replica; REPLICAS],
     leader: usize,
-    epoch: i32,
+    epoch: LeaderEpoch,
     isr: Vec<usize>,
     unclean: bool,
     committed: Vec<Batch>,
@@ -147,7 +147,7 @@ impl World {
             chance: Chance(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1),
             replicas: Default::default(),
             leader: 0,
-            epoch: 0,
+            epoch: LeaderEpoch(0),
             isr: (0..REPLICAS).collect(),
             unclean: seed % 4 == 3,
             committed: Vec::new(),
@@ -158,9 +158,9 @@ impl World {
     }
 
     /// Every other leader knows Fetch v12.
-    fn abilities(epoch: i32) -> LeaderFeatures {
+    fn abilities(epoch: LeaderEpoch) -> LeaderFeatures {
         LeaderFeatures {
-            compares_on_fetch: epoch % 2 == 0,
+            compares_on_fetch: epoch.get() % 2 == 0,
             knows_epochs: true,
         }
     }
@@ -171,7 +171,7 @@ impl World {
             self.committed.clear();
         }
         self.leader = leader;
-        self.epoch += 1;
+        self.epoch = self.epoch.next();
     }
 
     /// LeaderAndIsr reaches a replica, at once or long after.
@@ -243,7 +243,7 @@ impl World {
     }
 
     /// A follower's fetch as Java's `Partition.fetchRecords` answers it; `None`: another epoch.
-    fn fetch(&mut self, from: usize, by: usize, epoch: i32, next: Next) -> Option<Answer> {
+    fn fetch(&mut self, from: usize, by: usize, epoch: LeaderEpoch, next: Next) -> Option<Answer> {
         let Next::Fetch {
             offset, last_epoch, ..
         } = next
@@ -260,7 +260,7 @@ impl World {
                 None => return Some(Answer::OutOfRange),
                 Some(_) if offset < log.start => return Some(Answer::OutOfRange),
                 Some((of, end)) if of < last || end < offset => {
-                    return Some(Answer::Diverges(EpochEnd::from_wire(of, end)));
+                    return Some(Answer::Diverges(EpochEnd::from_wire(of.get(), end)));
                 }
                 Some(_) => {}
             }
@@ -306,8 +306,8 @@ impl World {
             }
             _ if !serves => {}
             Next::AskEpoch(asked) => {
-                let (of, end) = its.log.end_of(asked).unwrap_or((-1, -1));
-                self.cut_by(id, EpochEnd::from_wire(of, end));
+                let (of, end) = its.log.end_of(asked).unwrap_or((LeaderEpoch::NONE, -1));
+                self.cut_by(id, EpochEnd::from_wire(of.get(), end));
             }
             Next::AskBounds => {
                 let own = &self.replicas[id].log;
@@ -428,7 +428,7 @@ impl World {
                 if replica.leads.is_none() {
                     let mark = replica.log.high_watermark.max(replica.log.start);
                     replica.log.high_watermark = self.chance.between(replica.log.start, mark);
-                    replica.epoch = 0;
+                    replica.epoch = LeaderEpoch(0);
                 }
             }
             _ => {}
@@ -492,12 +492,15 @@ fn an_epoch_that_is_unknown_here_is_asked_about_again() {
     let cut = |leader, own_end| cut_by_epoch(leader, own_end, 100, 40);
     let at = |offset, compared| Cut { offset, compared };
     assert_eq!(
-        cut(EpochEnd::from_wire(4, 80), Some((3, 60))),
+        cut(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(3), 60))),
         at(60, false)
     );
-    assert_eq!(cut(EpochEnd::from_wire(4, 80), Some((4, 90))), at(80, true));
     assert_eq!(
-        cut(EpochEnd::from_wire(4, 200), Some((4, 90))),
+        cut(EpochEnd::from_wire(4, 80), Some((LeaderEpoch(4), 90))),
+        at(80, true)
+    );
+    assert_eq!(
+        cut(EpochEnd::from_wire(4, 200), Some((LeaderEpoch(4), 90))),
         at(90, true)
     );
     // OffsetForLeaderEpoch v0 names no epoch, and a leader of old formats no offset
@@ -517,7 +520,7 @@ fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
             compares_on_fetch,
             knows_epochs: true,
         };
-        let mut follower = Follower::new(1, log);
+        let mut follower = Follower::new(LeaderEpoch(1), log);
         assert_eq!(follower.next_action(leader), Next::CutToHighWatermark);
         follower.on_truncated(OwnLog { end: 5, ..log }, true);
         assert!(matches!(
@@ -531,7 +534,13 @@ fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
 fn out_of_range_follower_keeps_truncates_or_restarts() {
     assert_eq!(cut_to_bounds(10, 50, 5, None), Range::BeginAt(10));
     assert_eq!(cut_to_bounds(10, 50, 60, None), Range::Cut(50));
-    assert_eq!(cut_to_bounds(10, 50, 50, Some((3, 50))), Range::Keep);
+    assert_eq!(
+        cut_to_bounds(10, 50, 50, Some((LeaderEpoch(3), 50))),
+        Range::Keep
+    );
     // 30 and later are of an epoch that this leader has not reached
-    assert_eq!(cut_to_bounds(10, 50, 40, Some((3, 30))), Range::Cut(30));
+    assert_eq!(
+        cut_to_bounds(10, 50, 40, Some((LeaderEpoch(3), 30))),
+        Range::Cut(30)
+    );
 }

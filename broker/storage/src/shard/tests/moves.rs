@@ -138,7 +138,7 @@ fn a_log_moves_while_it_is_written_and_read() {
         (source, to)
     });
     let end = run(manager.shards().run_on(tp(0), |h| Ok(h.log.log_end())));
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
     assert_eq!(pair.places(), (to, source));
     let manager = pair.start();
     run(async {
@@ -150,7 +150,7 @@ fn a_log_moves_while_it_is_written_and_read() {
         let id = manager.stored_topic_id(&tp(0));
         assert_eq!(id.as_deref(), Some("AAAAAAAAAAAAAAAAAAAAAQ"));
     });
-    manager.close(2);
+    manager.close(BrokerEpoch(2));
 }
 
 /// After a power cut the cluster asks whether it was alone in sync, and a large log is not compacted twice.
@@ -162,7 +162,7 @@ fn log_metadata_moves_with_the_log() {
         with_ten_records(&manager).await;
         let note = |hosted: &mut Partition| {
             hosted.log.set_cleaned_to(Some(7));
-            hosted.log.set_sole_isr_epoch(Some(3));
+            hosted.log.set_sole_isr_epoch(Some(LeaderEpoch(3)));
             Ok(())
         };
         let shards = manager.shards();
@@ -173,9 +173,9 @@ fn log_metadata_moves_with_the_log() {
         let known =
             |hosted: &mut Partition| Ok((hosted.log.cleaned_to(), hosted.log.sole_isr_epoch()));
         let known = shards.run_on(tp(0), known).await.unwrap().unwrap();
-        assert_eq!(known, (Some(7), Some(3)));
+        assert_eq!(known, (Some(7), Some(LeaderEpoch(3))));
     });
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
 }
 
 /// Bytes that a second has room for; the first piece goes beyond them.
@@ -211,7 +211,7 @@ fn move_that_a_stop_interrupts_starts_over() {
         with_ten_records(&manager).await;
         begin_slowly(&manager, &pair).await
     });
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
     assert_eq!(pair.temporary().len(), 1);
     assert!(!to.join("t-0").exists());
     let manager = pair.start();
@@ -220,7 +220,7 @@ fn move_that_a_stop_interrupts_starts_over() {
         until("the log to move", async || has_moved(&manager, &to).await).await;
         assert_eq!(append(manager.shards(), 0, b"x").await, 10);
     });
-    manager.close(2);
+    manager.close(BrokerEpoch(2));
 }
 
 /// As many as are acknowledged, though a few are copied at a time.
@@ -261,7 +261,7 @@ fn waiting_moves_continue_after_a_restart() {
         wanted[0] = stays.join("t-0");
         wanted
     });
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
     let manager = pair.start();
     run(async {
         for n in 0..PARTITIONS {
@@ -286,7 +286,7 @@ fn waiting_moves_continue_after_a_restart() {
         })
         .await;
     });
-    manager.close(2);
+    manager.close(BrokerEpoch(2));
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn a_move_ends_with_its_partition_or_when_the_log_is_to_stay() {
             assert!(!dir.join("t-0").exists());
         }
     });
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
 }
 
 /// A broker that was killed between the two steps that end a move.
@@ -317,7 +317,7 @@ fn of_two_logs_the_one_that_was_replaced_goes() {
     let pair = Pair::new();
     let manager = pair.start();
     run(with_ten_records(&manager));
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
     let (old, new) = pair.places();
     copy(&old.join("t-0"), &new.join("t-0"));
     let refused = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
@@ -333,7 +333,7 @@ fn of_two_logs_the_one_that_was_replaced_goes() {
         lead(&manager, 0).await;
         assert_eq!(append(manager.shards(), 0, b"x").await, 10);
     });
-    manager.close(2);
+    manager.close(BrokerEpoch(2));
 }
 
 #[test]
@@ -353,5 +353,5 @@ fn a_log_that_is_to_come_begins_where_it_is_wanted() {
             assert!(dir.join(format!("t-{partition}")).is_dir());
         }
     });
-    manager.close(1);
+    manager.close(BrokerEpoch(1));
 }

@@ -18,7 +18,7 @@ fn crashed(dir: &std::path::Path) {
             cut.await.unwrap().unwrap();
         }
     });
-    manager.close(7);
+    manager.close(BrokerEpoch(7));
     assert!(checkpoint::take_clean_shutdown(dir).unwrap());
 }
 
@@ -49,7 +49,7 @@ fn a_stop_forgets_nothing_of_logs_that_are_not_ready() {
     assert!(before.iter().all(|offsets| offsets.len() == 3));
     for _ in 0..5 {
         // some are ready by then, or none
-        start_at_once(dir.path()).close(7);
+        start_at_once(dir.path()).close(BrokerEpoch(7));
         assert_eq!(checkpoints(), before);
     }
     let manager = start_at_once(dir.path());
@@ -64,7 +64,7 @@ fn a_stop_forgets_nothing_of_logs_that_are_not_ready() {
             assert_eq!(start.await.unwrap().unwrap(), 3);
         }
     });
-    manager.close(7);
+    manager.close(BrokerEpoch(7));
     assert!(checkpoint::was_clean_shutdown(dir.path()));
 }
 
@@ -80,5 +80,5 @@ fn partition_can_be_deleted_and_recreated_before_its_log_is_ready() {
             assert_eq!(append(manager.shards(), partition, b"y").await, 0);
         }
     });
-    manager.close(7);
+    manager.close(BrokerEpoch(7));
 }

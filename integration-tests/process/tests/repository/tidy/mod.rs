@@ -258,7 +258,8 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 12] = [
+const BROKER_COMMON_LAYERS: [&str; 13] = [
+    "ids",
     "names",
     "clock",
     "java_errors",

@@ -4,17 +4,19 @@ use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let (before, now, what) = match seen {
-        Seen::Elected { epoch, .. } => {
-            (facts.controller_epoch, *epoch, "the controller".to_owned())
-        }
+        Seen::Elected { epoch, .. } => (
+            facts.controller_epoch.get(),
+            epoch.get(),
+            "the controller".to_owned(),
+        ),
         Seen::Written {
             partition, state, ..
         } => {
             let before = facts
                 .states
                 .get(*partition)
-                .map_or(-1, |before| before.leader_epoch);
-            (before, state.leader_epoch, partition.to_string())
+                .map_or(-1, |before| before.leader_epoch.get());
+            (before, state.leader_epoch.get(), partition.to_string())
         }
         _ => return Verdict::Silent,
     };

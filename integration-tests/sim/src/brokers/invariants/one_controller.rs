@@ -12,7 +12,11 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     else {
         return Verdict::Silent;
     };
-    let last = facts.obeyed.get(&(*broker, *life)).copied().unwrap_or(0);
+    let last = facts
+        .obeyed
+        .get(&(*broker, *life))
+        .copied()
+        .unwrap_or_default();
     match last <= *controller_epoch {
         true => Verdict::Holds,
         false => Verdict::Broken(format!(

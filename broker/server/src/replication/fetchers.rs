@@ -87,6 +87,7 @@ impl Fetchers {
         let mut state = self.lock();
         let mut orders = Orders::new();
         for (partition, following) in partitions {
+            debug_assert_ne!(following.leader, self.replica, "{partition} follows itself");
             if state.followed.get(&partition) == Some(&following) {
                 continue;
             }

@@ -36,6 +36,12 @@ impl LeaderEpochs {
     }
 
     fn to_text(&self) -> String {
+        debug_assert!(
+            self.entries
+                .is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset < b.start_offset),
+            "epochs and their offsets grow: {:?}",
+            self.entries
+        );
         EpochEntry::format_all(&self.entries)
     }
 

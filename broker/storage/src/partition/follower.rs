@@ -111,12 +111,14 @@ impl Follower {
 
     /// Reports that fetched records are in the log, or that there were none.
     pub fn on_fetched(&mut self, log: OwnLog) {
+        debug_assert!(log.start <= log.end, "{log:?}");
         self.log = log;
         self.state = State::Fetching;
     }
 
     /// The log was cut; `compared`: what is left is the leader's too.
     pub fn on_truncated(&mut self, log: OwnLog, compared: bool) {
+        debug_assert!(log.start <= log.end, "{log:?}");
         self.log = log;
         self.state = if compared {
             State::Fetching

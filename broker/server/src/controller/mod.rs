@@ -1,26 +1,46 @@
-//! The controller: one value, one queue of events, effects out; dropped whole when the session
-//! or the leadership goes. Mirrors kafka.controller.
+//! The controller: the one broker that chooses the leader and the ISR of each partition. Mirrors `kafka.controller`.
 //!
-//! | file | what it is |
+//! # The problem
+//!
+//! The controller decides from a copy of ZooKeeper's state that may be out of date. It can be replaced without noticing, and
+//! can die between a write and the requests that announce it. Tools, old leaders and brokers with a full disk write the same
+//! znodes. No partition may get two leaders in one epoch, or a leader that is missing committed records.
+//!
+//! # Invariants
+//!
+//! - Each write of a state or a topic first checks the version of /controller_epoch. So a replaced controller changes neither.
+//! - A partition's state is written only if its znode has the version that the decision was based on. Otherwise the controller
+//!   reads the znode and decides again. It starts no decision on a partition while a write of its state is pending.
+//! - Brokers are sent a leader and an ISR only after ZooKeeper has them. So a successor can continue from the znodes alone.
+//! - Each change of the leader raises the leader epoch. A change of the ISR that the leader asks for keeps it.
+//! - A new leader comes from the ISR, unless the topic or an operator allows an unclean election.
+//!
+//! # Design
+//!
+//! [`Controller`] turns an [`Event`] into [`Effect`]s, without I/O or a clock, so tests and the simulator can produce any order
+//! of events. It is dropped as a whole when the session or the leadership ends. Java has state machines for partitions and
+//! replicas. Here one function, `reconcile_partition`, compares a partition with what it should be, and runs again after each
+//! write. The controller waits for no broker: each has a queue, and one that falls behind is sent the whole state again.
+//!
+//! | files | content |
 //! | --- | --- |
-//! | `context` | what the controller knows: brokers, topics, partitions |
-//! | `event` | what can happen to it, and what it wants done |
-//! | `machine` | events in, effects out: topics and partitions |
-//! | `brokers` | the same for brokers that come, go and shut down |
-//! | `isr` | the same for in-sync replicas that leaders want changed |
-//! | `deletion` | the same for topics that are being deleted |
-//! | `election` | the choice of a leader |
-//! | `elections` | elections on request |
-//! | `reassignment` | partitions that move to other brokers |
-//! | `batch` | requests to brokers, collected while one event is handled |
-//! | `changes` | its changes with their causes, for the history |
-//! | `driver` | carries effects out |
-//! | `znodes` | what it reads in ZooKeeper |
-//! | `writes`, `writer` | what goes there in one multi, and how |
-//! | `isr_withdrawal` | a broker that may lack records leaves the ISRs before it registers |
-//! | `full_disk` | a broker whose disk is full leaves the ISRs, and names its successors |
-//! | `request` | requests to the controller, and its answers |
-//! | `transport` | requests to all brokers; `channel` to one, `remote` to another one |
+//! | `context`, `event`, `request` | the state, the events and effects, and requests to the controller |
+//! | `machine`, `brokers`, `isr`, `elections`, `deletion`, `reassignment` | the handling of events |
+//! | `election`, `batch`, `changes` | the choice of a leader, the requests of one event, the causes for the history |
+//! | `driver`, `znodes`, `writes`, `writer` | effects, and reads and writes in ZooKeeper |
+//! | `transport`, `channel`, `remote` | requests to all brokers, to one, and to one on another machine |
+//! | `isr_withdrawal`, `full_disk` | a broker takes itself out of ISRs, under any controller |
+//!
+//! # Differences from Apache's controller
+//!
+//! - A broker whose lease has ended is replaced before its session ends, but only by a replica in sync. While it is registered,
+//!   its partitions get no unclean election. So the quicker failover loses no committed record.
+//! - When the last replicas of a partition die together, all stay in the ISR. Java keeps one. Each had all committed records,
+//!   so the first that returns may lead.
+//! - A broker that has lost power leaves every ISR that has other members, before it registers. So it leads only after it has
+//!   caught up, also under Java's controller.
+//!
+//! The section "controller" of `broker/ARCHITECTURE.md` covers power cuts, reassignments and the cost of an event.
 
 mod batch;
 mod brokers;

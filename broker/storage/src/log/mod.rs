@@ -1,8 +1,40 @@
-//! One partition's log in Java's format: segments, indexes, producer state, leader epochs, and the
-//! checkpoint files of a log directory. Mirrors `UnifiedLog`, `LocalLog`, `LogLoader` and
-//! `LogSegment`.
+//! One partition's log in Java's format: segments, indexes, producer state, leader epochs, and the checkpoint files of a log
+//! directory. Mirrors `UnifiedLog`, `LocalLog`, `LogLoader` and `LogSegment`.
 //!
-//! A `Log` has one owner and no locks; time is an argument; `file.rs` alone touches the disk.
+//! # The problem
+//!
+//! By default an append is acknowledged before it is synced, and replication provides the durability. So a crash can leave any
+//! unsynced part of a file missing, and a new leader can make a replica cut off its end. The log has to come back as a valid
+//! prefix of what was written, in files that Apache's broker can open.
+//!
+//! # Invariants
+//!
+//! - Log start <= high watermark <= log end. Retention deletes only segments below the high watermark.
+//! - Everything below the recovery point is on stable storage. A flush moves that point only if the log was not truncated
+//!   while the flush ran.
+//! - Leader epochs and their first offsets both grow. A flush writes their file before the recovery point passes them, and
+//!   recovery reads the later ones from the batches.
+//! - After a failed write or fsync the log takes no append until it is opened again: the content of the disk is unknown.
+//!   A write that only finds the disk full is cut off, and appends resume when there is room (`room.rs`).
+//!
+//! # Design
+//!
+//! A [`Log`] has one owner, its shard, and takes the time as an argument. So appends and reads need no lock, and tests and the
+//! simulator run the same code with their own clock. Slow work leaves the owner as a value that another thread runs: a
+//! [`FlushJob`], a [`FileToDelete`], a compaction [`Job`]. A read returns a [`ReadPlan`] of file, position and length, so the
+//! connection can send the records without copying them.
+//!
+//! # Differences from Apache's log
+//!
+//! - Indexes grow as ordinary files, and are not mapped: a page fault would stall all partitions of the shard. A crash loses
+//!   only entries past the recovery point, which are rebuilt. After a roll or a close the bytes are Java's.
+//! - After a kill, recovery reads headers and compares only the last checksum, since the kernel still has all that was
+//!   written. After a reboot or an unplugged disk it checks everything past the recovery point. So it keeps no torn batch.
+//! - Rebuilding the index of a flushed segment cuts nothing off, where Java's cuts at the first damaged batch. Readers of that
+//!   batch get an error, and the acknowledged records after it stay.
+//! - A full disk does not fail the log. So retention can still free space, and no restart is needed.
+//!
+//! The section "log" of `broker/ARCHITECTURE.md` covers the start, reads, compaction and the rejected alternatives.
 
 mod append;
 pub(crate) mod checkpoint;

@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto::kafka::messages::stop_replica::{
@@ -88,7 +89,7 @@ impl Dialer {
 
 /// One broker, as the channel's task has it.
 pub(super) struct Remote {
-    pub(super) id: i32,
+    pub(super) id: BrokerId,
     pub(super) dialer: Dialer,
 }
 
@@ -100,7 +101,7 @@ impl Remote {
         events: mpsc::Sender<Event>,
     ) {
         let mut unanswered = None;
-        // once for each trouble, which may last
+        // one warning for each outage, however long it lasts
         let mut warned = false;
         loop {
             let is_needed = unanswered.is_some() || !queue.is_empty();
@@ -209,7 +210,7 @@ impl Remote {
     }
 }
 
-fn warn_of_refusal<R: Request>(broker: i32, error: ErrorCode) {
+fn warn_of_refusal<R: Request>(broker: BrokerId, error: ErrorCode) {
     if error != ErrorCode::NONE {
         warn!("broker {broker} refuses {}: {error:?}", R::KEY);
     }

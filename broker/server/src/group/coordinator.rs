@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use bytes::Bytes;
@@ -173,8 +174,8 @@ impl GroupCoordinator {
         self.ctx.reply(token, Reply::Commit(vec![error; count]));
     }
 
-    /// Whether a producer's transaction is open in the partition of this group, and the moment of the answer. Where it is
-    /// not, the transaction's coordinator has to say that it may begin there.
+    /// Whether a producer's transaction is open in the partition of this group, and the number of transactions that have
+    /// ended so far. Where it is not open, the transaction's coordinator has to say that it may begin there.
     pub fn txn_status(&self, group_id: &str, producer_id: i64) -> Result<(bool, u64), ErrorCode> {
         let partition = self.check_group(group_id, true)?;
         let is_open = self.open.contains(&(partition, producer_id));
@@ -184,11 +185,11 @@ impl GroupCoordinator {
     /// Whether the producer's transaction is still open. A commit after its end would belong to a transaction that never
     /// ends.
     fn is_txn_open(&mut self, partition: i32, committer: Option<Committer>) -> bool {
-        let Some((id, moment)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
+        let Some((id, end_count)) = committer.and_then(|by| Some((by.producer.id, by.open_at?)))
         else {
             return true;
         };
-        let is_open = !self.ends.has_after(moment, partition, id);
+        let is_open = !self.ends.has_after(end_count, partition, id);
         if is_open {
             self.open.insert((partition, id));
         }
@@ -432,12 +433,12 @@ impl Machine for GroupCoordinator {
         self.partitions.set_count(count);
     }
 
-    fn begin_load(&mut self, partition: i32, epoch: i32) {
+    fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch) {
         self.unload(partition);
         self.partitions.begin_load(partition, epoch);
     }
 
-    fn load(&mut self, partition: i32, epoch: i32, stored: Vec<Stored<Record>>) -> bool {
+    fn load(&mut self, partition: i32, epoch: LeaderEpoch, stored: Vec<Stored<Record>>) -> bool {
         let loading = self.partitions.load_in_progress(partition, epoch);
         let is_wanted = loading.is_some();
         if let Some(loading) = loading {
@@ -448,7 +449,7 @@ impl Machine for GroupCoordinator {
         is_wanted
     }
 
-    fn finish_load(&mut self, now: Now, partition: i32, epoch: i32) {
+    fn finish_load(&mut self, now: Now, partition: i32, epoch: LeaderEpoch) {
         self.ctx.now = now;
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
@@ -481,7 +482,7 @@ impl Machine for GroupCoordinator {
         });
     }
 
-    fn epoch_of(&self, partition: i32) -> Option<i32> {
+    fn epoch_of(&self, partition: i32) -> Option<LeaderEpoch> {
         self.partitions.epoch_of(partition)
     }
 }

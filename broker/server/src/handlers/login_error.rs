@@ -27,7 +27,7 @@ pub(crate) enum LoginError {
     #[error(transparent)]
     Framing(SharedError),
     #[error(
-        "its first message is no request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)"
+        "its first message is not a request of Kafka's: clients of 0.9 begin so, which have only Kerberos (GSSAPI)"
     )]
     NotRequest,
     #[error("{key} v{version} is not served")]

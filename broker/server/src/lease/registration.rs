@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::access::{get, retry};
-use broker_common::zk::json::{BrokerInfo, Standing};
+use broker_common::zk::json::{BrokerInfo, LeaseMark};
 use broker_common::zk::paths;
 use broker_storage::mutants::{self, Mutant};
 use proto::zk::ErrorCode;
@@ -16,7 +17,7 @@ use tracing::info;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renewal {
     /// with the broker epoch of the registration
-    Held(i64),
+    Held(BrokerEpoch),
     /// others may lead this broker's partitions: see [`register_again`]
     Replaced,
     /// a client has deleted the registration
@@ -25,8 +26,8 @@ pub enum Renewal {
 
 /// Renews the lease of broker `id`, this one, and watches its registration. Removes a suspicion by writing `info`.
 /// Makes one attempt, since the lease counts from the moment of this call.
-pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Renewal, Error> {
-    let path = paths::broker_id(id);
+pub async fn renew(client: &ZkClient, id: BrokerId, info: &BrokerInfo) -> Result<Renewal, Error> {
+    let path = paths::broker_id(id.get());
     client.sync(&path).await?;
     loop {
         let (data, stat) = match client.get_data(&path, true).await {
@@ -37,10 +38,10 @@ pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Rene
             return Ok(Renewal::Missing);
         }
         let found = BrokerInfo::decode(&data.unwrap_or_default());
-        match found.map_or(Standing::Held, |found| found.standing()) {
-            Standing::Held => return Ok(Renewal::Held(stat.czxid)),
-            Standing::Replaced => return Ok(Renewal::Replaced),
-            Standing::Suspected => {}
+        match found.map_or(LeaseMark::Held, |found| found.mark()) {
+            LeaseMark::Held => return Ok(Renewal::Held(BrokerEpoch(stat.czxid))),
+            LeaseMark::Replaced => return Ok(Renewal::Replaced),
+            LeaseMark::Suspected => {}
         }
         match client
             .set_data(&path, Some(&info.encode()), stat.version)
@@ -58,8 +59,12 @@ pub async fn renew(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<Rene
 
 /// Exchanges a replaced registration for one with a new broker epoch. It is one step, so that our controller never sees the
 /// broker unregistered and elects uncleanly. Java's treats it as a restart.
-pub async fn register_again(client: &ZkClient, id: i32, info: &BrokerInfo) -> Result<(), Error> {
-    let path = paths::broker_id(id);
+pub async fn register_again(
+    client: &ZkClient,
+    id: BrokerId,
+    info: &BrokerInfo,
+) -> Result<(), Error> {
+    let path = paths::broker_id(id.get());
     let delete = Op::Delete {
         path: path.clone(),
         version: -1,
@@ -80,23 +85,23 @@ pub async fn register_again(client: &ZkClient, id: i32, info: &BrokerInfo) -> Re
 /// `required_wait_ms` is that of the [`FailureDetector`](super::FailureDetector), at the moment of each call.
 pub async fn replace(
     client: &ZkClient,
-    id: i32,
-    epoch: i64,
+    id: BrokerId,
+    epoch: BrokerEpoch,
     required_wait_ms: impl Fn() -> Option<u64>,
 ) -> Result<bool, Error> {
-    let path = paths::broker_id(id);
+    let path = paths::broker_id(id.get());
     let Some((info, mut stat)) = read(client, &path, epoch).await? else {
         return Ok(false);
     };
-    if info.standing() == Standing::Replaced {
+    if info.mark() == LeaseMark::Replaced {
         return Ok(true);
     }
     if !mutants::is_active(Mutant::ReplaceWithoutChallenge) {
-        if info.standing() == Standing::Held {
-            mark(client, &path, &info, Standing::Suspected, &stat).await?;
+        if info.mark() == LeaseMark::Held {
+            write_mark(client, &path, &info, LeaseMark::Suspected, &stat).await?;
             // another watcher's mark serves as well
             match read(client, &path, epoch).await? {
-                Some((now, marked)) if now.standing() != Standing::Held => stat = marked,
+                Some((now, marked)) if now.mark() != LeaseMark::Held => stat = marked,
                 _ => return Ok(false),
             }
         }
@@ -107,33 +112,33 @@ pub async fn replace(
     }
     // the versions of a later registration begin again
     if required_wait_ms().is_some() && read(client, &path, epoch).await?.is_some() {
-        mark(client, &path, &info, Standing::Replaced, &stat).await?;
+        write_mark(client, &path, &info, LeaseMark::Replaced, &stat).await?;
     }
     let now = read(client, &path, epoch).await?;
-    Ok(now.is_some_and(|(now, _)| now.standing() == Standing::Replaced))
+    Ok(now.is_some_and(|(now, _)| now.mark() == LeaseMark::Replaced))
 }
 
 /// The registration, if it has this broker epoch and announces a lease.
 async fn read(
     client: &ZkClient,
     path: &str,
-    epoch: i64,
+    epoch: BrokerEpoch,
 ) -> Result<Option<(BrokerInfo, Stat)>, Error> {
     let node = get(client, path, false).await?;
-    let node = node.filter(|(_, stat)| stat.czxid == epoch);
+    let node = node.filter(|(_, stat)| BrokerEpoch(stat.czxid) == epoch);
     let node = node.and_then(|(data, stat)| Some((BrokerInfo::decode(&data).ok()?, stat)));
     Ok(node.filter(|(info, _)| info.lease.is_some()))
 }
 
-/// Writes a standing, unless the registration has changed since `read_as`.
-async fn mark(
+/// Writes a mark, unless the registration has changed since `read_as`.
+async fn write_mark(
     client: &ZkClient,
     path: &str,
     info: &BrokerInfo,
-    standing: Standing,
+    mark: LeaseMark,
     read_as: &Stat,
 ) -> Result<(), Error> {
-    let data = info.with_standing(standing).encode();
+    let data = info.with_mark(mark).encode();
     match retry(|| client.set_data(path, Some(&data), read_as.version)).await {
         Err(e) if !is_conflict(&e) => Err(e),
         _ => Ok(()),

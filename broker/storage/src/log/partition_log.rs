@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use broker_common::ids::LeaderEpoch;
 use proto::records::BatchHeader;
 use proto_runtime::metrics::Latency;
 
@@ -75,7 +76,7 @@ pub struct Log {
     pub(super) room: Room,
     pub(super) last_flush_ms: i64,
     /// renamed to `.deleted`, to be removed by others
-    pub(super) doomed: Vec<FileToDelete>,
+    pub(super) files_to_delete: Vec<FileToDelete>,
     /// files came or went since the directory was last synced
     pub(super) dir_changed: bool,
     /// what its tickets know it by
@@ -243,17 +244,17 @@ impl Log {
         self.epochs.entries()
     }
 
-    pub fn latest_epoch(&self) -> Option<i32> {
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest().map(|e| e.epoch)
     }
 
     /// The epoch that wrote the last record: a leader that has written nothing leaves none here.
-    pub(super) fn last_record_epoch(&self) -> Option<i32> {
+    pub(super) fn last_record_epoch(&self) -> Option<LeaderEpoch> {
         (self.log_end > self.log_start).then(|| self.epochs.epoch_for(self.log_end - 1))?
     }
 
     /// OffsetForLeaderEpoch: the largest epoch at or below this one, and the offset it ends at.
-    pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
+    pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, i64)> {
         self.epochs.end_offset_for(epoch, self.log_end)
     }
 
@@ -275,16 +276,16 @@ impl Log {
     /// transaction is open.
     pub fn begin_verification(&mut self, header: &BatchHeader) -> ProducerTxnStatus {
         let id = header.producer_id;
-        let standing = self.txn_status(id);
-        if standing != ProducerTxnStatus::InTransaction {
+        let status = self.txn_status(id);
+        if status != ProducerTxnStatus::InTransaction {
             let (epoch, first) = (header.producer_epoch, header.base_sequence);
             self.producers.begin_verification(id, epoch, first);
         }
-        standing
+        status
     }
 
     /// A new leader records where its epoch begins.
-    pub fn start_epoch(&mut self, epoch: i32) -> Result<(), LogError> {
+    pub fn start_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.check_usable()?;
         self.epochs.assign(epoch, self.log_end);
         Ok(())
@@ -612,8 +613,8 @@ impl Log {
         self.segments.iter_mut().for_each(|s| s.set_dir(dir));
         self.producers.set_dir(dir);
         self.epoch_file.set_dir(dir);
-        for doomed in &mut self.doomed {
-            doomed.path = dir.join(doomed.path.file_name().unwrap_or_default());
+        for old in &mut self.files_to_delete {
+            old.path = dir.join(old.path.file_name().unwrap_or_default());
         }
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
             self.dir_changed = true;

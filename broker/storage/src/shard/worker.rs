@@ -9,6 +9,7 @@ use std::sync::{Arc, mpsc as std_mpsc};
 use std::task::Waker;
 
 use broker_common::clock::now_ms;
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto_runtime::metrics::Latency;
 use tokio::sync::{mpsc, oneshot};
@@ -350,7 +351,7 @@ impl Worker {
 
     fn list_offsets(
         &mut self,
-        items: Vec<(TopicPartition, OffsetQuery, Option<i32>)>,
+        items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     ) {
@@ -540,10 +541,10 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
 
 /// Files to be removed go to the control thread.
 fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
-    let doomed = log.take_files_to_delete();
-    if !doomed.is_empty() {
+    let files_to_delete = log.take_files_to_delete();
+    if !files_to_delete.is_empty() {
         // Without the thread they stay until the next start.
-        let _ = events.send(Event::RemoveFiles(doomed));
+        let _ = events.send(Event::RemoveFiles(files_to_delete));
     }
 }
 

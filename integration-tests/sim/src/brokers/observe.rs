@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use broker_common::ids::{ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, Standing};
+use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark};
 use broker_common::zk::paths;
 use broker_storage::shard::Role;
 use proto::records::{Batches, EndTxnMarker};
@@ -144,7 +145,12 @@ impl World {
         entries(&bytes, from, to)
     }
 
-    pub(super) fn begins_to_lead(&mut self, node: usize, partition: &TopicPartition, epoch: i32) {
+    pub(super) fn begins_to_lead(
+        &mut self,
+        node: usize,
+        partition: &TopicPartition,
+        epoch: LeaderEpoch,
+    ) {
         let committed = self.facts.committed.get(partition).map_or(0, Vec::len) as i64;
         let Some(process) = self.at(node) else { return };
         let offsets = process.shard.offsets().get(partition).copied();
@@ -246,7 +252,7 @@ impl World {
             let epoch = std::str::from_utf8(data)
                 .ok()
                 .and_then(|text| text.parse().ok());
-            if let Some(epoch) = epoch.filter(|epoch| *epoch > 0) {
+            if let Some(epoch) = epoch.filter(|epoch| *epoch > ControllerEpoch(0)) {
                 let session = *session;
                 self.see(&Seen::Elected { epoch, session });
             }
@@ -301,7 +307,10 @@ impl World {
     fn is_registered(&self, broker: usize) -> bool {
         let node = &self.nodes[broker];
         // a process that has just started knows the session of the last one
-        let has_registered = node.process.as_ref().is_some_and(|one| one.epoch >= 0);
+        let has_registered = node
+            .process
+            .as_ref()
+            .is_some_and(|one| one.epoch.known().is_some());
         let own = node.former.as_ref().filter(|_| has_registered);
         own.is_some_and(|own| Some(own.id) == node.registered_by)
     }
@@ -315,11 +324,11 @@ impl World {
                 .data
                 .as_ref()
                 .and_then(|data| BrokerInfo::decode(data).ok());
-            let standing = info.map(|info| info.standing());
-            self.log(|| format!("broker {id} is marked as {standing:?}"));
-            match standing {
-                Some(Standing::Replaced) => self.observe_replacement(broker, lives),
-                Some(Standing::Held) => self.coverage.happened("suspected broker objected"),
+            let mark = info.map(|info| info.mark());
+            self.log(|| format!("broker {id} is marked as {mark:?}"));
+            match mark {
+                Some(LeaseMark::Replaced) => self.observe_replacement(broker, lives),
+                Some(LeaseMark::Held) => self.coverage.happened("suspected broker objected"),
                 _ => {}
             }
             return;
@@ -465,12 +474,12 @@ impl World {
         }
         // those of the last moments have no markers yet
         let before = self.now.saturating_sub(6 * SECOND);
-        let told = self.facts.transactions.iter().filter(|(_, known)| {
-            let told = known.told.as_ref();
-            told.is_some_and(|(_, when)| *when < before)
+        let ended = self.facts.transactions.iter().filter(|(_, known)| {
+            let outcome = known.outcome.as_ref();
+            outcome.is_some_and(|(_, when)| *when < before)
         });
-        let told: Vec<u64> = told.map(|(number, _)| *number).collect();
-        for number in told {
+        let ended: Vec<u64> = ended.map(|(number, _)| *number).collect();
+        for number in ended {
             self.see(&Seen::Rests { number });
         }
         let internal = 1 + usize::from(self.plan.transactional > 0);

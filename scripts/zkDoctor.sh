@@ -1,11 +1,18 @@
 #!/usr/bin/env bash
-# Names what will cause trouble in configuration, machine and cluster: kafka-doctor.sh under ZooKeeper's name. --help lists
-# its options.
-here=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
-for dir in "$here/../../kafka/libs" "$here"/../target/{release,quickstart,debug}; do
+# Names what will cause trouble in configuration, machine and cluster; --help lists the options.
+ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
+# Where Kafka is installed too, its doctor checks both services.
+for dir in "$ZOOBINDIR/../../kafka/libs" "$ZOOBINDIR"/../target/{release,quickstart,debug}; do
   if [ -x "$dir/kafka-tools" ]; then
     exec "$dir/kafka-tools" kafka-doctor "$@"
   fi
 done
-echo "zkDoctor.sh: kafka-tools is not in $here/../../kafka/libs: install it with install.sh" >&2
-exit 3
+# In a subshell and without arguments: zkEnv.sh has a --config of its own.
+program=$(
+  env=$ZOOBINDIR/../libexec/zkEnv.sh
+  [ -e "$env" ] || env=$ZOOBINDIR/zkEnv.sh
+  # shellcheck source=scripts/zkEnv.sh
+  . "$env" '' >&2
+  zoo_binary zk-server
+) || exit 3
+exec -a zk-doctor "$program" "$@"

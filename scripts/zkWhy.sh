@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Prints the recorded reasons for expired sessions, deleted znodes and changed leaders: kafka-why.sh under ZooKeeper's name.
-# --help lists its options.
-here=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
-for dir in "$here/../../kafka/libs" "$here"/../target/{release,quickstart,debug}; do
-  if [ -x "$dir/kafka-tools" ]; then
-    exec "$dir/kafka-tools" kafka-why "$@"
-  fi
-done
-echo "zkWhy.sh: kafka-tools is not in $here/../../kafka/libs: install it with install.sh" >&2
-exit 3
+# Prints the recorded reasons for expired sessions, deleted znodes and changed leaders; --help lists the options.
+ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
+# In a subshell and without arguments: zkEnv.sh has a --config of its own.
+program=$(
+  env=$ZOOBINDIR/../libexec/zkEnv.sh
+  [ -e "$env" ] || env=$ZOOBINDIR/zkEnv.sh
+  # shellcheck source=scripts/zkEnv.sh
+  . "$env" '' >&2
+  zoo_binary zk-server
+) || exit 3
+exec -a zk-why "$program" "$@"

@@ -20,6 +20,13 @@ const OWN_VERSION: &str = concat!(
     " in the place of Kafka "
 );
 
+/// Answers `--version`, and returns the exit code. Scripts read standard output, so it has only Kafka's number.
+pub fn print_version() -> i32 {
+    eprintln!("{OWN_VERSION}{VERSION}");
+    println!("{VERSION}");
+    0
+}
+
 /// A tool, and how it reports mistakes in its arguments.
 pub struct Tool {
     /// printed before the options with `--help`
@@ -68,10 +75,7 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
         return Err(help(tool.about));
     }
     if given.has("version") {
-        // scripts read the output
-        eprintln!("{OWN_VERSION}{VERSION}");
-        println!("{VERSION}");
-        return Err(0);
+        return Err(print_version());
     }
     for line in stray_character_warnings(&given) {
         tracing::warn!("{line}");

@@ -7,7 +7,6 @@ pub mod clock;
 pub mod config;
 pub mod flags;
 pub mod java_errors;
-pub mod join_bounded;
 pub mod log_files;
 pub mod names;
 pub mod quota;

@@ -2,10 +2,10 @@
 //! opens them again (Java: `ZkSecurityMigrator` of 2.7 and 3.9).
 
 use broker_common::flags::{flag, options, takes_value};
-use broker_common::join_bounded::try_join_bounded;
 use broker_common::zk::protection::acl_for_path;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{OwnedAcl, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 
 use crate::errors::Failure;
 use crate::shared::options::{ALWAYS, Parser, ZK_TLS_CONFIG_FILE, run_tool};

@@ -1,6 +1,7 @@
 //! The parts of a program that know no protocol: process, sockets, logging, metrics and formatting.
 
 pub mod format;
+pub mod join_bounded;
 pub mod logging;
 pub mod metrics;
 pub mod net;

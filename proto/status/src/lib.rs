@@ -1,5 +1,9 @@
-//! The state of a service as operators see it: the HTTP server, the status page and the history of events.
+//! The state of a service as operators see it: the HTTP server, the status page, the history of events, the doctor and why.
 
+pub mod doctor;
+pub mod findings;
 pub mod history;
 pub mod http;
 pub mod page;
+pub mod tool;
+pub mod why;

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use proto_client::four_letter::{self, Limits};
 use proto_runtime::metrics::Counter;
 use proto_security::tls::{
     Accepted, Acceptor, Connector, HostRule, Password, Refusal, Remote, Settings, Source,
     StoreSettings, Summary, Usage, finish, is_tls,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::{Net, connection};
@@ -169,18 +169,8 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
         .as_deref()
         .filter(|host| !proto_runtime::net::listen::is_every_interface(host));
     let host = host.unwrap_or("localhost");
-    let exchange = async {
-        let stream = TcpStream::connect((host, port.port)).await?;
-        let mut stream = connector.connect(host, stream).await?;
-        stream.write_all(word.as_bytes()).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        std::io::Result::Ok(answer)
-    };
-    match tokio::time::timeout(Duration::from_secs(5), exchange).await {
-        Ok(answer) => answer.map_err(|error| format!("{host}:{}: {error}", port.port)),
-        Err(_) => Err(format!("{host}:{} does not answer", port.port)),
-    }
+    let answer = four_letter::send(host, port.port, Some(&connector), word, Limits::ANY_WORD).await;
+    answer.map_err(|error| format!("{host}:{}: {error}", port.port))
 }
 
 /// Serves an admitted connection of a port that takes TLS.

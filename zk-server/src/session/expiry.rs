@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
-use proto_status::history::text::{self, format_duration};
+use proto_runtime::format::text::{self, format_duration};
 
 /// Ephemerals that a sentence names.
 pub const MAX_NAMED_EPHEMERALS: usize = 3;

@@ -3,7 +3,8 @@
 
 use std::sync::PoisonError;
 
-use proto_status::history::{self, Kind, text};
+use proto_runtime::format::text;
+use proto_status::history::{self, Kind};
 
 use super::ensemble::Ensemble;
 use crate::config::Role;

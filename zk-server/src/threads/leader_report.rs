@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proto_status::history::text::format_duration;
+use proto_runtime::format::text::format_duration;
 
 use crate::peer::PeerEvent;
 use crate::zab;

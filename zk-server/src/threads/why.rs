@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use proto_status::history::text::{self, format_duration};
+use proto_runtime::format::text::{self, format_duration};
 use proto_status::history::{self, Answer, Entry, Kind, MAX_ENTRIES, Question};
 
 use crate::config::Config;

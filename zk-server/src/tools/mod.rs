@@ -25,7 +25,9 @@ macro_rules! err {
 pub mod backup;
 pub mod cleanup;
 pub mod cli;
+pub mod doctor;
 pub mod options;
 pub mod snapshot;
+mod status_tool;
 pub mod txnlog;
 pub mod why;

@@ -14,7 +14,7 @@ use tracing::error;
 
 use super::json::{self, TopicAssignment};
 use super::paths;
-use crate::join_bounded::try_join_bounded;
+use proto_runtime::join_bounded::try_join_bounded;
 
 /// Target of log lines: `logging.yaml` and the broker's table of loggers have this name.
 const LOGGER: &str = "broker::zk";

@@ -9,11 +9,11 @@ use proto_runtime::process::pause::pause;
 use tracing::warn;
 
 use super::access::{self, MOST_AT_ONCE};
-use crate::join_bounded::try_join_bounded;
 use crate::security::{
     AclEntry, EXTENDED_CHANGES, LITERAL_CHANGES, Resource, ResourceType, acls_path, change_path,
     decode_acls, decode_change, encode_acls, encode_change, roots,
 };
+use proto_runtime::join_bounded::try_join_bounded;
 
 /// Bytes that paths and the notification take next to the ACLs.
 const MAX_OVERHEAD_BYTES: usize = 8192;

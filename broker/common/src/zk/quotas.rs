@@ -8,7 +8,7 @@ use proto_client::zk_client::{Error, Op, ZkClient};
 
 use super::access::{self, ZkAccess, ZkError, retry};
 use super::{json, paths};
-use crate::join_bounded::try_join_bounded;
+use proto_runtime::join_bounded::try_join_bounded;
 
 type Config = BTreeMap<String, String>;
 

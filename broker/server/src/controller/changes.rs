@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 use proto::kafka::ErrorCode;
-use proto_status::history::{Event, Kind, Partitions, text};
+use proto_runtime::format::text;
+use proto_status::history::{Event, Kind, Partitions};
 
 use super::context::Partition;
 use super::election::NO_LEADER;

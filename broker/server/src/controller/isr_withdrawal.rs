@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
 
-use broker_common::join_bounded::try_join_bounded;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, create_all, get, retry};
 use broker_common::zk::json::{self, LeaderAndIsr};
 use broker_common::zk::paths;
 use bytes::Bytes;
 use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use proto_runtime::process::pause::pause;
 use tracing::{info, warn};
 

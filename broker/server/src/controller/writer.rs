@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use broker_common::join_bounded::try_join_bounded;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, create_all, get, retry};
 use broker_common::zk::json::LeaderAndIsr;
@@ -12,6 +11,7 @@ use broker_common::zk::paths;
 use broker_storage::mutants::{self, Mutant};
 use proto::zk::ErrorCode as ZkCode;
 use proto_client::zk_client::{Error, Op, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use proto_runtime::process::pause::pause;
 use tracing::{info, warn};
 

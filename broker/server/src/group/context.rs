@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use proto::kafka::error::ErrorCode;
-use proto_status::history::text;
+use proto_runtime::format::text;
 
 use super::coordinator::GroupCoordinator;
 use super::effect::{AppendId, Config, Content, JoinReply, Notice, Now, Record, Reply, Token};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
-use proto_status::history::text;
+use proto_runtime::format::text;
 
 use super::context::GroupContext;
 use super::effect::{Record, Reply, SyncReply, SyncRequest, Token};

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use broker_common::java_errors::join;
-use broker_common::join_bounded::join_bounded;
 use broker_common::security::{Operation, ResourceType};
 use broker_common::zk::json::Assignment;
 use broker_storage::metadata::ClusterImage;
@@ -14,6 +13,7 @@ use proto::kafka::messages::create_partitions::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto::zk::ErrorCode as ZkCode;
+use proto_runtime::join_bounded::join_bounded;
 
 use super::topics::{self, Refused};
 use super::{Call, Handled, create_topics};

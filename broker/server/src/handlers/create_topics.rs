@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use broker_common::config::describe::describe_topic;
 use broker_common::config::{TopicConfig, TopicOverrides};
 use broker_common::java_errors::format_collection;
-use broker_common::join_bounded::join_bounded;
 use broker_common::security::{Operation, ResourceType};
 use broker_common::zk::json::TopicAssignment;
 use broker_storage::metadata::ClusterImage;
@@ -15,6 +14,7 @@ use proto::kafka::messages::create_topics::{
     CreateTopicsResponse,
 };
 use proto::kafka::{ErrorCode, Str};
+use proto_runtime::join_bounded::join_bounded;
 
 use super::topics::{self, Refused};
 use super::{Call, Handled};

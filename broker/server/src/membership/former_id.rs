@@ -12,7 +12,6 @@ use std::io;
 use std::time::Duration;
 
 use broker_common::config::EndPoint;
-use broker_common::join_bounded::try_join_bounded;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access;
 use broker_common::zk::json::{Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment};
@@ -20,6 +19,7 @@ use broker_common::zk::paths;
 use broker_storage::shard::{self, LogDirs};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use tracing::{info, warn};
 
 /// Time for which the registration of a killed broker may remain: Kafka's usual session timeout.

@@ -7,7 +7,6 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use broker_common::join_bounded::join_bounded;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogConfig, LogError, file};
 use broker_storage::partition::Assignment;
@@ -19,6 +18,7 @@ use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
+use proto_runtime::join_bounded::join_bounded;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard};
 use tracing::{error, info, warn};
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::names::TopicPartition;
 use broker_storage::partition::isr::ReplicaLag;
-use proto_status::history::{Event, Kind, Partitions, text};
+use proto_runtime::format::text;
+use proto_status::history::{Event, Kind, Partitions};
 
 /// ISR changes since the last lines.
 #[derive(Debug, Default)]

@@ -3,7 +3,8 @@
 use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
-use proto_status::history::{self, Answer, Question, text};
+use proto_runtime::format::text;
+use proto_status::history::{self, Answer, Question};
 
 use super::Broker;
 use super::metadata_report::broker_name;

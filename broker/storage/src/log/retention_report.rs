@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use proto_status::history::text::{self, format_duration};
+use proto_runtime::format::text::{self, format_duration};
 use proto_status::history::{self, Event, Kind, Partitions};
 
 use super::error::LogError;

@@ -4,8 +4,8 @@
 //! `flush.messages=1`, which syncs each append by itself.
 
 use broker_common::clock::now_ms;
-use broker_common::join_bounded::join_bounded;
 use broker_common::names::TopicPartition;
+use proto_runtime::join_bounded::join_bounded;
 
 use super::partition::{Partition, Role};
 use super::shards::{ShardGone, Shards};

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
-use broker_common::join_bounded::join_bounded;
 use proto::kafka::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
@@ -16,13 +14,16 @@ use proto_client::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
 use proto_client::kafka_client::{CallError, Cluster};
+use proto_runtime::join_bounded::join_bounded;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 
-use super::facts::{
-    ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
-};
-use super::zookeeper::is_open;
 use crate::shared::options::AdminClient;
+use proto_status::doctor::facts::{
+    ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
+    connectable_host,
+};
+use proto_status::doctor::zookeeper::is_open;
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -33,15 +34,6 @@ const UNCLEAN: &str = "unclean.leader.election.enable";
 const CLEANUP: &str = "cleanup.policy";
 const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
-
-/// A name by which this machine reaches a server that listens on `host`.
-pub(super) fn connectable_host(host: &str) -> &str {
-    if host.is_empty() || proto_runtime::net::listen::is_every_interface(host) {
-        "localhost"
-    } else {
-        host
-    }
-}
 
 fn is_plain(file: &ConfigFile, listener: &str) -> bool {
     let Some((name, _)) = listener.split_once("://") else {
@@ -75,15 +67,6 @@ pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
         .map_or(listener, |(_, address)| address);
     let (host, port) = address.rsplit_once(':')?;
     Some(format!("{}:{}", connectable_host(host), port.trim()))
-}
-
-impl From<CallError> for Unanswered {
-    fn from(error: CallError) -> Self {
-        match error {
-            CallError::Connect { .. } if error.is_final() => Self::Refused(error.to_string()),
-            _ => Self::Silent(error.to_string()),
-        }
-    }
 }
 
 /// `config` is the file with the keys of a client.

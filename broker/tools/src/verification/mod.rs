@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use broker_common::flags::{options, takes_value};
-use broker_common::join_bounded::join_bounded;
 use broker_common::names::TopicPartition;
 use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
@@ -17,6 +16,7 @@ use proto::kafka::{Str, Uuid};
 use proto_client::kafka_client::offsets::{LATEST, group_by_topic, list_offsets};
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::local_time::LocalTime;
+use proto_runtime::join_bounded::join_bounded;
 
 use self::compare::{Comparison, Fetched, Progress, compare};
 use crate::errors::Failure;

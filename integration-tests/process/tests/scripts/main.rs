@@ -3,6 +3,7 @@
 mod bare_machine;
 mod containers;
 mod daemons;
+mod healthy;
 mod packages;
 mod released;
 mod tutorials;

@@ -209,7 +209,7 @@ fn records_znodes_and_certificates_are_read() {
         "old.p12 expires in ",
         "ahead has a record whose time",
         "most for fresh",
-        "/admin/large has 87 KB of data, and jute.maxbuffer allows 97 KB",
+        "/admin/large has 87 KiB of data, and jute.maxbuffer allows 97 KiB",
     ];
     assert_contains(&doctor(&look).stdout, &parts);
     let restart = doctor(&[&look[..], &["--restart", "0", "--wait"]].concat());
@@ -391,6 +391,63 @@ fn machines_are_compared_by_ssh_and_bundled_without_passwords() {
     let away = look(&["--ssh", "pi1,pi9"]);
     assert_eq!(away.status.code(), Some(3));
     assert!(away.stderr.contains("no route to pi9"), "{}", away.stderr);
+}
+
+/// An `ssh` that runs the command here. `old` has the facts of an earlier release, and `other` those of another commit.
+const MIXED_SSH: &str = r#"#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+case "$2 $3" in
+  "old "*--facts) echo '{"name":"old","version":"0.0.9","installed_ms_ago":900000000}' ;;
+  "other "*--facts) echo '{"version":"1.0.0 (commit ffffffffffff)","installed_ms_ago":900000000}' ;;
+  *) exec sh -c "$3" ;;
+esac
+"#;
+
+#[test]
+fn machines_without_kafka_are_compared_by_their_versions() {
+    let dir = tempfile::tempdir_in(target_dir()).unwrap();
+    harness::proc::install(dir.path());
+    std::fs::remove_dir_all(dir.path().join("kafka")).unwrap();
+    let ssh = dir.path().join("ssh");
+    std::fs::write(&ssh, MIXED_SSH).unwrap();
+    std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let port = Port::reserve();
+    let config = format!(
+        "dataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n",
+        dir.path().join("data").display(),
+        port.number()
+    );
+    std::fs::write(dir.path().join("zookeeper/conf/zoo.cfg"), config).unwrap();
+    let script = |argument| script_in(dir.path(), "zookeeper/bin/zkDoctor.sh", argument);
+    let line = run(script("--version"), b"").success();
+    let (version, _) = line
+        .strip_prefix("zk-server ")
+        .unwrap()
+        .split_once(" in the place")
+        .unwrap();
+
+    let archive = dir.path().join("bundle.tar.gz");
+    let mut doctor = script("--ssh=old,new,other");
+    let path = format!(
+        "{}:{}",
+        dir.path().display(),
+        std::env::var("PATH").unwrap()
+    );
+    doctor.arg("--bundle").arg(&archive).env("PATH", path);
+    let found = run(doctor, b"");
+    let mut tar = Command::new("tar");
+    tar.arg("-xzOf").arg(&archive);
+    let bundled = run(tar, b"").success();
+    for (name, other) in [("old", "0.0.9"), ("other", "1.0.0 (commit ffffffffffff)")] {
+        let sentence =
+            format!("the version is {other} here, and {version} on new, which was installed last");
+        assert_contains(
+            &found.stdout,
+            &[&format!("warning {name}: {sentence} [version]")],
+        );
+        assert_contains(&bundled, &[&sentence]);
+    }
+    assert_eq!(found.stdout.matches("[version]").count(), 2, "{found:?}");
 }
 
 fn script_in(prefix: &Path, script: &str, argument: &str) -> Command {

@@ -211,7 +211,7 @@ fn sessions_and_znodes_are_explained_also_by_a_dead_server() {
 const SSH: &str = r#"#!/bin/sh
 while [ "$1" != -- ]; do shift; done
 [ -d "$MACHINES/$2" ] || { echo "no route to $2" >&2; exit 255; }
-exec sh -c "'$TOOLS' kafka-why --config '$MACHINES/$2/zoo.cfg' ${3#*kafka-why.sh\' }"
+exec sh -c "'$TOOLS' kafka-why --config '$MACHINES/$2/zoo.cfg' ${3##*\"\$tool\" }"
 "#;
 
 #[test]

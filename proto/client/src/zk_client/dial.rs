@@ -9,11 +9,11 @@ use proto::zk::client::Server;
 use proto_runtime::net::names::ipv4_first;
 use proto_runtime::net::resolver;
 use proto_security::tls::{Connector, Stream};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::handle::{random_seed, shuffle};
+use crate::four_letter::{self, Limits};
 
 /// A server and where it is at the moment.
 pub(super) struct Found {
@@ -58,14 +58,12 @@ pub(super) async fn is_read_write(server: Server, tls: Option<Arc<Connector>>) -
     let Ok(found) = look_up(server).await else {
         return false;
     };
-    let ask = async {
-        let mut stream = dial(found, tls).await?;
-        stream.write_all(b"isro").await?;
-        let mut answer = Vec::new();
-        stream.take(16).read_to_end(&mut answer).await?;
-        io::Result::Ok(answer.starts_with(b"rw"))
+    let limits = Limits {
+        step: Duration::from_secs(1),
+        answer_bytes: 16,
     };
-    matches!(timeout(Duration::from_secs(1), ask).await, Ok(Ok(true)))
+    let ask = async { four_letter::exchange(dial(found, tls).await?, b"isro", limits).await };
+    matches!(timeout(limits.step, ask).await, Ok(Ok(answer)) if answer.starts_with(b"rw"))
 }
 
 #[cfg(test)]

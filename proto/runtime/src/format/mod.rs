@@ -1,4 +1,5 @@
-//! Text for people: times, and patterns as users write them.
+//! Text for people: amounts, times, and patterns as users write them.
 
 pub mod java_regex;
 pub mod local_time;
+pub mod text;

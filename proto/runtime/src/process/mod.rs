@@ -1,6 +1,7 @@
 //! The process and its machine: arguments, signals, limits, folders and free space.
 
 pub mod allocator;
+pub mod clock;
 pub mod console;
 pub mod disk_space;
 pub mod folders;

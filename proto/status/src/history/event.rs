@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use proto::escape;
+use proto_runtime::format::text;
 use serde::{Deserialize, Serialize};
-
-use super::text;
 
 /// Bytes of the partitions that one event lists. An event with more concerns every partition, as far as is known.
 const MAX_LISTED_BYTES: usize = 256 << 10;
 /// Partitions or topics that a sentence names.
 const MAX_NAMED: usize = 3;
+/// Characters of a sentence, before escaping.
+const MAX_SENTENCE_CHARS: usize = 1500;
 
 /// Kind of an event. The names in JSON stay the same in later versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -150,7 +151,7 @@ impl Event {
     pub fn new(kind: Kind, sentence: &str) -> Self {
         Self {
             kind,
-            sentence: text::shorten_sentence(sentence),
+            sentence: text::shorten(sentence, MAX_SENTENCE_CHARS),
             ask: None,
             subjects: Subjects::default(),
         }
@@ -213,7 +214,7 @@ impl Entry {
             count: 1,
             server: server.to_owned(),
             kind,
-            sentence: text::shorten_sentence(sentence),
+            sentence: text::shorten(sentence, MAX_SENTENCE_CHARS),
             ask: None,
         }
     }

@@ -6,7 +6,6 @@
 //! | --- | --- |
 //! | `event` | an event and its subjects |
 //! | `question` | questions and answers |
-//! | `text` | parts of sentences: escaped text, durations, lists |
 //! | `files` | the two files |
 //! | `recorder` | events in memory, and the thread that writes them |
 
@@ -16,7 +15,6 @@ mod question;
 mod recorder;
 #[cfg(test)]
 mod tests;
-pub mod text;
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};

@@ -1,9 +1,11 @@
 //! Questions to the history, as URLs and tools put them, and the answers.
 
 use proto::escape;
+use proto_runtime::format::text::format_name;
 use serde::{Deserialize, Serialize};
 
 use super::event::{Entry, Kind, Subjects};
+use crate::http::encode;
 
 /// Subject of a question.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +27,7 @@ impl Question {
     pub fn parse(query: &[(String, String)]) -> Result<Self, String> {
         let (mut question, mut partition) = (Self::Recent, None);
         for (name, value) in query {
-            let shown = super::text::format_name(value);
+            let shown = format_name(value);
             let next = match name.as_str() {
                 "session" => Self::Session(parse_session(value).ok_or_else(|| {
                     format!(
@@ -50,7 +52,7 @@ impl Question {
                 _ => {
                     return Err(format!(
                         "'{}' is not a question: ask for session, znode, leader, controller, topic or group",
-                        super::text::format_name(name)
+                        format_name(name)
                     ));
                 }
             };
@@ -84,16 +86,8 @@ impl Question {
 
     /// Query of a URL, without the `?`.
     pub fn to_query(&self) -> String {
-        let encode = |byte: u8| match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' => {
-                char::from(byte).to_string()
-            }
-            _ => format!("%{byte:02X}"),
-        };
         let pairs = self.to_pairs().into_iter();
-        let pairs = pairs.map(|(name, value)| {
-            format!("{name}={}", value.bytes().map(encode).collect::<String>())
-        });
+        let pairs = pairs.map(|(name, value)| format!("{name}={}", encode(&value)));
         pairs.collect::<Vec<_>>().join("&")
     }
 

@@ -18,6 +18,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use proto_runtime::metrics::telemetry::{self, MetricFamily};
 use tokio::net::TcpListener;
 
@@ -37,6 +38,14 @@ const ONLY_HTTPS: &str = "max-age=86400; includeSubDomains";
 
 /// Headers that proxies add.
 const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+
+/// Bytes that [`encode`] replaces. Paths of znodes stay readable.
+const ENCODED_BYTES: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~')
+    .remove(b'/');
 
 /// Request of a client.
 #[derive(Debug)]
@@ -269,40 +278,15 @@ fn parse_query(text: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Text as URLs have it: percent-encoded, with `+` for a blank. What is no code stays as it is.
+/// Decodes text of a URL: percent-encoded, with `+` for a blank. A `%` without two digits stays as it is.
 pub fn decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'+' => bytes.push(b' '),
-            b'%' => {
-                let mut ahead = rest.clone();
-                let mut digit = || ahead.next().and_then(|d| char::from(d).to_digit(16));
-                match (digit(), digit()) {
-                    (Some(high), Some(low)) => {
-                        bytes.push(u8::try_from(high * 16 + low).unwrap_or(b'?'));
-                        rest = ahead;
-                    }
-                    _ => bytes.push(b'%'),
-                }
-            }
-            byte => bytes.push(byte),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    let text = text.replace('+', " ");
+    percent_decode_str(&text).decode_utf8_lossy().into_owned()
 }
 
 /// Encodes text as a value of a query.
 pub fn encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-            true => encoded.push(char::from(byte)),
-            false => encoded.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    encoded
+    utf8_percent_encode(text, ENCODED_BYTES).to_string()
 }
 
 #[cfg(test)]
@@ -324,6 +308,13 @@ mod tests {
                 pair("%zz", "%4")
             ]
         );
+    }
+
+    #[test]
+    fn encoded_text_is_decoded_again() {
+        let text = "/a b+c&d=%\u{e9}~";
+        assert_eq!(encode(text), "/a%20b%2Bc%26d%3D%25%C3%A9~");
+        assert_eq!(decode(&encode(text)), text);
     }
 
     /// A server of `handler`, and where it is.

@@ -1,24 +1,19 @@
 //! ZooKeeper's servers on the page: their answers to `srvr`, their table, and the findings about single servers.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts a task for each server that is asked"
-)]
 
 use std::io;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use proto_client::four_letter::{self, Srvr};
+use proto_runtime::format::text::format_thousands;
+use proto_runtime::join_bounded::join_bounded;
 
-use super::model::{Cell, Finding, Level, Table};
+use super::commands::{on_host, ping_command};
+use super::model::{Cell, Table};
 use super::query::Query;
-use super::text::{format_thousands, on_host, ping_command};
+use crate::findings::{Finding, Level, Rule, rules};
 
 /// Time for one server to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
-const MAX_ANSWER_BYTES: u64 = 8 << 10;
-/// A server that is this many transactions behind is a finding.
-const MAX_BEHIND_TXNS: i64 = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum State {
@@ -106,31 +101,36 @@ impl Server {
         self.state == State::Down && self.is_silent && self.host.eq_ignore_ascii_case(host)
     }
 
+    /// Asks this server, if it has a `client` address.
+    async fn update(&mut self) {
+        if let Some((host, port)) = &self.client {
+            let answer = query_server(host, *port).await;
+            self.read(answer);
+        }
+    }
+
     /// Takes over an answer to `srvr`.
-    fn read(&mut self, answer: io::Result<String>) {
-        let text = match answer {
-            Ok(text) => text,
+    fn read(&mut self, answer: io::Result<Srvr>) {
+        let srvr = match answer {
+            Ok(srvr) => srvr,
             Err(error) => {
                 self.state = State::Down;
                 self.is_silent = error.kind() != io::ErrorKind::ConnectionRefused;
                 return;
             }
         };
-        let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
-        self.state = match field("Mode: ") {
+        self.state = match &srvr.mode {
             Some(mode) => State::from_mode(mode),
-            None if text.contains("not currently serving") => State::NotServing,
+            None if srvr.is_not_serving => State::NotServing,
             None => State::Running,
         };
-        self.zxid = field("Zxid: 0x").and_then(|hex| i64::from_str_radix(hex, 16).ok());
-        self.connections = field("Connections: ").and_then(|count| count.parse().ok());
-        self.znodes = field("Node count: ").and_then(|count| count.parse().ok());
+        (self.zxid, self.connections, self.znodes) = (srvr.zxid, srvr.connections, srvr.znodes);
     }
 
     /// The finding about this server, if it has a problem. `effect` continues the sentence about one that is down.
     pub fn finding(&self, all: &[Self], effect: &str) -> Option<Finding> {
         let behind = self.txn_lag(all).unwrap_or(0);
-        let (id, problem, command) = match self.state {
+        let (rule, problem, command) = match self.state {
             State::Down => {
                 let problem = if self.is_silent {
                     "is unreachable"
@@ -138,19 +138,19 @@ impl Server {
                     "is down"
                 };
                 let problem = format!("{problem}{effect}");
-                ("server-down", problem, "sudo systemctl start zookeeper")
+                (Rule::ServerDown, problem, "sudo systemctl start zookeeper")
             }
             State::NotServing | State::ReadOnly => {
                 let problem = "runs, but is not in sync with a leader".to_owned();
-                ("server-not-serving", problem, "zkDoctor.sh")
+                (Rule::ServerNotServing, problem, "zkDoctor.sh")
             }
             State::Leader if self.is_silent => {
                 let problem = "leads, but does not answer".to_owned();
-                ("server-silent", problem, "")
+                (Rule::ServerSilent, problem, "")
             }
-            _ if behind >= MAX_BEHIND_TXNS => {
+            _ if rules::is_behind(behind.unsigned_abs()) => {
                 let problem = format!("is {} transactions behind", format_thousands(behind));
-                ("server-behind", problem, "iostat -x 1")
+                (Rule::ServerBehind, problem, "iostat -x 1")
             }
             _ => return None,
         };
@@ -159,16 +159,16 @@ impl Server {
             false => on_host(Some(&self.host), command),
         };
         let sentence = format!("ZooKeeper server {} {problem}.", self.name());
-        let finding = Finding::new(Level::Warning, id, &self.key(), sentence);
-        Some(finding.with_command(command).with_since(self.since_ms))
+        let finding = rule.warning(sentence, command).about(&self.key());
+        Some(finding.with_since(self.since_ms))
     }
 
     /// Transactions that the leader has applied and this server has not.
     fn txn_lag(&self, all: &[Self]) -> Option<i64> {
         let leader = all.iter().find(|server| server.state == State::Leader)?;
-        let (ahead, own) = (leader.zxid?, self.zxid?);
-        // The counter starts at 0 in each epoch.
-        Some(ahead.saturating_sub(own.max(ahead & !0xffff_ffff)).max(0))
+        rules::transaction_lag(leader.zxid?, self.zxid?)
+            .try_into()
+            .ok()
     }
 }
 
@@ -182,30 +182,25 @@ pub async fn query_servers(servers: &mut [Server]) {
 }
 
 async fn query_selected(servers: &mut [Server], is_asked: &[bool]) {
-    let mut answers = Vec::new();
-    for (at, server) in servers.iter().enumerate() {
-        if let Some((host, port)) = server.client.clone().filter(|_| is_asked[at]) {
-            let answer =
-                async move { tokio::time::timeout(ANSWER_TIMEOUT, send_srvr(&host, port)).await? };
-            answers.push((at, tokio::spawn(answer)));
+    let mut queries = Vec::new();
+    for (server, is_asked) in servers.iter_mut().zip(is_asked) {
+        if *is_asked {
+            queries.push(server.update());
         }
     }
-    for (at, answer) in answers {
-        if let Ok(answer) = answer.await {
-            servers[at].read(answer);
-        }
-    }
+    join_bounded(queries).await;
 }
 
-async fn send_srvr(host: &str, port: u16) -> io::Result<String> {
-    let addresses = proto_runtime::net::resolver::look_up(host, port).await?;
-    let mut socket = TcpStream::connect(&addresses[..]).await?;
-    let mut answer = Vec::new();
-    // A server that closes the connection early is running.
-    if socket.write_all(b"srvr").await.is_ok() {
-        let _ = socket.take(MAX_ANSWER_BYTES).read_to_end(&mut answer).await;
+async fn query_server(host: &str, port: u16) -> io::Result<Srvr> {
+    let query = Srvr::query(host, port, None, ANSWER_TIMEOUT);
+    match tokio::time::timeout(ANSWER_TIMEOUT, query).await? {
+        Ok(srvr) => Ok(srvr),
+        // A server that closes the connection early is running.
+        Err(four_letter::Error::Exchange(error)) if error.kind() != io::ErrorKind::TimedOut => {
+            Ok(Srvr::default())
+        }
+        Err(four_letter::Error::Connect(error) | four_letter::Error::Exchange(error)) => Err(error),
     }
-    Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
 pub fn server_table(query: &Query, servers: &[Server]) -> Table {
@@ -256,7 +251,7 @@ mod tests {
 
     fn answering(mode: &str, zxid: &str) -> Server {
         let mut server = Server::default();
-        server.read(Ok(format!("Zxid: {zxid}\nMode: {mode}\n")));
+        server.read(Ok(Srvr::parse(&format!("Zxid: {zxid}\nMode: {mode}\n"))));
         server
     }
 
@@ -272,8 +267,8 @@ mod tests {
         assert_eq!(behind, [0, 1000, 1, 0].map(Some));
         let findings = all.iter().filter_map(|server| server.finding(&all, ""));
         assert_eq!(
-            findings.map(|one| one.id).collect::<Vec<_>>(),
-            ["server-behind"]
+            findings.map(|one| one.rule).collect::<Vec<_>>(),
+            [Rule::ServerBehind]
         );
     }
 }

@@ -3,11 +3,12 @@
 use maud::{DOCTYPE, Markup, html};
 use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
+use proto_runtime::format::text::{format_age, format_clock, format_size, format_thousands};
 
-use super::model::{Cell, Finding, Level, Page, Table};
+use super::model::{Cell, Page, Table};
 use super::query::Query;
 use super::site::Site;
-use super::text::{format_age, format_clock, format_thousands, size};
+use crate::findings::{Finding, Level};
 
 /// Seconds between reloads in a browser without JavaScript.
 const RELOAD_SECONDS: u32 = 10;
@@ -148,7 +149,7 @@ fn render_details(finding: &Finding, now_ms: i64) -> Markup {
             @if let Some((words, ms)) = since {
                 span { (words) (format_clock(ms, now_ms)) ", " (format_age(ms, now_ms)) }
             }
-            @if let Some(command) = &finding.command { code { (escape::line(command)) } }
+            @if !finding.command.is_empty() { code { (escape::line(&finding.command)) } }
             @if let Some(href) = &finding.href { a href=(href) { "Details" } }
         }
     }
@@ -217,7 +218,7 @@ fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
         Cell::Text(text) => html! { (escape::line(text)) },
         Cell::Code(text) => html! { code { (escape::line(text)) } },
         Cell::Number(number) => html! { (format_thousands(*number)) },
-        Cell::Bytes(bytes) => html! { (size(*bytes)) },
+        Cell::Bytes(bytes) => html! { (format_size(*bytes)) },
         Cell::Time(ms) => html! {
             span.time { (format_clock(*ms, now_ms)) " " small { (format_age(*ms, now_ms)) } }
         },
@@ -237,7 +238,7 @@ fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
             span.disk {
                 meter value=(total.saturating_sub(*free)) max=(total) high=(total - total / 10) optimum="0"
                     aria-label="used" {}
-                (size(*free)) " free"
+                (format_size(*free)) " free"
             }
         },
     }

@@ -2,8 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::model::{Cell, Finding, Page, Table};
+use super::model::{Cell, Page, Table};
 use super::site::Site;
+use crate::findings::Finding;
 
 const FORMAT_VERSION: u32 = 1;
 
@@ -34,11 +35,11 @@ pub(super) fn render_page(site: &Site, page: &Page, now_ms: i64) -> String {
 
 fn finding_json(finding: &Finding) -> Value {
     json!({
-        "id": finding.id,
+        "id": finding.rule.page_id(),
         "level": finding.level.name(),
         "about": finding.about,
         "sentence": finding.sentence,
-        "command": finding.command,
+        "command": Some(&finding.command).filter(|command| !command.is_empty()),
         "since_ms": finding.since_ms,
         "noticed_ms": finding.noticed_ms,
         "why": finding.why,

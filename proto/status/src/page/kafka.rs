@@ -4,18 +4,16 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_runtime::process::disk_space::Shortage;
 
+use super::commands::{on_host, ping_command};
 use super::ensemble::Server;
-use super::model::{Cell, Finding, Level, Page, Table};
+use super::model::{Cell, Page, Table};
 use super::query::{Query, Subject};
-use super::text::{format_count, on_host, ping_command, size};
+use crate::findings::rules::{Health, is_disk_low};
+use crate::findings::{Finding, Level, Rule};
 use crate::history::Question;
-
-/// Partitions that a finding names.
-const NAMED_PARTITIONS: usize = 3;
-/// A disk with less than one part in this many free is a warning.
-const LOW_DISK_PART: u64 = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum BrokerState {
@@ -76,27 +74,10 @@ pub struct Cluster {
     pub topics: BTreeMap<String, Topic>,
 }
 
-/// The state of a partition, the worst last.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Health {
-    InSync,
-    UnderReplicated,
-    BelowMinimum,
-    Leaderless,
-}
-
 /// A partition with its topic's name and its state.
 type Rated<'a> = (&'a str, &'a Partition, Health);
 
 impl Health {
-    fn level(self) -> Level {
-        match self {
-            Self::InSync => Level::Ok,
-            Self::UnderReplicated => Level::Warning,
-            Self::BelowMinimum | Self::Leaderless => Level::Error,
-        }
-    }
-
     fn cell(self) -> Cell {
         let word = match self {
             Self::InSync => "in sync",
@@ -126,16 +107,12 @@ impl Partition {
 
 impl Topic {
     pub fn health(&self, partition: &Partition) -> Health {
-        let in_sync = partition.in_sync.len();
-        if partition.leader < 0 {
-            Health::Leaderless
-        } else if in_sync < self.min_in_sync.unwrap_or(1).min(partition.replicas.len()) {
-            Health::BelowMinimum
-        } else if in_sync < partition.replicas.len() {
-            Health::UnderReplicated
-        } else {
-            Health::InSync
-        }
+        Health::of(
+            partition.leader,
+            &partition.replicas,
+            &partition.in_sync,
+            self.min_in_sync,
+        )
     }
 
     fn worst_health(&self) -> Health {
@@ -237,10 +214,9 @@ impl Cluster {
         let up = self.brokers.values().filter(is_up).count();
         let is_registered = |broker: &Broker| broker.state != BrokerState::Down;
         if self.controller.is_none() && self.brokers.values().any(is_registered) {
-            let sentence = "Kafka has no controller: no partition gets a new leader.".to_owned();
-            let finding = Finding::new(Level::Error, "no-controller", "", sentence);
+            let sentence = "Kafka has no controller: no partition gets a new leader.";
             page.findings
-                .push(finding.with_command("kafka-doctor.sh".to_owned()));
+                .push(Rule::NoController.error(sentence, "kafka-doctor.sh"));
         }
         page.findings
             .extend(partition_findings(&rated, Some("?table=trouble&page=1")));
@@ -473,8 +449,10 @@ fn broker_findings(
 ) -> Vec<Finding> {
     let (name, host) = (broker.name(id), broker.host());
     let mut findings = Vec::new();
-    let mut add = |level, kind, sentence, command| {
-        let finding = Finding::new(level, kind, &id.to_string(), sentence).with_command(command);
+    let mut add = |level, rule: Rule, sentence: String, command: String| {
+        let finding = rule
+            .finding(level, sentence, command)
+            .about(&id.to_string());
         findings.push(finding.with_link(Subject::Broker(id.to_string()).href()));
     };
     match broker.state {
@@ -483,7 +461,7 @@ fn broker_findings(
             let sentence = format!("Broker {name} is registered, but does not answer.");
             add(
                 Level::Warning,
-                "broker-silent",
+                Rule::BrokerSilent,
                 sentence,
                 ping_command(host.unwrap_or_default()),
             );
@@ -511,7 +489,7 @@ fn broker_findings(
                 Some(host) if is_unreachable(host) => ping_command(host),
                 _ => on_host(host, "sudo systemctl start kafka"),
             };
-            add(level, "broker-down", sentence, command);
+            add(level, Rule::BrokerDown, sentence, command);
         }
     }
     for dir in &broker.log_dirs {
@@ -521,18 +499,23 @@ fn broker_findings(
             let sentence = format!("The log directory {path} of broker {name} has failed.");
             add(
                 Level::Error,
-                "log-dir-failed",
+                Rule::LogDirFailed,
                 sentence,
                 on_host(host, "sudo dmesg"),
             );
         } else if let Some(shortage) = &dir.shortage {
             let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
             let command = on_host(host, Shortage::command(shortage));
-            add(Level::Error, "disk-full", sentence, command);
-        } else if free < total / LOW_DISK_PART {
-            let (free, total) = (size(free), size(total));
+            add(Level::Error, Rule::DiskFull, sentence, command);
+        } else if is_disk_low(free, total) {
+            let (free, total) = (format_size(free), format_size(total));
             let sentence = format!("Broker {name} has only {free} of {total} free for {path}.");
-            add(Level::Warning, "disk-low", sentence, on_host(host, "df -h"));
+            add(
+                Level::Warning,
+                Rule::DiskLow,
+                sentence,
+                on_host(host, "df -h"),
+            );
         }
     }
     if broker.state == BrokerState::Down {
@@ -544,42 +527,36 @@ fn broker_findings(
 /// One finding for each bad state that partitions have.
 fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
     let kinds = [
-        (Health::Leaderless, "no-leader", "without a leader"),
+        (Health::Leaderless, Rule::Leaderless, "without a leader"),
         (
             Health::BelowMinimum,
-            "below-minimum",
+            Rule::BelowMinimum,
             "below min.insync.replicas, where acks=all is refused",
         ),
         (
             Health::UnderReplicated,
-            "under-replicated",
+            Rule::UnderReplicated,
             "with replicas out of sync",
         ),
     ];
     let mut findings = Vec::new();
-    for (kind, id, words) in kinds {
+    for (kind, rule, words) in kinds {
         let all = rated.iter().filter(|(.., health)| *health == kind);
         let count = all.clone().count();
         if count == 0 {
             continue;
         }
-        let named = all.clone().take(NAMED_PARTITIONS);
-        let named: Vec<String> = named
-            .map(|(topic, one, _)| format!("{topic}-{}", one.index))
-            .collect();
-        let rest = match count - named.len() {
-            0 => String::new(),
-            rest => format!(" and {rest} more"),
-        };
-        let sentence = format!(
-            "{} {words}: {}{rest}.",
-            format_count(count, "partition"),
-            named.join(", ")
-        );
+        let names = all
+            .clone()
+            .map(|(topic, one, _)| format!("{topic}-{}", one.index));
+        let (count, names) = (format_count(count, "partition"), format_first_names(names));
+        let sentence = format!("{count} {words}: {names}.");
         let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
         let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);
         let since_ms = oldest.and_then(|(_, one, _)| one.changed_ms);
-        let mut finding = Finding::new(kind.level(), id, "", sentence).with_since(since_ms);
+        let mut finding = rule
+            .finding(kind.level(), sentence, "")
+            .with_since(since_ms);
         finding.href = href.map(str::to_owned);
         finding.question =
             oldest.map(|(topic, one, _)| Question::Topic((*topic).to_owned(), Some(one.index)));
@@ -652,10 +629,7 @@ mod tests {
         });
         let mut page = Page::default();
         cluster.add_brokers(&Query::parse(&[], false), &servers, &mut page);
-        let commands = page
-            .findings
-            .iter()
-            .filter_map(|one| one.command.as_deref());
+        let commands = page.findings.iter().map(|one| one.command.as_str());
         assert_eq!(
             commands.collect::<Vec<_>>(),
             [

@@ -5,14 +5,15 @@
 //! | --- | --- |
 //! | `site` | paths, access, headers |
 //! | `query` | the subject of a page and its links |
-//! | `model` | findings, facts and tables |
+//! | `model` | facts and tables |
 //! | `html`, `json` | the two forms of a page |
-//! | `text` | numbers, sizes, times and names as text |
+//! | `commands` | the commands of findings |
 //! | `shared` | one computation for all viewers |
 //! | [`ensemble`] | ZooKeeper's servers |
 //! | [`events`] | the history |
 //! | [`kafka`] | brokers, topics and partitions |
 
+mod commands;
 pub mod ensemble;
 pub mod events;
 mod html;
@@ -22,10 +23,8 @@ mod model;
 mod query;
 mod shared;
 mod site;
-mod text;
 
-pub use model::{Cell, Finding, Level, Page, Table};
+pub use model::{Cell, Page, Table};
 pub use query::{Query, Subject};
 pub use shared::Shared;
 pub use site::{Audience, Route, Site};
-pub use text::{format_count, size};

@@ -1,88 +1,12 @@
 //! The content of one page: findings, facts and tables. HTML and JSON are both made from it.
 
 use super::query::{Query, Subject};
-use crate::history::Question;
+use crate::findings::{Finding, Level};
 
 /// Rows of a table on one page.
 const PAGE_ROWS: usize = 100;
 /// Rows of a table on the overview.
 const OVERVIEW_ROWS: usize = 10;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// neither good nor bad
-    Neutral,
-    Ok,
-    Warning,
-    Error,
-}
-
-impl Level {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Neutral => "neutral",
-            Self::Ok => "ok",
-            Self::Warning => "warning",
-            Self::Error => "error",
-        }
-    }
-}
-
-/// One problem.
-#[derive(Debug, Clone)]
-pub struct Finding {
-    pub level: Level,
-    /// kind of the problem, for scripts
-    pub id: &'static str,
-    /// the server, broker or folder that has it; empty for a problem of the cluster
-    pub about: String,
-    pub sentence: String,
-    /// the remedy, to copy into a shell
-    pub command: Option<String>,
-    /// its beginning, in milliseconds since 1970
-    pub since_ms: Option<i64>,
-    /// the first time that the page showed it
-    pub(super) noticed_ms: Option<i64>,
-    /// the question to the history that explains it
-    pub question: Option<Question>,
-    pub why: Option<String>,
-    pub href: Option<String>,
-}
-
-impl Finding {
-    pub fn new(level: Level, id: &'static str, about: &str, sentence: String) -> Self {
-        Self {
-            level,
-            id,
-            about: about.to_owned(),
-            sentence,
-            command: None,
-            since_ms: None,
-            noticed_ms: None,
-            question: None,
-            why: None,
-            href: None,
-        }
-    }
-
-    #[must_use]
-    pub fn with_command(mut self, command: String) -> Self {
-        self.command = Some(command);
-        self
-    }
-
-    #[must_use]
-    pub fn with_since(mut self, since_ms: Option<i64>) -> Self {
-        self.since_ms = since_ms;
-        self
-    }
-
-    #[must_use]
-    pub fn with_link(mut self, href: String) -> Self {
-        self.href = Some(href);
-        self
-    }
-}
 
 /// One value of a table or a fact.
 #[derive(Debug, Clone)]

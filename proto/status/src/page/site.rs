@@ -12,6 +12,7 @@ use proto::escape;
 use super::model::Page;
 use super::query::{Query, Subject};
 use super::{html, json};
+use crate::findings::Rule;
 use crate::history::{Answer, Question};
 use crate::http::{Request, Response};
 
@@ -84,7 +85,7 @@ pub struct Site {
 #[derive(Debug, Default)]
 struct Noticed {
     last_ms: i64,
-    first_ms: BTreeMap<(&'static str, String), i64>,
+    first_ms: BTreeMap<(Rule, String), i64>,
 }
 
 impl Site {
@@ -198,7 +199,7 @@ impl Site {
             previous.clear();
         }
         for finding in &mut page.findings {
-            let key = (finding.id, finding.about.clone());
+            let key = (finding.rule, finding.about.clone());
             let first_ms = previous.get(&key).copied().unwrap_or(now_ms);
             finding.noticed_ms = Some(first_ms);
             noticed.first_ms.insert(key, first_ms);

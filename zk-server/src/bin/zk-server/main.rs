@@ -10,12 +10,11 @@
 
 mod open_ports;
 
-use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
 
+use proto_client::four_letter::{self, Limits};
 use proto_runtime::logging::{self, LogConfig, Pattern, STARTUP};
 use proto_runtime::process::java_options;
 use proto_runtime::process::jps;
@@ -45,6 +44,8 @@ fn main() -> ExitCode {
         "zk-cli" => zk_server::tools::cli::run(&proto_runtime::process::console::arguments()),
         "zk-backup" => zk_server::tools::backup::run(&proto_runtime::process::console::arguments()),
         "zk-cleanup" => zk_server::tools::cleanup::main(),
+        "zk-doctor" => zk_server::tools::doctor::main(),
+        "zk-why" => zk_server::tools::why::main(),
         "zk-snapshot" => zk_server::tools::snapshot::main(),
         "zk-txnlog" => zk_server::tools::txnlog::main(),
         _ => server_main(),
@@ -108,7 +109,7 @@ fn server_main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Some("--check") => check(&arguments[1..], flags),
-        Some("--why") => zk_server::tools::why::main(&arguments[1..]),
+        Some("--why") => zk_server::tools::why::search_logs(&arguments[1..]),
         Some("--value") => print_value(&arguments[1..]),
         Some(option) if option.starts_with(['-', '\u{2013}', '\u{2014}']) => {
             print_error(&format_args!("unknown option {option}\n{USAGE}"));
@@ -470,19 +471,10 @@ fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCod
 
 fn send_word(host: &str, port: &str, word: &str) -> std::io::Result<String> {
     let port: u16 = port.parse().map_err(std::io::Error::other)?;
-    let timeout = Duration::from_secs(5);
-    let mut last = std::io::Error::other("the name has no address");
-    for address in (host, port).to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, timeout) {
-            Ok(mut stream) => {
-                stream.set_read_timeout(Some(timeout))?;
-                stream.write_all(word.as_bytes())?;
-                let mut answer = String::new();
-                stream.read_to_string(&mut answer)?;
-                return Ok(answer);
-            }
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let answer = runtime.block_on(four_letter::send(host, port, None, word, Limits::ANY_WORD));
+    runtime.shutdown_background();
+    answer.map_err(std::io::Error::other)
 }

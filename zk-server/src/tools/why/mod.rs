@@ -1,4 +1,4 @@
-//! `zk-server --why DATADIR DATALOGDIR NAME VALUE`: prints the answer about a session or a znode as JSON, for `zkWhy.sh`.
+//! `zkWhy.sh`: the tool `why` of `proto_status`, and its search in the transaction logs.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -10,9 +10,15 @@ use std::process::ExitCode;
 
 use proto_status::history::Question;
 
+use super::status_tool;
 use crate::threads::why::answer_from_files;
 
-pub fn main(arguments: &[String]) -> ExitCode {
+pub fn main() -> ExitCode {
+    status_tool::run("zkWhy.sh", proto_status::why::run)
+}
+
+/// `zk-server --why DATADIR DATALOGDIR NAME VALUE`: prints the answer about a session or a znode as JSON.
+pub fn search_logs(arguments: &[String]) -> ExitCode {
     proto_runtime::process::console::exit_on_broken_pipe();
     let answer = match arguments {
         [data_dir, log_dir, name, value] => Question::parse(&[(name.clone(), value.clone())])

@@ -16,7 +16,8 @@ use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use proto_client::kafka_client::Connection;
 use proto_runtime::process::disk_space::Shortage;
-use proto_status::page::kafka::{self, BrokerState, Cluster, Health, LogDir, Partition, Topic};
+use proto_status::findings::rules::Health;
+use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Topic};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

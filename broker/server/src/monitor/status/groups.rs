@@ -15,8 +15,9 @@ use proto::kafka::messages::describe_groups::{DescribeGroupsRequest, DescribedGr
 use proto::kafka::messages::list_groups::ListGroupsRequest;
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
 use proto_client::kafka_client::Connection;
+use proto_status::findings::Level;
 use proto_status::page::kafka::Cluster;
-use proto_status::page::{Cell, Level, Page, Query, Subject, Table};
+use proto_status::page::{Cell, Page, Query, Subject, Table};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use broker_common::names::TopicPartition;
 use proto::zk::client::ConnectString;
+use proto_runtime::format::text::format_size;
+use proto_status::findings::Rule;
 use proto_status::history::{Answer, Question};
 use proto_status::http::{Request, Response};
 use proto_status::page::ensemble::{self, Server, State};
 use proto_status::page::events::{self, Answers};
 use proto_status::page::kafka::{BrokerState, Cluster};
-use proto_status::page::{
-    Audience, Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject,
-};
+use proto_status::page::{Audience, Cell, Page, Query, Route, Shared, Site, Subject};
 
 use crate::service::{Broker, Connections, why};
 use cluster::{Asker, Memberships};
@@ -154,9 +154,8 @@ impl StatusPage {
         };
         if !broker.zk.is_connected() {
             let sentence = "This broker has no connection to ZooKeeper: its view of the cluster may be outdated.";
-            let finding = Finding::new(Level::Error, "no-zookeeper", "", sentence.to_owned());
             page.findings
-                .push(finding.with_command("kafka-doctor.sh".to_owned()));
+                .push(Rule::NoZooKeeper.error(sentence, "kafka-doctor.sh"));
         }
         cluster.add_brokers(query, &servers, &mut page);
         page.findings.extend(
@@ -231,11 +230,7 @@ fn retention_cell(broker: &Broker, topic: &str) -> Cell {
             ms @ 0..7_200_000 => Some(format!("{} s", ms / 1000)),
             ms => Some(format!("{} h", ms / 3_600_000)),
         });
-        limits.extend(
-            u64::try_from(config.retention_bytes)
-                .ok()
-                .map(proto_status::page::size),
-        );
+        limits.extend(u64::try_from(config.retention_bytes).ok().map(format_size));
     }
     limits.extend(config.cleanup_compact.then(|| "compacted".to_owned()));
     match limits.is_empty() {

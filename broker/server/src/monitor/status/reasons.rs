@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use proto_status::findings::{Finding, Rule};
 use proto_status::history::{Answer, Entry, Kind, Question};
-use proto_status::page::Finding;
 use proto_status::page::events::{self, Answers};
 
 use crate::service::{Broker, why};
@@ -24,14 +24,14 @@ pub(super) async fn add_causes(findings: &mut [Finding], broker: &Broker, answer
             current.map(|entry| entry.sentence.clone())
         };
         if let Some(question) = &finding.question {
-            let kind = if finding.id == "no-leader" {
+            let kind = if finding.rule == Rule::Leaderless {
                 Kind::Leader
             } else {
                 Kind::Isr
             };
             let answer = answer(broker, answers, question).await;
             finding.why = reason(&answer.events, &|entry| entry.kind == kind);
-        } else if finding.id == "broker-down" {
+        } else if finding.rule == Rule::BrokerDown {
             let name = format!("broker {} ", finding.about);
             finding.why = reason(&events::recent(), &|entry| {
                 entry.kind == Kind::Broker && entry.sentence.contains(&name)

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use proto::escape::{name_or, shell_word};
-
-use super::ensemble::find_duplicates;
-use crate::doctor::facts::{ConfigFile, Facts, Kind, Topic};
-use crate::doctor::finding::Finding;
+use proto_status::doctor::checks::find_duplicates;
+use proto_status::doctor::facts::{ConfigFile, Facts, Kind, Topic, host_of, is_local};
+use proto_status::findings::{Finding, Rule};
 
 /// A session timeout that ZooKeeper does not grant.
 pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
@@ -17,7 +16,7 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     let limit = |key: &str, ticks: i64| {
         zoo.number(key)
             .filter(|ms| *ms >= 0)
-            .unwrap_or(ticks * tick)
+            .unwrap_or(ticks.saturating_mul(tick))
     };
     let (min, max) = (
         limit("minSessionTimeout", 2),
@@ -26,7 +25,8 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     const KEY: &str = "zookeeper.session.timeout.ms";
     let outside = facts.files(Kind::Broker).filter_map(|(machine, file)| {
         let wanted = file.number(KEY)?;
-        let granted = wanted.clamp(min, max);
+        // The limits of a file may contradict each other.
+        let granted = wanted.max(min).min(max);
         let (key, verb) = if wanted > max {
             ("maxSessionTimeout", "at most")
         } else {
@@ -38,7 +38,9 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
                 zoo.path
             );
             let command = format!("set {key}={wanted} in zoo.cfg of all servers");
-            Finding::warning(sentence, command).at_key(machine, file, KEY)
+            Rule::SessionTimeout
+                .warning(sentence, command)
+                .at_key(machine, file, KEY)
         })
     });
     outside.collect()
@@ -50,7 +52,7 @@ pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {
         |file| file.number("broker.id").filter(|id| *id >= 0),
         |id, first, _| {
             let sentence = format!("broker.id is {id}, as in {first}: only one of the two can run");
-            Finding::error(sentence, "give each broker a broker.id of its own")
+            Rule::BrokerIdTwice.error(sentence, "give each broker a broker.id of its own")
         },
         "broker.id",
     )
@@ -71,7 +73,11 @@ pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
             let command = format!(
                 "set broker.id={stored}. For a new broker, name folders of its own in log.dirs"
             );
-            found.push(Finding::error(sentence, command).at_key(machine, file, "broker.id"));
+            found.push(Rule::ForeignData.error(sentence, command).at_key(
+                machine,
+                file,
+                "broker.id",
+            ));
         }
         for path in &file.omitted_dirs {
             let sentence = format!(
@@ -81,7 +87,11 @@ pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
                 "name {} in log.dirs, or stop the broker and move the data before it starts",
                 shell_word(path)
             );
-            found.push(Finding::error(sentence, command).at_key(machine, file, "log.dirs"));
+            found.push(
+                Rule::ForeignData
+                    .error(sentence, command)
+                    .at_key(machine, file, "log.dirs"),
+            );
         }
     }
     found
@@ -95,31 +105,23 @@ fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, &str)> {
     Some((hosts.collect(), path.trim_end_matches('/')))
 }
 
-pub(super) fn is_local(host: &str) -> bool {
-    host == "localhost" || host.starts_with("127.") || host == "::1" || host == "[::1]"
-}
-
-pub(super) fn host_of(address: &str) -> &str {
-    let address = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
-}
-
 /// A broker of several machines that names itself localhost: clients elsewhere connect to themselves.
 pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
-    let files = facts.files(Kind::Broker).filter_map(|(machine, file)| {
-        let key = ["advertised.listeners", "listeners"]
-            .into_iter()
-            .find(|key| file.value(key).is_some())?;
-        let first = file.value(key)?.split(',').next()?;
-        let (hosts, _) = connect_of(file)?;
-        let is_apart = hosts.iter().any(|host| !is_local(host_of(host)));
-        (is_apart && is_local(host_of(first))).then(|| {
+    let files =
+        facts.files(Kind::Broker).filter_map(|(machine, file)| {
+            let key = ["advertised.listeners", "listeners"]
+                .into_iter()
+                .find(|key| file.value(key).is_some())?;
+            let first = file.value(key)?.split(',').next()?;
+            let (hosts, _) = connect_of(file)?;
+            let is_apart = hosts.iter().any(|host| !is_local(host_of(host)));
+            (is_apart && is_local(host_of(first))).then(|| {
             let sentence = format!("clients on other machines are sent to {}", host_of(first));
             let command =
                 "set advertised.listeners=PLAINTEXT://HOST:9092 with a name that the others know";
-            Finding::error(sentence, command).at_key(machine, file, key)
+            Rule::Advertised.error(sentence, command).at_key(machine, file, key)
         })
-    });
+        });
     files.collect()
 }
 
@@ -142,7 +144,9 @@ pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
             );
             let command =
                 "set the same zookeeper.connect on all brokers, with the same path at its end";
-            Finding::error(sentence, command).at_key(machine, file, "zookeeper.connect")
+            Rule::Connect
+                .error(sentence, command)
+                .at_key(machine, file, "zookeeper.connect")
         })
     });
     others.collect()
@@ -159,7 +163,9 @@ pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
     });
     let command = format!("set {KEY}=false");
     let in_files = files.map(|(machine, file)| {
-        Finding::warning(sentence, command.as_str()).at_key(machine, file, KEY)
+        Rule::Unclean
+            .warning(sentence, command.as_str())
+            .at_key(machine, file, KEY)
     });
     let mut found: Vec<Finding> = in_files.collect();
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
@@ -171,7 +177,7 @@ pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
                 facts.broker_address(),
                 name_or(&topic.name, "TOPIC")
             );
-            Finding::warning(format!("{}: {sentence}", topic.name), command)
+            Rule::Unclean.warning(format!("{}: {sentence}", topic.name), command)
         }));
     }
     found

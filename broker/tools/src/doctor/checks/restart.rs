@@ -1,30 +1,35 @@
 //! The check of `--restart`: whether a broker can stop now without stopping a partition.
 
+use proto_status::doctor::facts::{Facts, Partition, Topic};
+use proto_status::findings::{Finding, Rule};
+
 use super::access::check_kafka_rights;
 use super::topics::{ADD_REPLICAS, partition_names, unanswered_finding};
-use crate::doctor::facts::{Facts, Partition, Topic};
-use crate::doctor::finding::Finding;
 
 /// Errors may end by waiting. Warnings are about partitions with too few replicas for any restart.
 pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     let Some(id) = facts.restart else {
         return Vec::new();
     };
+    let of_restart = |finding| Finding {
+        rule: Rule::Restart,
+        ..finding
+    };
     let kafka = match &facts.kafka {
         Some(Ok(kafka)) => kafka,
-        Some(Err(why)) => return vec![unanswered_finding(why)],
+        Some(Err(why)) => return vec![of_restart(unanswered_finding(why))],
         None => {
             let command = format!("kafka-doctor.sh --restart {id} --bootstrap-server HOST:9092");
-            return vec![Finding::error("not asked: no broker is named", command)];
+            return vec![Rule::Restart.error("not asked: no broker is named", command)];
         }
     };
     if let Some(finding) = check_kafka_rights(facts, kafka) {
-        return vec![finding];
+        return vec![of_restart(finding)];
     }
     if !kafka.brokers.contains_key(&id) {
         let sentence = format!("broker {id} does not run");
         let command = "name the broker.id of a running broker";
-        return vec![Finding::error(sentence, command)];
+        return vec![Rule::Restart.error(sentence, command)];
     }
     let needed = |topic: &Topic| topic.settings.as_ref().map_or(1, |set| set.min_in_sync);
     let stops = |topic: &Topic, one: &Partition| {
@@ -38,7 +43,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
         let sentence = format!(
             "stopping broker {id} now stops acks=all on {names}: too few other replicas are in sync"
         );
-        Finding::error(sentence, format!("kafka-doctor.sh --restart {id} --wait"))
+        Rule::Restart.error(sentence, format!("kafka-doctor.sh --restart {id} --wait"))
     });
     let always = partition_names(facts, |topic, one| {
         stops(topic, one) && !can_catch_up(topic, one)
@@ -46,7 +51,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     let always = always.map(|names| {
         let sentence =
             format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");
-        Finding::warning(sentence, ADD_REPLICAS)
+        Rule::Restart.warning(sentence, ADD_REPLICAS)
     });
     now.into_iter().chain(always).collect()
 }

@@ -1,48 +1,20 @@
-//! Checks of disks over time: slow syncs, wear, and topics that outgrow them.
+//! Checks of the brokers' resources: disks on other machines, topics that outgrow a disk, and open files.
 
 use std::collections::BTreeMap;
 
 use proto::escape::name_or;
+use proto_runtime::format::text::format_size;
+use proto_status::doctor::checks::{findings_per_item, low_space_finding};
+use proto_status::doctor::facts::{DAY_MS, Facts, Folder, Kind, LogDir, Machine, Topic};
+use proto_status::findings::{Finding, Rule};
 
-use super::format_size;
-use super::machines::findings_per_folder;
-use crate::doctor::facts::{DAY_MS, Facts, LogDir, SLOW_SYNC_MS, Topic};
-use crate::doctor::finding::Finding;
-
-/// Writes a day that wear an SD card out.
-const WEAR_BYTES: u64 = 20 << 30;
+/// Files that a broker needs: for each partition, and for connections.
+const FILES_PER_PARTITION: u64 = 3;
+const OTHER_FILES: u64 = 4096;
 /// Days that are planned for a topic that keeps its records for ever.
 const PLANNED_DAYS: f64 = 30.0;
 /// Growth up to this size is no finding: `disk` reports a disk that has no room for it.
 const MIN_PLANNED_BYTES: u64 = 1 << 20;
-
-pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
-    findings_per_folder(facts, |folder| {
-        let ms = folder.sync_ms.filter(|ms| *ms > SLOW_SYNC_MS)?;
-        let sentence = format!(
-            "a sync in {} takes up to {ms} ms: each write to ZooKeeper waits for one",
-            folder.path
-        );
-        let command = "stop the server, move its files version-2/log.* to version-2 on a faster disk, and set \
-                       dataLogDir=/ssd/zk";
-        Some(Finding::warning(sentence, command))
-    })
-}
-
-pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for machine in &facts.machines {
-        let folders = machine.folders.iter();
-        let cards: BTreeMap<String, u64> = folders.filter_map(|one| one.card.clone()).collect();
-        for (card, bytes) in cards.into_iter().filter(|(_, bytes)| *bytes > WEAR_BYTES) {
-            let gigabytes = bytes >> 30;
-            let sentence = format!("the card {card} takes {gigabytes} GB a day, and wears out");
-            let command = "stop the broker, copy its folder to an SSD, and set log.dirs=/ssd/kafka";
-            found.push(Finding::warning(sentence, command).on_machine(machine));
-        }
-    }
-    found
-}
 
 /// Bytes that a replica of this size still grows by, if each day brings as much as the last one.
 fn expected_growth(topic: &Topic, index: i32, size: u64) -> Option<u64> {
@@ -86,7 +58,7 @@ fn disk_forecast_finding(
             facts.broker_address(),
             name_or(largest, "TOPIC")
         );
-        Finding::warning(sentence, command)
+        Rule::DiskPlan.warning(sentence, command)
     })
 }
 
@@ -99,4 +71,52 @@ pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
     let dirs = kafka.log_dirs.iter();
     dirs.filter_map(|dir| disk_forecast_finding(facts, &topics, dir))
         .collect()
+}
+
+/// Disks of the brokers whose files the doctor has not read.
+pub(super) fn check_remote_disks(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let here = facts
+        .files(Kind::Broker)
+        .filter_map(|(_, file)| file.number("broker.id"));
+    let here: Vec<i64> = here.collect();
+    let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
+    for dir in dirs.filter(|dir| !here.contains(&dir.broker.into())) {
+        let (total_bytes, free_bytes) = dir.space.unwrap_or_default();
+        let folder = Folder {
+            path: dir.path.clone(),
+            total_bytes,
+            free_bytes,
+            ..Folder::default()
+        };
+        found.extend(low_space_finding(
+            facts,
+            Kind::Broker,
+            dir.shortage.clone(),
+            &folder,
+            &format!("{} of broker {}", dir.path, dir.broker),
+        ));
+    }
+    found
+}
+
+/// Files that the brokers of this machine need, by the partitions of the largest one.
+pub(super) fn check_open_files(facts: &Facts) -> Vec<Finding> {
+    let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
+    let partitions = dirs
+        .map(|dir| dir.partitions.len() as u64)
+        .max()
+        .unwrap_or(0);
+    let needed = partitions * FILES_PER_PARTITION + OTHER_FILES;
+    let brokers = |machine: &'_ Machine| machine.servers.clone();
+    findings_per_item(facts, brokers, |_, server| {
+        let limit = server.open_file_limit;
+        (server.name == "broker" && limit < needed).then(|| {
+            let sentence = format!("the broker may open {limit} files, and needs up to {needed}");
+            Rule::OpenFiles.warning(
+                sentence,
+                "systemctl edit kafka: [Service] LimitNOFILE=65536",
+            )
+        })
+    })
 }

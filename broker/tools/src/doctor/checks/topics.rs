@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
 use proto::escape::name_or;
-use proto_status::history::text::format_count;
-
-use super::first_few;
-use crate::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
-use crate::doctor::finding::Finding;
+use proto_runtime::format::text::{format_count, format_first_names};
+use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
+use proto_status::findings::rules::Health;
+use proto_status::findings::{Finding, Rule};
 
 /// Minimum number of brokers with which a topic's replicas can survive a loss and still have a majority.
 const REPLICATED_FROM: usize = 3;
@@ -25,10 +24,12 @@ pub(super) fn unanswered_finding(why: &Unanswered) -> Finding {
                 "not asked: {address} has listeners for TLS or logins: name a file with the keys of a client by \
                  --command-config"
             );
-            Finding::error(sentence, with_keys)
+            Rule::BrokerDown.error(sentence, with_keys)
         }
-        Unanswered::Refused(why) => Finding::error(format!("not asked: {why}"), with_keys),
-        Unanswered::Silent(why) => Finding::error(format!("no broker answers: {why}"), START),
+        Unanswered::Refused(why) => Rule::BrokerDown.error(format!("not asked: {why}"), with_keys),
+        Unanswered::Silent(why) => {
+            Rule::BrokerDown.error(format!("no broker answers: {why}"), START)
+        }
     }
 }
 
@@ -43,7 +44,7 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
     let command = "check that its machine is on the network, and there: systemctl status kafka";
     away.map(|id| {
-        Finding::error(
+        Rule::BrokerDown.error(
             format!("broker {id} has replicas and is not registered"),
             command,
         )
@@ -69,7 +70,7 @@ pub(super) fn check_default_factor(facts: &Facts) -> Vec<Finding> {
             let brokers = format_count(count, "broker");
             let sentence = format!("{KEY} is {factor}, and the cluster has {brokers}: no topic is created with this default");
             let command = format!("start the missing brokers, or set {KEY}={count}");
-            Finding::error(sentence, command).at_key(machine, file, KEY)
+            Rule::Factor.error(sentence, command).at_key(machine, file, KEY)
         })
     });
     too_large.collect()
@@ -81,7 +82,7 @@ pub(super) fn check_log_dirs(facts: &Facts) -> Vec<Finding> {
         let sentence = format!("{} of broker {} has failed", dir.path, dir.broker);
         let command =
             "look at the log of that broker and at the disk (dmesg), then restart the broker";
-        Finding::error(sentence, command)
+        Rule::LogDirFailed.error(sentence, command)
     });
     failed.collect()
 }
@@ -114,7 +115,7 @@ pub(super) fn check_offsets_topic(facts: &Facts) -> Vec<Finding> {
             );
             let command = "set offsets.topic.replication.factor=3 on all brokers and restart one after the other: \
                            the replicas are added then";
-            Finding::error(sentence, command)
+            Rule::OffsetsTopic.error(sentence, command)
         })
         .collect()
 }
@@ -124,7 +125,7 @@ pub(super) fn check_single_replica(facts: &Facts) -> Vec<Finding> {
     alone
         .map(|topic| {
             let sentence = format!("{} has one replica: it is lost with that disk", topic.name);
-            Finding::warning(sentence, ADD_REPLICAS)
+            Rule::OneCopy.warning(sentence, ADD_REPLICAS)
         })
         .collect()
 }
@@ -156,8 +157,8 @@ pub(super) fn check_min_isr_all(facts: &Facts) -> Vec<Finding> {
             );
             // fewer than two in sync would leave acknowledged records on one disk
             match replication_factor(topic) {
-                2 => Finding::warning(sentence, ADD_REPLICAS),
-                count => Finding::warning(sentence, set_min_isr_command(facts, topic, count - 1)),
+                2 => Rule::MinIsrAll.warning(sentence, ADD_REPLICAS),
+                count => Rule::MinIsrAll.warning(sentence, set_min_isr_command(facts, topic, count - 1)),
             }
         })
         .collect()
@@ -171,7 +172,7 @@ pub(super) fn check_min_isr_one(facts: &Facts) -> Vec<Finding> {
             "{} acknowledges records that one disk alone has (min.insync.replicas is 1)",
             topic.name
         );
-        Finding::warning(sentence, set_min_isr_command(facts, topic, 2))
+        Rule::MinIsrOne.warning(sentence, set_min_isr_command(facts, topic, 2))
     })
     .collect()
 }
@@ -186,27 +187,37 @@ pub(super) fn partition_names(
         let wrong = topic.partitions.iter().filter(|one| is_wrong(topic, one));
         names.extend(wrong.map(|one| format!("{}-{}", topic.name, one.index)));
     }
-    (!names.is_empty()).then(|| first_few(names))
+    (!names.is_empty()).then(|| format_first_names(names.into_iter()))
+}
+
+fn health(partition: &Partition) -> Health {
+    Health::of(
+        partition.leader,
+        &partition.replicas,
+        &partition.in_sync,
+        None,
+    )
 }
 
 pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let mut partitions = topics.flat_map(|topic| &topic.partitions);
-    let first = partitions.find(|one| one.leader < 0);
-    let names = partition_names(facts, |_, one| one.leader < 0);
+    let first = partitions.find(|one| health(one) == Health::Leaderless);
+    let names = partition_names(facts, |_, one| health(one) == Health::Leaderless);
     let found = names.zip(first).map(|(names, first)| {
         let sentence = format!(
             "no leader: {names}. The last replicas in sync are on {:?}",
             first.in_sync
         );
-        Finding::error(sentence, "start these brokers: systemctl start kafka")
+        Rule::Leaderless.error(sentence, "start these brokers: systemctl start kafka")
     });
     found.into_iter().collect()
 }
 
 pub(super) fn check_isr(facts: &Facts) -> Vec<Finding> {
-    let is_behind =
-        |_: &Topic, one: &Partition| one.leader >= 0 && one.in_sync.len() < one.replicas.len();
+    let is_behind = |_: &Topic, one: &Partition| {
+        matches!(health(one), Health::UnderReplicated | Health::BelowMinimum)
+    };
     let found = partition_names(facts, is_behind).map(|names| {
         let sentence = format!("not all replicas are in sync: {names}");
         let command = format!(
@@ -214,7 +225,7 @@ pub(super) fn check_isr(facts: &Facts) -> Vec<Finding> {
             facts.broker_address(),
             facts.kafka().map(isr_advice).unwrap_or_default()
         );
-        Finding::warning(sentence, command)
+        Rule::UnderReplicated.warning(sentence, command)
     });
     found.into_iter().collect()
 }
@@ -236,7 +247,7 @@ fn isr_advice(kafka: &Kafka) -> String {
             format!("read the log of broker {id} if it does not catch up")
         }
     });
-    first_few(advice.collect())
+    format_first_names(advice)
 }
 
 /// Retention by time waits for the newest record of a segment, and keeps all later segments meanwhile.
@@ -255,7 +266,7 @@ pub(super) fn check_future_timestamps(facts: &Facts) -> Vec<Finding> {
                 facts.broker_address(),
                 name_or(name, "TOPIC")
             );
-            Finding::warning(sentence, command)
+            Rule::FutureRecord.warning(sentence, command)
         })
         .collect()
 }
@@ -276,9 +287,9 @@ pub(super) fn check_stuck_deletions(facts: &Facts) -> Vec<Finding> {
                     "a reassignment or a failed disk holds it up: grep -F {} in the log of the controller",
                     name_or(topic, "TOPIC")
                 );
-                return Finding::warning(sentence, command);
+                return Rule::Deletion.warning(sentence, command);
             }
-            Finding::warning(format!("{sentence} for {}", first_few(absent)), START)
+            Rule::Deletion.warning(format!("{sentence} for {}", format_first_names(absent.into_iter())), START)
         })
         .collect()
 }

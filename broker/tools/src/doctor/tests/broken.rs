@@ -56,7 +56,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "disk",
         |f| f.machines[0].folders[1].free_bytes = 3 << 30,
-        "3 GB of 32 GB are free for /opt/kafka_data",
+        "3.0 GiB of 32 GiB are free for /opt/kafka_data",
     ),
     (
         "disk",
@@ -65,12 +65,12 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 broker: 9,
                 path: "/opt/kafka_data".into(),
                 has_failed: false,
-                space: Some((32 << 30, 1 << 30)),
+                space: Some((32 << 30, 2000 << 20)),
                 shortage: None,
                 partitions: BTreeMap::new(),
             })
         },
-        "1 GB of 32 GB are free for /opt/kafka_data of broker 9",
+        "1.9 GiB of 32 GiB are free for /opt/kafka_data of broker 9",
     ),
     (
         "volatile",
@@ -95,7 +95,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "swap",
         |f| f.machines[0].servers[1].swapped_kb = 80 << 10,
-        "80 MB of broker",
+        "80 MiB of broker",
     ),
     ("oom", |f| f.machines[0].oom_kills = 1, "memory ran out"),
     (
@@ -153,6 +153,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "session",
         |f| line(f, Kind::Broker, "zookeeper.session.timeout.ms", "60000"),
         "60000 ms become 40000 ms",
+    ),
+    (
+        "session",
+        |f| lines(f, Kind::ZooKeeper, "minSessionTimeout", "50000"),
+        "18000 ms become 40000 ms",
     ),
     (
         "id-twice",
@@ -269,22 +274,22 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "disk-plan",
         |f| test_topic(f).partitions[0].recent_share = 1.0,
-        "needs 30 GB more, most for test, and 20 GB are free",
+        "needs 30 GiB more, most for test, and 20 GiB are free",
     ),
     (
         "disk-plan",
         |f| settings(f).retention_ms = None,
-        "needs 30 GB more",
+        "needs 30 GiB more",
     ),
     (
         "wear",
         |f| f.machines[0].folders[1].card = Some(("mmcblk0p2".into(), 31 << 30)),
-        "mmcblk0p2 takes 31 GB a day",
+        "mmcblk0p2 takes 31 GiB a day",
     ),
     (
         "version",
-        |f| f.machines[1].version = "0.10.0".into(),
-        "older version than pi2, which has 0.10.0",
+        |f| f.machines[1].version.clear(),
+        "the version is unknown here, and 1.0.0",
     ),
     (
         "version",
@@ -324,22 +329,22 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "init",
         |f| f.machines[0].link_mbits = None,
-        "200 MB takes 16 s at 100 Mbit/s, and initLimit allows 20 s",
+        "200 MiB takes 16 s at 100 Mbit/s, and initLimit allows 20 s",
     ),
     (
         "znode",
         |f| tree(f).largest[0].data_bytes = 900 << 10,
-        "/a has 900 KB of data",
+        "/a has 900 KiB of data",
     ),
     (
         "znode",
         |f| tree(f).largest[0].children_bytes = 900 << 10,
-        "/a has 900 KB of names of children",
+        "/a has 900 KiB of names of children",
     ),
     (
         "znode",
         |f| line(f, Kind::ZooKeeper, MAX_BUFFER_OPTION, "0x80000"),
-        "allows 512 KB",
+        "allows 512 KiB",
     ),
     (
         "admin",

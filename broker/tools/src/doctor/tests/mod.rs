@@ -6,18 +6,24 @@ mod commands;
 use std::collections::BTreeMap;
 
 use proto::java::properties::Properties;
-
-use super::checks::{CHECKS, run};
-use super::facts::{
+use proto_status::doctor::facts::{
     Certificate, ConfigFile, DAY_MS, Deletion, Ensemble, Facts, Folder, Kafka, Kind, LogDir,
     MAX_BUFFER_OPTION, Machine, Member, Partition, Server, TakenPort, Topic, TopicSettings, Tree,
     Unanswered, Znode,
 };
+use proto_status::doctor::{checks, read_config_file};
+use proto_status::findings::{Finding, Rule};
+
+use super::Brokers;
 use broken::{BROKEN, Break};
 
 const ZOO: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=/opt/zookeeper_data\nclientPort=2181\n\
     autopurge.purgeInterval=24\nadmin.serverAddress=127.0.0.1\n\
     server.1=pi1:2888:3888\nserver.2=pi2:2888:3888\nserver.3=pi3:2888:3888\n";
+
+fn run(facts: &Facts) -> Vec<Finding> {
+    checks::run(facts, Some(&Brokers))
+}
 
 fn file(kind: Kind, path: &str, text: &str) -> ConfigFile {
     let properties = Properties::parse(path, text.as_bytes()).unwrap();
@@ -104,7 +110,7 @@ fn machine(id: i32) -> Machine {
         servers: vec![server("zk-server"), server("broker")],
         addresses: (1..=3).map(address).collect(),
         link_mbits: Some(1000),
-        version: "0.9.0".into(),
+        version: "1.0.0 (commit 0123456789ab)".into(),
         installed_ms_ago: 2 * DAY_MS,
         certificates: [certificate(30)].into(),
         ensemble: ensemble(),
@@ -146,6 +152,7 @@ fn sound() -> Facts {
     Facts {
         machines: (1..=3).map(machine).collect(),
         restart: None,
+        is_kafka_missing: false,
         kafka: Some(Ok(Kafka {
             brokers: brokers.collect::<BTreeMap<_, _>>(),
             topics: vec![topic("__consumer_offsets"), topic("test")],
@@ -225,7 +232,12 @@ fn harmless_differences_are_no_findings() {
             kafka(f).log_dirs.truncate(1);
         },
         // an upgrade that began today
-        |f| (f.machines[1].version, f.machines[1].installed_ms_ago) = ("1.0.0".into(), 1000),
+        |f| {
+            (
+                f.machines[1].servers[0].is_replaced,
+                f.machines[1].installed_ms_ago,
+            ) = (true, 1000)
+        },
         |f| {
             resolve(f, 1, "pi2", [127, 0, 1, 1]);
             line(f, Kind::ZooKeeper, "quorumListenOnAllIPs", "true");
@@ -254,12 +266,12 @@ fn harmless_differences_are_no_findings() {
 fn full_disk_is_an_error_with_the_command_of_its_server() {
     for (folder, megabytes, start, command) in [
         (0, 30, "error   pi1: 31.4 MB are free", "zkCleanup.sh"),
-        (0, 400, "warning pi1: 400 MB of 32 GB", "zkCleanup.sh"),
+        (0, 400, "warning pi1: 400 MiB of 32 GiB", "zkCleanup.sh"),
         (1, 30, "error   pi1: 31.4 MB", "32 MB must be free for 10 s"),
         (
             1,
             400,
-            "warning pi1: 400 MB of 32 GB",
+            "warning pi1: 400 MiB of 32 GiB",
             "kafka-log-dirs.sh --bootstrap-server ",
         ),
         (
@@ -280,7 +292,10 @@ fn full_disk_is_an_error_with_the_command_of_its_server() {
 fn advice_for_a_replica_out_of_sync_fits_its_broker() {
     let advice = |facts: &Facts| {
         let mut findings = run(facts).into_iter();
-        findings.find(|one| one.id == "isr").unwrap().command
+        findings
+            .find(|one| one.rule == Rule::UnderReplicated)
+            .unwrap()
+            .command
     };
     let mut facts = sound();
     test_topic(&mut facts).partitions[0].in_sync = vec![1, 2];
@@ -303,6 +318,31 @@ fn disk_without_inodes_is_an_error_that_names_them() {
 }
 
 #[test]
+fn each_machine_with_another_build_is_reported_at_once() {
+    let mut facts = sound();
+    let versions = [
+        "0.1.0",
+        "1.0.0 (commit 0123456789ab)",
+        "1.0.0 (commit ffffffffffff)",
+    ];
+    for (machine, version) in facts.machines.iter_mut().zip(versions) {
+        machine.version = version.into();
+    }
+    facts.machines[1].installed_ms_ago = 1000;
+    let found = run(&facts);
+    let lines: Vec<String> = found
+        .iter()
+        .map(|one| format!("{}: {}", one.about, one.sentence))
+        .collect();
+    let rest = "here, and 1.0.0 (commit 0123456789ab) on pi2, which was installed last";
+    let expected = [
+        format!("pi1: the version is 0.1.0 {rest}"),
+        format!("pi3: the version is 1.0.0 (commit ffffffffffff) {rest}"),
+    ];
+    assert_eq!(lines, expected);
+}
+
+#[test]
 fn unknown_host_has_its_file_and_line() {
     let mut facts = sound();
     lines(&mut facts, Kind::ZooKeeper, "server.3", "pi51:2888:3888");
@@ -313,17 +353,6 @@ fn unknown_host_has_its_file_and_line() {
 }
 
 #[test]
-fn page_lists_each_check() {
-    let page = include_str!("../../../../../docs/reference.md");
-    let mut chapters = page.split("\n## ");
-    let page = chapters.find(|part| part.starts_with("Checks of the doctor\n"));
-    let page = page.expect("a chapter on the checks");
-    for (id, _) in CHECKS {
-        assert!(page.contains(&format!("\n| `{id}` |")), "{id}");
-    }
-}
-
-#[test]
 fn each_check_finds_what_is_broken_and_no_other_does() {
     for (id, damage, sentence) in BROKEN {
         let mut facts = sound();
@@ -331,14 +360,14 @@ fn each_check_finds_what_is_broken_and_no_other_does() {
         let found = run(&facts);
         assert!(!found.is_empty(), "{id}");
         for finding in &found {
-            assert_eq!(finding.id, *id, "{finding:?}");
+            assert_eq!(finding.rule.doctor_id(), Some(*id), "{finding:?}");
             assert!(finding.sentence.contains(sentence), "{finding:?}");
             assert!(finding.text().ends_with(&finding.command), "{finding:?}");
             assert!(!finding.command.is_empty(), "{finding:?}");
         }
     }
-    for (id, _) in CHECKS {
-        let is_tested = BROKEN.iter().any(|(broken, ..)| broken == id);
+    for id in Rule::ALL.iter().filter_map(|rule| rule.doctor_id()) {
+        let is_tested = BROKEN.iter().any(|(broken, ..)| *broken == id);
         assert!(is_tested, "no test breaks {id}");
     }
 }
@@ -352,7 +381,7 @@ fn shipped_files_for_three_machines_are_sound_together() {
     }
     let files = paths
         .iter()
-        .map(|path| super::machine::read_config_file(path));
+        .map(|path| read_config_file(path, Some(&Brokers)));
     let machine = Machine {
         files: files.collect::<Result<_, _>>().unwrap(),
         ..Machine::default()

@@ -258,11 +258,10 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 12] = [
+const BROKER_COMMON_LAYERS: [&str; 11] = [
     "names",
     "clock",
     "java_errors",
-    "join_bounded",
     "flags",
     "arguments",
     "log_files",

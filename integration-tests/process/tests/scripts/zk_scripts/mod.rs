@@ -9,6 +9,7 @@
 
 mod installed;
 mod systemd;
+mod without_kafka;
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

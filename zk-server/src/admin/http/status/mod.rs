@@ -9,11 +9,10 @@ mod znodes;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use proto_status::findings::{Level, Rule, rules};
 use proto_status::http::{Request, Response};
 use proto_status::page::events::{self, Answers};
-use proto_status::page::{
-    Cell, Finding, Level, Page, Query, Route, Shared, Site, Subject, ensemble,
-};
+use proto_status::page::{Cell, Page, Query, Route, Shared, Site, Subject, ensemble};
 
 use crate::net::Net;
 use kafka::{Addresses, Kafka};
@@ -31,8 +30,6 @@ const MENU: &[(&str, &str)] = &[
 const CLUSTER_LIFETIME: Duration = Duration::from_secs(1);
 /// Viewers share a walk through all znodes for this time.
 const LARGEST_LIFETIME: Duration = Duration::from_secs(10);
-/// A certificate that expires within this many days is a finding.
-const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
 const NO_KAFKA: &str = "This server has no znodes of Kafka that `world` may read.";
 
@@ -137,7 +134,7 @@ impl StatusPage {
 
     async fn explain_brokers(&self, page: &mut Page, net: &Net, kafka: &Kafka) {
         for finding in &mut page.findings {
-            if finding.id == "broker-down" {
+            if finding.rule == Rule::BrokerDown {
                 reasons::explain_broker(finding, net, &self.answers, kafka).await;
             }
         }
@@ -153,7 +150,7 @@ impl StatusPage {
         for finding in page
             .findings
             .iter_mut()
-            .filter(|finding| finding.id == "server-down")
+            .filter(|finding| finding.rule == Rule::ServerDown)
         {
             reasons::explain_server(finding, &recent, &servers.all);
         }
@@ -203,26 +200,18 @@ fn add_own_state(net: &Net, page: &mut Page) {
         let free = proto_runtime::process::disk_space::format_megabytes(free);
         let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
         let command = proto_runtime::process::disk_space::Shortage::command(&sentence);
-        let finding = Finding::new(Level::Error, "disk-full", "", sentence);
-        page.findings.push(finding.with_command(command.to_owned()));
+        page.findings.push(Rule::DiskFull.error(&sentence, command));
     }
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
-    if let Some(days) = days.filter(|days| *days < CERTIFICATE_WARNING_DAYS) {
-        let (level, sentence) = match days {
-            ..0 => (
-                Level::Error,
-                "The certificate of this server has expired.".to_owned(),
-            ),
-            _ => (
-                Level::Warning,
-                format!(
-                    "The certificate of this server expires within {} days.",
-                    days + 1
-                ),
+    if let Some((days, level)) = days.zip(days.and_then(rules::certificate_level)) {
+        let sentence = match level {
+            Level::Error => "The certificate of this server has expired.".to_owned(),
+            _ => format!(
+                "The certificate of this server expires within {} days.",
+                days + 1
             ),
         };
-        let finding = Finding::new(level, "certificate", "", sentence);
-        page.findings
-            .push(finding.with_command("zkServer.sh --check".to_owned()));
+        let finding = Rule::Certificate.finding(level, sentence, "zkServer.sh --check");
+        page.findings.push(finding);
     }
 }

@@ -1,10 +1,11 @@
 //! The reasons on the status page, from the history and the transaction log.
 
+use proto_status::findings::Finding;
 use proto_status::history::{Entry, Kind, Question};
 use proto_status::http::Response;
 use proto_status::page::ensemble::Server;
 use proto_status::page::events::{self, Answers};
-use proto_status::page::{Finding, Page, Query, Site};
+use proto_status::page::{Page, Query, Site};
 
 use super::kafka::Kafka;
 use super::tree::PublicTree;

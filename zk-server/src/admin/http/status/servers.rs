@@ -2,9 +2,10 @@
 //! client port that is closed to this server is therefore not a finding.
 
 use proto::quorum::PeerState;
+use proto_runtime::format::text::format_count;
 use proto_runtime::net::listen::is_every_interface;
+use proto_status::findings::{Finding, Rule};
 use proto_status::page::ensemble::{self, Server, State};
-use proto_status::page::{Finding, Level, format_count};
 
 use crate::admin::monitor::ServerStats;
 use crate::config::QuorumServer;
@@ -93,7 +94,7 @@ impl Servers {
                 several => format!("servers {} are down", several.join(" and ")),
             };
             let sentence = format!("ZooKeeper has no leader and accepts no writes: {cause}.");
-            findings.push(Finding::new(Level::Error, "no-quorum", "", sentence));
+            findings.push(Rule::NoQuorum.error(sentence, ""));
         }
         let is_needed = |lost: &i64| !view.is_quorum(running.iter().filter(|id| *id != lost));
         let is_at_limit = has_leader && running.iter().any(is_needed);

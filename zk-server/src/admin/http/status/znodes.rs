@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use proto::zk::acl::Acl;
 use proto::zk::stat::Stat;
-use proto_status::page::{Cell, Page, Query, Subject, Table, size};
+use proto_runtime::format::text::format_size;
+use proto_status::page::{Cell, Page, Query, Subject, Table};
 
 use super::tree::{PublicTree, needs_login};
 use crate::auth::acl::format_permissions;
@@ -199,7 +200,7 @@ fn preview_data(data: &[u8]) -> String {
     if count < data.len() {
         text.push_str(&format!(
             "\n… and {} more",
-            size((data.len() - count) as u64)
+            format_size((data.len() - count) as u64)
         ));
     }
     text

@@ -1,88 +1,92 @@
-//! `kafka-why`: prints the recorded reasons for what happened to a session, znode, leader, topic or group. `local` reads the
+//! The tool `why`: prints the recorded reasons for what happened to a session, znode, leader, topic or group. `local` reads the
 //! servers of this machine; `--ssh` runs the same tool on others and merges their answers.
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a command line tool"
+)]
 
 mod local;
 
-use broker_common::flags::{Table, flag, options, takes_value, takes_values, usage};
+use clap::{Command, value_parser};
 use proto::escape;
-use proto_status::history::{Answer, Entry, Question, text};
+use proto_runtime::format::text;
 
-use super::doctor::remote;
-use crate::errors::Failure;
-use crate::shared::options::{
-    Tool, on_standard_error, parse_with_words, point_to_help, split_list,
+use crate::history::{Answer, Entry, Question};
+use crate::tool::arguments::{self, Arguments, flag, option};
+use crate::tool::remote::{self, Scripts};
+use crate::tool::{Error, NO_RESULT, Program};
+
+const SCRIPTS: Scripts = Scripts {
+    zookeeper: "zkWhy.sh",
+    kafka: "kafka-why.sh",
 };
 
-const ABOUT: &str = "Prints why something happened, from the history of this machine's servers. They need not run. Without a \
-question it prints the recent events.\nExit code: 0 answered, 1 a server's history could not be read, 3 none could be read.";
-
 const PARTLY_ANSWERED: i32 = 1;
-const NOT_ANSWERED: i32 = 3;
 const DEFAULT_EVENTS: usize = 20;
 /// Two servers' entries within this time are about the same change.
 const SAME_CHANGE_MS: u64 = 10_000;
 
-options! {
-    Options {
-        session: Option<String> = takes_value("id", "Why this ZooKeeper session ended"),
-        znode: Option<String> = takes_value("path", "Why this znode is gone"),
-        leader: bool = flag("Why the leader of the ZooKeeper ensemble changed"),
-        controller: bool = flag("Why the controller changed"),
-        topic: Option<String> = takes_value(
+/// Returns the definition of the command line. `name` is the command that users type.
+pub fn command(name: &'static str) -> Command {
+    let options = vec![
+        option("session", "id", "Why this ZooKeeper session ended"),
+        option("znode", "path", "Why this znode is gone"),
+        flag("leader", "Why the leader of the ZooKeeper ensemble changed"),
+        flag("controller", "Why the controller changed"),
+        option(
+            "topic",
             "name",
             "Why leaders of this topic moved, its ISRs shrank, its segments are kept or deleted, or its deletion waits",
         ),
-        partition: Option<String> = takes_value("number", "Only this partition of --topic"),
-        group: Option<String> = takes_value("name", "Why this group rebalanced"),
-        last: Option<usize> = takes_value("count", "Prints up to this number of events, the newest (default: 20)"),
-        config: Vec<String> = takes_values(
-            "file",
-            "zoo.cfg and server.properties of this machine's servers, or their folders; without it those of the installation",
-        ),
-        ssh: Option<String> = takes_value(
+        option("partition", "number", "Only this partition of --topic"),
+        option("group", "name", "Why this group rebalanced"),
+        option(
+            "last",
+            "count",
+            "Prints up to this number of events, the newest (default: 20)",
+        )
+        .value_parser(value_parser!(usize)),
+        arguments::config(),
+        option(
+            "ssh",
             "hosts",
             "Asks these machines, separated by commas: each has the same installation, and takes ssh without a password",
         ),
-        json: bool = flag("One JSON object instead of text"),
-    }
+        arguments::json(),
+    ];
+    arguments::command(
+        name,
+        "Prints why something happened, from the history of this machine's servers. They need not run. Without a question it prints the recent events",
+        "Exit code: 0 answered, 1 a server's history could not be read, 3 none could be read.",
+        options,
+    )
 }
 
 /// Result of asking one server or machine.
-type Asked = Result<Answer, Failure>;
+type Asked = Result<Answer, Error>;
 
-pub(super) async fn run(args: Vec<String>) -> i32 {
-    if args
-        .iter()
-        .any(|arg| ["-h", "--help"].contains(&arg.as_str()))
-    {
-        println!("{ABOUT}\n{}", usage(&Options::flags()));
-        return 0;
-    }
-    let tool = Tool {
-        about: ABOUT,
-        alone: None,
-        bad_value: on_standard_error,
+/// Runs the tool, and returns its exit code.
+pub async fn run(program: Program, args: Vec<String>) -> i32 {
+    let given = match Arguments::parse(program, command(program.name), args) {
+        Ok(given) => given,
+        Err(code) => return code,
     };
-    let (options, words): (Options, _) =
-        match parse_with_words(&tool, args).inspect_err(point_to_help) {
-            Ok(parsed) => parsed,
-            Err(0) => return 0,
-            Err(_) => return NOT_ANSWERED,
-        };
-    let question = match parse_question(&options, &words) {
+    let question = match parse_question(&given) {
         Ok(question) => question,
         Err(mistake) => {
             eprintln!("{mistake}");
-            return NOT_ANSWERED;
+            return NO_RESULT;
         }
     };
-    let count = options.last.unwrap_or(DEFAULT_EVENTS);
-    let asked: Vec<Asked> = match &options.ssh {
+    let count = given.value("last").unwrap_or(DEFAULT_EVENTS);
+    let (ssh, configs) = (given.value::<String>("ssh"), given.values("config"));
+    let asked: Vec<Asked> = match &ssh {
         Some(hosts) => {
-            let ask = |host| ask_machine(host, &question, count, &options.config);
-            split_list(hosts).map(ask).collect()
+            let ask = |host| ask_machine(host, &question, count, &configs);
+            remote::hosts(hosts).map(ask).collect()
         }
-        None => local::query_servers(&options.config, &question, count).await,
+        None => local::query_servers(&configs, &question, count).await,
     };
     if asked.is_empty() {
         eprintln!("--ssh names no machine");
@@ -94,65 +98,69 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
                 answer.merge(one);
                 answered = true;
             }
-            Err(failure) => {
-                eprintln!("{}", escape::line(&failure.0));
+            Err(error) => {
+                error.print();
                 code = PARTLY_ANSWERED;
             }
         }
     }
     if !answered {
-        return NOT_ANSWERED;
+        return NO_RESULT;
     }
     drop_referrals(&mut answer.events);
     answer
         .events
         .drain(..answer.events.len().saturating_sub(count));
-    if options.json {
+    if given.has("json") {
         println!("{}", answer.to_json());
     } else {
-        print(&answer, &question, options.ssh.is_some());
+        print(&answer, &question, ssh.is_some());
     }
     code
 }
 
-fn parse_question(options: &Options, words: &[String]) -> Result<Question, String> {
-    if let Some(word) = words.first() {
+fn parse_question(given: &Arguments) -> Result<Question, String> {
+    if let Some(word) = given.first_word() {
         return Err(format!(
             "'{}' belongs to no option: ask with --session, --znode, --leader, --controller, --topic or --group",
-            text::format_name(word)
+            text::format_name(&word)
         ));
     }
-    let given = [
-        ("session", options.session.clone()),
-        ("znode", options.znode.clone()),
-        ("leader", options.leader.then(String::new)),
-        ("controller", options.controller.then(String::new)),
-        ("topic", options.topic.clone()),
-        ("partition", options.partition.clone()),
-        ("group", options.group.clone()),
-    ];
-    let given = given
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    Question::parse(&given.collect::<Vec<_>>())
+    let mut pairs = Vec::new();
+    for name in [
+        "session",
+        "znode",
+        "leader",
+        "controller",
+        "topic",
+        "partition",
+        "group",
+    ] {
+        let value = match name {
+            "leader" | "controller" => given.has(name).then(String::new),
+            _ => given.value(name),
+        };
+        pairs.extend(value.map(|value| (name.to_owned(), value)));
+    }
+    Question::parse(&pairs)
 }
 
 fn ask_machine(host: &str, question: &Question, count: usize, configs: &[String]) -> Asked {
-    let mut command = format!(
-        "{} --json --last {count}",
-        remote::script_path("kafka-why.sh")?
-    );
+    let mut arguments = format!("--json --last {count}");
     let configs = configs.iter().map(|file| ("config", file.clone()));
     for (name, value) in question.to_pairs().into_iter().chain(configs) {
-        command += &format!(" --{name}={}", escape::shell_word(&value));
+        arguments += &format!(" --{name}={}", escape::shell_word(&value));
     }
     // A machine on which one of two servers has answered still has an answer.
-    let output = remote::ssh(host, &format!("{command} || [ $? = {PARTLY_ANSWERED} ]"))?;
+    let output = remote::run_tool(
+        host,
+        SCRIPTS,
+        &format!("{arguments} || [ $? = {PARTLY_ANSWERED} ]"),
+    )?;
     for line in String::from_utf8_lossy(&output.stderr).lines() {
         eprintln!("{host}: {}", escape::line(line));
     }
-    let answer = serde_json::from_slice(&output.stdout);
-    answer.map_err(|error| Failure(format!("the answer of {host} cannot be read: {error}")))
+    remote::parse_answer(host, &output)
 }
 
 /// Removes entries that refer to another server, if that server's own entry is there.

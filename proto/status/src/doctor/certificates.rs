@@ -2,19 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use broker_common::clock::now_ms;
-use broker_common::config::providers::Providers;
 use proto::java::properties::Properties;
 use proto::java::text::is_word;
-use proto_security::kafka::ssl;
+use proto_runtime::process::clock::now_ms;
 use proto_security::tls::{
     self, Cause, ClientAuth, Password, Settings, StoreSettings, Summary, Usage, WeakAlgorithms,
 };
 
-use super::facts::{Certificate, CertificateFault, Kind};
+use super::facts::{Certificate, CertificateFault};
 
 /// Stores, and the usages for which peers check the own certificate in them.
-type Stores = (Settings, &'static [Usage]);
+pub type Stores = (Settings, &'static [Usage]);
 
 /// The stores of a `zoo.cfg` whose keys begin with `prefix`: `ssl.` or `ssl.quorum.`.
 pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
@@ -48,52 +46,9 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
     }
 }
 
-/// The stores of a `server.properties`: for all listeners, for single ones, and for ZooKeeper.
-fn broker_stores(file: &Properties) -> Vec<Stores> {
-    let providers = Providers::new(|key| file.value(key)).unwrap_or_default();
-    let value = |key: &str| {
-        let value = file.value(key)?;
-        let expanded = providers.expand(value).ok().flatten();
-        Some(expanded.unwrap_or_else(|| value.to_owned()))
-    };
-    let keys = file.iter().map(|property| property.key.as_str());
-    let prefixes: BTreeSet<&str> = keys
-        .filter_map(|key| Some(&key[..key.rfind("ssl.")?]))
-        .collect();
-    let for_brokers = inter_broker_prefix(file, &prefixes);
-    let stores = prefixes.into_iter().filter_map(|prefix| {
-        let inherits = prefix.starts_with("listener.name.");
-        let text = |key: &str| {
-            let own = value(&format!("{prefix}{key}"));
-            own.or_else(|| value(key).filter(|_| inherits))
-        };
-        let settings = ssl::settings(text).ok()?;
-        let usages = match prefix {
-            "zookeeper." => &[Usage::Client],
-            _ if Some(prefix) == for_brokers => settings.usages_among_peers(),
-            _ => &[Usage::Server],
-        };
-        Some((settings, usages))
-    });
-    stores.collect()
-}
-
-/// The prefix of the keys with which brokers show their certificates to each other, if they do.
-fn inter_broker_prefix<'a>(file: &Properties, prefixes: &BTreeSet<&'a str>) -> Option<&'a str> {
-    let name = file.trimmed_value("inter.broker.listener.name");
-    let name = name.or(file.trimmed_value("security.inter.broker.protocol"))?;
-    let map = file.trimmed_value("listener.security.protocol.map");
-    let mut pairs = map
-        .unwrap_or_default()
-        .split(',')
-        .filter_map(|pair| pair.split_once(':'));
-    let mapped = pairs.find(|(listener, _)| is_word(listener.trim(), name));
-    let protocol = mapped.map_or(name, |(_, protocol)| protocol.trim());
-    let own = format!("listener.name.{}.", name.to_lowercase());
-    // With SASL only the listener's own key asks for certificates.
-    let asks_itself = file.value(&format!("{own}ssl.client.auth")).is_some();
-    let has_certificates = is_word(protocol, "SSL") || is_word(protocol, "SASL_SSL") && asks_itself;
-    has_certificates.then(|| prefixes.get(own.as_str()).copied().unwrap_or_default())
+/// Returns the stores of a `zoo.cfg`: for clients, and for the other servers.
+pub(super) fn all_zookeeper_stores(file: &Properties) -> [Stores; 2] {
+    ["ssl.", "ssl.quorum."].map(|prefix| zookeeper_usages(file, prefix))
 }
 
 fn zookeeper_usages(file: &Properties, prefix: &str) -> Stores {
@@ -120,14 +75,7 @@ fn faults_of(subject: &str, store: &str, all: &[tls::Rejection]) -> Vec<Certific
 }
 
 /// The server's own certificates, and the trusted ones that signed them. The check `config` reports unreadable stores.
-pub(super) fn read(kind: Kind, file: &Properties) -> BTreeSet<Certificate> {
-    let all: Vec<Stores> = match kind {
-        Kind::ZooKeeper => ["ssl.", "ssl.quorum."]
-            .map(|prefix| zookeeper_usages(file, prefix))
-            .into(),
-        Kind::Broker => broker_stores(file),
-        Kind::MyId => Vec::new(),
-    };
+pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
     let now = now_ms() / 1000;
     let faults: Vec<(String, Vec<tls::Rejection>)> = all
         .iter()
@@ -159,7 +107,7 @@ pub(super) fn read(kind: Kind, file: &Properties) -> BTreeSet<Certificate> {
         .collect(),
     };
     let mut found = BTreeSet::new();
-    for (settings, _) in &all {
+    for (settings, _) in all {
         let Some(keys) = &settings.key_store else {
             continue;
         };

@@ -12,25 +12,24 @@ use std::process::Command;
 
 use proto::escape;
 
-use super::checks;
 use super::facts::Facts;
 use super::harmless::Harmless;
-use crate::errors::Failure;
+use super::{KafkaSupport, checks, report};
+use crate::tool::Error;
+use crate::tool::installation::Installation;
 
 /// Of each log.
 const MAX_LOG_BYTES: u64 = 4 << 20;
 
 /// Folders of the logs, as the scripts write them.
 fn log_folders() -> Vec<(&'static str, PathBuf)> {
-    let program = std::env::current_exe().and_then(|path| path.canonicalize());
-    let program = program.unwrap_or_default();
-    let Some(kafka) = program.ancestors().nth(2) else {
-        return Vec::new();
+    let folders = |own: Installation| {
+        vec![
+            ("kafka", own.kafka.join("logs")),
+            ("zookeeper", own.zookeeper.join("logs")),
+        ]
     };
-    vec![
-        ("kafka", kafka.join("logs")),
-        ("zookeeper", kafka.with_file_name("zookeeper").join("logs")),
-    ]
+    Installation::find().map(folders).unwrap_or_default()
 }
 
 /// Returns the harmless part of the end of a log.
@@ -47,36 +46,46 @@ fn end_of(log: &Path, harmless: &Harmless) -> std::io::Result<String> {
         .collect())
 }
 
-pub(super) fn write(archive: &str, facts: &Facts) -> Result<(), Failure> {
+pub(super) fn write(
+    archive: &str,
+    facts: &Facts,
+    kafka: Option<&dyn KafkaSupport>,
+) -> Result<(), Error> {
     let name = format!("kafka-doctor-{}", std::process::id());
     let folder = std::env::temp_dir().join(&name);
     // fails if an entry of that name already exists
     DirBuilder::new().mode(0o700).create(&folder)?;
-    let written = write_files(&folder, facts).and_then(|()| {
+    let written = write_files(&folder, facts, kafka).and_then(|()| {
         let mut tar = Command::new("tar");
         tar.arg("-czf")
             .arg(archive)
             .arg("-C")
             .arg(std::env::temp_dir());
         let packed = tar.arg(&name).output()?;
-        let error = String::from_utf8_lossy(&packed.stderr).trim().to_owned();
+        let reason = String::from_utf8_lossy(&packed.stderr).trim().to_owned();
         match packed.status.success() {
             true => Ok(()),
-            false => Err(Failure(format!("{archive} cannot be written: {error}"))),
+            false => Err(Error::Archive {
+                archive: archive.to_owned(),
+                reason,
+            }),
         }
     });
     let _ = fs::remove_dir_all(&folder);
     written
 }
 
-fn write_files(folder: &Path, facts: &Facts) -> Result<(), Failure> {
-    let failed = |error: serde_json::Error| Failure(error.to_string());
-    let harmless = Harmless::new(facts).map_err(failed)?;
+fn write_files(
+    folder: &Path,
+    facts: &Facts,
+    kafka: Option<&dyn KafkaSupport>,
+) -> Result<(), Error> {
+    let harmless = Harmless::new(facts, kafka)?;
     let facts = &harmless.facts;
-    let machines = serde_json::to_string_pretty(&facts.machines).map_err(failed)?;
+    let machines = serde_json::to_string_pretty(&facts.machines)?;
     fs::write(folder.join("machines.json"), machines)?;
     // The findings on the terminal quote values that the bundle leaves out.
-    let findings = serde_json::to_string_pretty(&checks::run(facts)).map_err(failed)?;
+    let findings = serde_json::to_string_pretty(&report::to_json(&checks::run(facts, kafka)))?;
     fs::write(folder.join("findings.json"), &*escape::json(&findings))?;
     fs::write(
         folder.join("cluster.txt"),

@@ -7,17 +7,19 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use proto_status::history::{self, Answer, Question};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
 use super::Asked;
-use crate::doctor::facts::{ConfigFile, Kind};
-use crate::doctor::machine::{self, DEFAULT_LOG_DIR};
-use crate::errors::Failure;
+use crate::history::{self, Answer, Question};
+use crate::tool::config_file::DEFAULT_LOG_DIR;
+use crate::tool::installation::config_paths;
+use crate::tool::{ConfigFile, Error, Kind};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_ANSWER_BYTES: u64 = 8 << 20;
+const MAX_ANSWER_BYTES: usize = 8 << 20;
 
 /// Returns a result for each server that records such events; at least one.
 pub(super) async fn query_servers(
@@ -25,7 +27,7 @@ pub(super) async fn query_servers(
     question: &Question,
     count: usize,
 ) -> Vec<Asked> {
-    let paths = machine::config_paths(configs);
+    let paths = config_paths(configs, &[Kind::ZooKeeper, Kind::Broker]);
     let wanted = match question {
         Question::Recent => None,
         Question::Session(_) | Question::Znode(_) | Question::Leader => Some(Kind::ZooKeeper),
@@ -33,7 +35,7 @@ pub(super) async fn query_servers(
     };
     let mut asked = Vec::new();
     for path in &paths {
-        match machine::read_config_file(path) {
+        match ConfigFile::read(path) {
             Ok(file) if wanted.is_some_and(|kind| kind != file.kind) => {}
             Ok(file) => {
                 let folders = data_folders(&file);
@@ -43,15 +45,15 @@ pub(super) async fn query_servers(
                 match file.kind {
                     // An installation has the files of both services, also where only one runs.
                     _ if !has_run && configs.is_empty() && wanted.is_none() => {}
-                    _ if !has_run => asked.push(Err(Failure(format!(
-                        "{path}: {} does not exist: has this server run on this machine?",
-                        folders.join(",")
-                    )))),
+                    _ if !has_run => asked.push(Err(Error::NoData {
+                        file: path.clone(),
+                        folders: folders.join(","),
+                    })),
                     Kind::Broker => asked.push(ask_broker(&file, &folders, question, count).await),
                     _ => asked.push(ask_zookeeper(&folders, question, count)),
                 }
             }
-            Err(failure) => asked.push(Err(failure)),
+            Err(error) => asked.push(Err(error)),
         }
     }
     if asked.is_empty() {
@@ -60,9 +62,7 @@ pub(super) async fn query_servers(
             Some(_) => "zoo.cfg",
             None => "zoo.cfg or server.properties",
         };
-        asked.push(Err(Failure(format!(
-            "No {files} of a server on this machine was found: name it with --config FILE, or other machines with --ssh"
-        ))));
+        asked.push(Err(Error::NothingToAsk(files)));
     }
     asked
 }
@@ -97,7 +97,7 @@ fn read(folders: &[String], question: &Question, count: usize) -> Asked {
         }
     }
     if failures.len() == folders.len() {
-        return Err(Failure(failures.join("; ")));
+        return Err(Error::History(failures));
     }
     failures.iter().for_each(|failure| answer.add_note(failure));
     Ok(answer)
@@ -106,7 +106,7 @@ fn read(folders: &[String], question: &Question, count: usize) -> Asked {
 /// `folders`: `dataDir`, and `dataLogDir` if it is set.
 fn ask_zookeeper(folders: &[String], question: &Question, count: usize) -> Asked {
     let (Some(data_dir), Some(log_dir)) = (folders.first(), folders.last()) else {
-        return Err(Failure::new("dataDir is not set"));
+        return Err(Error::NoDataDir);
     };
     let recorded = read(&folders[..1], question, count)?;
     if !matches!(question, Question::Session(_) | Question::Znode(_)) {
@@ -118,7 +118,10 @@ fn ask_zookeeper(folders: &[String], question: &Question, count: usize) -> Asked
     for (name, value) in question.to_pairs() {
         command.arg(name).arg(value);
     }
-    let failed = |why: String| Failure(format!("{}: {why}", program.display()));
+    let failed = |reason| Error::Command {
+        command: program.display().to_string(),
+        reason,
+    };
     let output = command
         .output()
         .map_err(|error| failed(error.to_string()))?;
@@ -163,24 +166,33 @@ async fn ask_broker(
             }
             Ok(answer)
         }
-        (Err(failure), Err(_)) => Err(failure),
+        (Err(error), Err(_)) => Err(error),
     }
 }
 
 async fn get(host: &str, port: u16, question: &Question) -> io::Result<Answer> {
-    let mut socket = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
-    // HTTP/1.0 has no chunks, and ends the body with the connection.
-    let request = format!(
-        "GET /why?{} HTTP/1.0\r\nHost: localhost\r\n\r\n",
-        question.to_query()
-    );
-    socket.write_all(request.as_bytes()).await?;
-    let mut response = String::new();
-    socket
-        .take(MAX_ANSWER_BYTES)
-        .read_to_string(&mut response)
-        .await?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
-    let status = head.lines().next().unwrap_or("no HTTP");
-    serde_json::from_str(body).map_err(|_| io::Error::other(history::text::format_name(status)))
+    let socket = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
+    // The page answers only to this name, unless it is open to all.
+    let request = hyper::Request::get(format!("/why?{}", question.to_query()))
+        .header(hyper::header::HOST, "localhost");
+    let request = request
+        .body(Empty::<Bytes>::new())
+        .map_err(io::Error::other)?;
+    let opened = hyper::client::conn::http1::handshake(TokioIo::new(socket)).await;
+    let (mut sender, connection) = opened.map_err(io::Error::other)?;
+    // The sender is dropped with the answer, which ends the connection.
+    let answer = async move {
+        let response = sender
+            .send_request(request)
+            .await
+            .map_err(io::Error::other)?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, MAX_ANSWER_BYTES)
+            .collect()
+            .await
+            .map_err(io::Error::other)?;
+        let status = |_| io::Error::other(format!("{:?} {}", head.version, head.status));
+        serde_json::from_slice(&body.to_bytes()).map_err(status)
+    };
+    tokio::join!(answer, connection).0
 }

@@ -1,41 +1,38 @@
-//! Asks ZooKeeper from this machine: each member with `srvr`, their ports, the sizes of znodes, and topics that wait for
-//! their deletion.
+//! Asks ZooKeeper from this machine: each member with `srvr`, their ports, and the sizes of znodes.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
-use broker_common::join_bounded::join_bounded;
-use broker_common::zk::paths;
-use broker_common::zk::protection::apply_login_and_tls;
 use proto::java::properties::Properties;
 use proto::quorum::QuorumServer;
 use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
 use proto::zk::client::Error;
-use proto_client::zk_client::{ClientConfig, OwnedAcl, ZkClient};
+use proto_client::four_letter::{self, Srvr};
+use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
+use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
-use proto_security::tls::{Connector, Settings, Stream};
-use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use proto_runtime::process::java_options::kafka_options;
+use proto_security::tls::{Connector, Settings};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+use super::KafkaSupport;
 use super::certificates::zookeeper_stores;
-use super::checks::is_elsewhere;
-use super::facts::{ConfigFile, Deletion, Ensemble, LAG_TRANSACTIONS, Member, Tree, Znode};
-use super::servers::connectable_host;
-use crate::shared::znodes;
+use super::facts::{ConfigFile, Ensemble, Member, Tree, Znode, connectable_host, is_local};
+use crate::findings::rules::{is_behind, transaction_lag};
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for all steps of one `srvr`.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
+pub const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which a member has to stay behind its leader.
 const LAG_DURATION: Duration = Duration::from_secs(10);
 /// Znodes whose sizes are read, level by level from the root.
 const MAX_ZNODES: usize = 20_000;
 /// Time for the znodes that are read by one check.
-const READ_TIMEOUT: Duration = Duration::from_secs(20);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const ZNODES_PER_ROUND: usize = 256;
 /// Znodes that are kept as facts, the largest first.
 const MAX_REPORTED_ZNODES: usize = 10;
@@ -91,15 +88,13 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
 /// Whether the members can be asked only with TLS: they have no other port, or one for their own machines.
 fn needs_tls(file: &ConfigFile) -> bool {
     let plain = client_ports(file, false);
-    let is_private = file
-        .value("clientPortAddress")
-        .is_some_and(|host| !is_elsewhere(host));
-    let is_apart = plain.iter().any(|target| is_elsewhere(&target.host));
+    let is_private = file.value("clientPortAddress").is_some_and(is_local);
+    let is_apart = plain.iter().any(|target| !is_local(&target.host));
     !client_ports(file, true).is_empty() && (plain.is_empty() || is_private && is_apart)
 }
 
 /// Whether a connection can be made from this machine.
-pub(super) async fn is_open(address: &str) -> bool {
+pub async fn is_open(address: &str) -> bool {
     let connected = timeout(ANSWER_TIMEOUT, TcpStream::connect(address)).await;
     matches!(connected, Ok(Ok(_)))
 }
@@ -107,7 +102,7 @@ pub(super) async fn is_open(address: &str) -> bool {
 enum Answer {
     Serves {
         mode: String,
-        zxid: u64,
+        zxid: i64,
     },
     /// the port is open
     DoesNotServe,
@@ -117,38 +112,24 @@ enum Answer {
 }
 
 async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
-    let connecting = TcpStream::connect(address(&target.host, target.port));
-    let Ok(Ok(socket)) = timeout(ANSWER_TIMEOUT, connecting).await else {
-        return Answer::Closed;
-    };
-    let exchange = async {
-        let mut stream = match tls {
-            Some(tls) => tls.connect(&target.host, socket).await?,
-            None => Stream::Plain(socket),
-        };
-        stream.write_all(b"srvr").await?;
-        stream.flush().await?;
-        let mut text = Vec::new();
-        let read = stream.take(1 << 16).read_to_end(&mut text).await;
-        // a server may close without ending its TLS
-        match read {
-            Err(error) if text.is_empty() => Err(error),
-            _ => std::io::Result::Ok(String::from_utf8_lossy(&text).into_owned()),
+    let query = Srvr::query(&target.host, target.port, tls, ANSWER_TIMEOUT);
+    match timeout(QUERY_TIMEOUT, query).await {
+        Ok(Ok(Srvr {
+            mode: Some(mode),
+            zxid,
+            ..
+        })) => Answer::Serves {
+            mode,
+            zxid: zxid.unwrap_or(0),
+        },
+        Ok(Err(four_letter::Error::Connect(_))) => Answer::Closed,
+        Ok(Err(four_letter::Error::Exchange(error)))
+            if error.kind() == std::io::ErrorKind::InvalidData =>
+        {
+            Answer::Refused(format!("{}: {error}", target.host))
         }
-    };
-    let text = match timeout(ANSWER_TIMEOUT, exchange).await {
-        Ok(Ok(text)) => text,
-        Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidData => {
-            return Answer::Refused(format!("{}: {error}", target.host));
-        }
-        _ => return Answer::DoesNotServe,
-    };
-    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
-    let zxid = field("Zxid: 0x").and_then(|zxid| u64::from_str_radix(zxid, 16).ok());
-    field("Mode: ").map_or(Answer::DoesNotServe, |mode| Answer::Serves {
-        mode: mode.to_owned(),
-        zxid: zxid.unwrap_or(0),
-    })
+        _ => Answer::DoesNotServe,
+    }
 }
 
 async fn query_servers(targets: &[Target], tls: Option<&Connector>) -> Vec<Answer> {
@@ -167,9 +148,8 @@ async fn measure_lags(leader: &Target, targets: &[Target], tls: Option<&Connecto
     let Answer::Serves { zxid: latest, .. } = query_server(leader, tls).await else {
         return vec![0; targets.len()];
     };
-    let epoch_start = latest >> 32 << 32;
     let lag = |answer: &Answer| match answer {
-        Answer::Serves { zxid, .. } => latest.saturating_sub(epoch_start.max(*zxid)),
+        Answer::Serves { zxid, .. } => transaction_lag(latest, *zxid),
         _ => 0,
     };
     query_servers(targets, tls).await.iter().map(lag).collect()
@@ -200,7 +180,11 @@ async fn to_member(target: &Target, answer: &Answer) -> Member {
 }
 
 /// The ensemble of a `zoo.cfg` as this machine sees it. With TLS the doctor shows the certificate of the server.
-pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties) -> Ensemble {
+pub(super) async fn inspect_ensemble(
+    file: &ConfigFile,
+    properties: &Properties,
+    kafka: Option<&dyn KafkaSupport>,
+) -> Ensemble {
     let refused = |why: String| Ensemble {
         refusal: Some(why),
         ..Ensemble::default()
@@ -214,7 +198,7 @@ pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties)
     });
     let connector = match connector.transpose() {
         Ok(connector) => connector,
-        Err(why) => return refused(why),
+        Err(error) => return refused(error.to_string()),
     };
     let tls = connector.as_deref();
     let targets = client_ports(file, tls.is_some());
@@ -228,7 +212,7 @@ pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties)
     let mut members = join_bounded(each.map(|(to, answer)| to_member(to, answer)).collect()).await;
     if let Some(leader) = members.iter().position(Member::is_leader) {
         let first = measure_lags(&targets[leader], &targets, tls).await;
-        if first.iter().any(|lag| *lag >= LAG_TRANSACTIONS) {
+        if first.iter().any(|lag| is_behind(*lag)) {
             sleep(LAG_DURATION).await;
             let second = measure_lags(&targets[leader], &targets, tls).await;
             for (member, (first, second)) in members.iter_mut().zip(first.into_iter().zip(second)) {
@@ -238,7 +222,7 @@ pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties)
     }
     let serving = members.iter().find(|member| member.mode.is_some());
     let tree = match serving {
-        Some(member) => inspect_tree(&member.address, connector).await,
+        Some(member) => inspect_tree(&member.address, connector, kafka).await,
         None => Ok(None),
     };
     Ensemble {
@@ -248,12 +232,8 @@ pub(super) async fn inspect_ensemble(file: &ConfigFile, properties: &Properties)
     }
 }
 
-/// A session with the login that `KAFKA_OPTS` names. `None`: no server answers.
-async fn open_session(
-    mut config: ClientConfig,
-    tls_file: Option<&str>,
-) -> Result<Option<ZkClient>, String> {
-    apply_login_and_tls(&mut config, tls_file)?;
+/// Opens a session. `None`: no server answers.
+pub async fn open_session(config: ClientConfig) -> Result<Option<ZkClient>, String> {
     let (client, _) = ZkClient::connect(config).map_err(|error| error.to_string())?;
     match client.wait_connected(ANSWER_TIMEOUT).await {
         Ok(()) => Ok(Some(client)),
@@ -263,10 +243,23 @@ async fn open_session(
 }
 
 /// The error is the reason why the doctor may not read the root.
-async fn inspect_tree(server: &str, tls: Option<Arc<Connector>>) -> Result<Option<Tree>, String> {
+async fn inspect_tree(
+    server: &str,
+    tls: Option<Arc<Connector>>,
+    kafka: Option<&dyn KafkaSupport>,
+) -> Result<Option<Tree>, String> {
     let mut config = ClientConfig::new(server, SESSION_TIMEOUT);
     config.tls = tls;
-    let Some(client) = open_session(config, None).await? else {
+    match kafka {
+        Some(kafka) => kafka.protect_session(&mut config)?,
+        None => {
+            let login = LoginProperties::from_options(&kafka_options());
+            login
+                .apply(&mut config)
+                .map_err(|error| error.to_string())?;
+        }
+    }
+    let Some(client) = open_session(config).await? else {
         return Ok(None);
     };
     let mut tree = Tree::default();
@@ -274,9 +267,7 @@ async fn inspect_tree(server: &str, tls: Option<Arc<Connector>>) -> Result<Optio
     let read = timeout(READ_TIMEOUT, read_tree(&client, &mut tree)).await;
     let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
     match read {
-        Ok(Err(error)) if !znodes::has_code(&error, ErrorCode::ConnectionLoss) => {
-            Err(error.to_string())
-        }
+        Ok(Err(error)) if error.code() != Some(ErrorCode::ConnectionLoss) => Err(error.to_string()),
         _ => Ok(Some(tree)),
     }
 }
@@ -315,47 +306,4 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
         largest.truncate(MAX_REPORTED_ZNODES);
     }
     Ok(())
-}
-
-/// Topics that are marked for deletion in the ZooKeeper of a `server.properties`. Other checks report a ZooKeeper that
-/// does not answer.
-pub(super) async fn read_pending_deletions(file: &ConfigFile) -> Vec<Deletion> {
-    let Some(connect) = file.value("zookeeper.connect") else {
-        return Vec::new();
-    };
-    let has_tls = file.has_value("zookeeper.ssl.client.enable", "true");
-    let config = ClientConfig::new(connect, SESSION_TIMEOUT);
-    let Ok(Some(client)) = open_session(config, has_tls.then_some(file.path.as_str())).await else {
-        return Vec::new();
-    };
-    let read = timeout(READ_TIMEOUT, read_deletions(&client)).await;
-    let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
-    read.ok().flatten().unwrap_or_default()
-}
-
-async fn read_deletions(client: &ZkClient) -> Option<Vec<Deletion>> {
-    let running = znodes::children(client, paths::BROKER_IDS, false).await;
-    let running = running.ok()?;
-    let marked = znodes::children(client, paths::DELETE_TOPICS, false).await;
-    let mut found = Vec::new();
-    for topic in marked.ok()? {
-        let Ok(Some(mark)) = client.exists(&paths::delete_topic(&topic), false).await else {
-            continue;
-        };
-        let assignment = znodes::read(client, &paths::topic(&topic), false).await;
-        let assignment = assignment.ok().flatten().unwrap_or_default();
-        let assignment: Value = serde_json::from_slice(&assignment).unwrap_or_default();
-        let partitions = assignment["partitions"].as_object().into_iter().flatten();
-        let replicas = partitions.filter_map(|(_, ids)| ids.as_array()).flatten();
-        let absent: BTreeSet<i64> = replicas
-            .filter_map(Value::as_i64)
-            .filter(|id| !running.contains(&id.to_string()))
-            .collect();
-        found.push(Deletion {
-            topic,
-            waited_ms: now_ms() - mark.ctime,
-            absent_brokers: absent.into_iter().collect(),
-        });
-    }
-    Some(found)
 }

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::shell_word;
 use proto::java::properties::decode_long;
+use proto_runtime::format::text::format_size;
 
-use crate::doctor::facts::{ConfigFile, Facts, Kind, LAG_TRANSACTIONS, MAX_BUFFER_OPTION, Machine};
-use crate::doctor::finding::Finding;
+use crate::doctor::facts::{ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine};
+use crate::findings::rules::is_behind;
+use crate::findings::{Finding, Rule};
 
 /// Default of `jute.maxbuffer`.
 const MAX_BUFFER_BYTES: u64 = 0xf_ffff;
@@ -41,21 +43,28 @@ pub(super) fn check_myid(facts: &Facts) -> Vec<Finding> {
                         "write the number of this machine: echo N > {}",
                         shell_word(&file.path)
                     );
-                    found.push(Finding::error(sentence, command).at_key(machine, file, "myid"));
+                    found.push(
+                        Rule::MyId
+                            .error(sentence, command)
+                            .at_key(machine, file, "myid"),
+                    );
                 }
             }
             // files alone may be those of several machines
             if !machine.name.is_empty() && is_here(Kind::MyId).next().is_none() {
                 let folder = config.value("dataDir").unwrap_or("dataDir");
                 found.push(
-                    Finding::error(
-                        format!("{folder}/myid is missing: this server does not know its number"),
-                        format!(
-                            "write the number of this machine: echo N > {}/myid",
-                            shell_word(folder)
-                        ),
-                    )
-                    .at_key(machine, config, "dataDir"),
+                    Rule::MyId
+                        .error(
+                            format!(
+                                "{folder}/myid is missing: this server does not know its number"
+                            ),
+                            format!(
+                                "write the number of this machine: echo N > {}/myid",
+                                shell_word(folder)
+                            ),
+                        )
+                        .at_key(machine, config, "dataDir"),
                 );
             }
         }
@@ -74,14 +83,14 @@ pub(super) fn check_duplicate_myid(facts: &Facts) -> Vec<Finding> {
             );
             let sentence =
                 format!("myid is {id}, as in {first}: one of the two servers cannot join");
-            Finding::error(sentence, command)
+            Rule::MyIdTwice.error(sentence, command)
         },
         "myid",
     )
 }
 
 /// Findings for each file whose number an earlier one has.
-pub(super) fn find_duplicates<'a>(
+pub fn find_duplicates<'a>(
     files: impl Iterator<Item = (&'a Machine, &'a ConfigFile)>,
     number: impl Fn(&ConfigFile) -> Option<i64>,
     finding: impl Fn(i64, &str, &ConfigFile) -> Finding,
@@ -122,7 +131,11 @@ pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
         let sentence = format!("server.{id} is not the same as in {}", first.path);
         let command = "give all servers the same server.N lines, and restart one after the other";
         let key = format!("server.{id}");
-        Some(Finding::error(sentence, command).at_key(machine, file, &key))
+        Some(
+            Rule::Members
+                .error(sentence, command)
+                .at_key(machine, file, &key),
+        )
     });
     differs.collect()
 }
@@ -141,7 +154,11 @@ pub(super) fn check_ticks(facts: &Facts) -> Vec<Finding> {
                 let [here, there] = [here, there].map(|value| value.unwrap_or("not set"));
                 let sentence = format!("{key} is {here}, and {there} in {}", first.path);
                 let command = format!("set the same {key} on all servers");
-                found.push(Finding::warning(sentence, command).at_key(machine, file, key));
+                found.push(
+                    Rule::Ticks
+                        .warning(sentence, command)
+                        .at_key(machine, file, key),
+                );
             }
         }
     }
@@ -169,7 +186,11 @@ pub(super) fn check_even_voters(facts: &Facts) -> Vec<Finding> {
         count - 1
     );
     let command = "add a server, or let one observe: server.N=HOST:2888:3888:observer";
-    vec![Finding::warning(sentence, command).at_key(machine, file, "")]
+    vec![
+        Rule::EvenVoters
+            .warning(sentence, command)
+            .at_key(machine, file, ""),
+    ]
 }
 
 pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
@@ -184,7 +205,11 @@ pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
     };
     let sentence = format!("most servers run on {host}: its loss ends all writes");
     let command = "put each server on a machine of its own: server.N=HOST:2888:3888";
-    vec![Finding::warning(sentence, command).at_key(machine, file, "")]
+    vec![
+        Rule::OneHost
+            .warning(sentence, command)
+            .at_key(machine, file, ""),
+    ]
 }
 
 pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
@@ -193,7 +218,9 @@ pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
     off.map(|(machine, file)| {
         let sentence = "old snapshots and logs are never deleted";
         let command = "set autopurge.purgeInterval=24";
-        Finding::warning(sentence, command).at_key(machine, file, "autopurge.purgeInterval")
+        Rule::Purge
+            .warning(sentence, command)
+            .at_key(machine, file, "autopurge.purgeInterval")
     })
     .collect()
 }
@@ -210,16 +237,18 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
     let one = |address: &str| {
         let command = "on that machine: systemctl start zookeeper";
         match (has_quorum, members.len()) {
-            (_, 1) => Finding::error(format!("ZooKeeper at {address} does not answer"), command),
+            (_, 1) => {
+                Rule::ServerDown.error(format!("ZooKeeper at {address} does not answer"), command)
+            }
             (true, _) => {
                 let sentence =
                     format!("ZooKeeper at {address} does not answer; {serving} others serve");
-                Finding::warning(sentence, command)
+                Rule::ServerDown.warning(sentence, command)
             }
             (false, _) => {
                 let sentence =
                     format!("ZooKeeper at {address} does not serve, and there is no majority");
-                Finding::error(sentence, command)
+                Rule::ServerDown.error(sentence, command)
             }
         }
     };
@@ -228,14 +257,14 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn check_lag(facts: &Facts) -> Vec<Finding> {
     let members = facts.members().iter();
-    let lagging = members.filter(|member| member.lag >= LAG_TRANSACTIONS);
+    let lagging = members.filter(|member| is_behind(member.lag));
     lagging
         .map(|member| {
             let sentence = format!(
                 "ZooKeeper at {} stays {} transactions behind its leader",
                 member.address, member.lag
             );
-            Finding::warning(sentence, "on that machine: iostat -x 1")
+            Rule::ServerBehind.warning(sentence, "on that machine: iostat -x 1")
         })
         .collect()
 }
@@ -255,14 +284,14 @@ pub(super) fn check_init_limit(facts: &Facts) -> Vec<Finding> {
         let limit_ms = ticks.saturating_mul(tick_ms);
         (sending_ms > limit_ms / 2).then(|| {
             let sentence = format!(
-                "a snapshot of {} MB takes {} s at {mbits} Mbit/s, and initLimit allows {} s: a new member may fail to join",
-                bytes >> 20,
+                "a snapshot of {} takes {} s at {mbits} Mbit/s, and initLimit allows {} s: a new member may fail to join",
+                format_size(bytes),
                 sending_ms / 1000,
                 limit_ms / 1000
             );
             let ticks = (sending_ms * 4).div_ceil(tick_ms.max(1));
             let command = format!("set initLimit={ticks} on all servers");
-            Finding::warning(sentence, command).at_key(machine, file, "initLimit")
+            Rule::InitLimit.warning(sentence, command).at_key(machine, file, "initLimit")
         })
     });
     slow.collect()
@@ -285,11 +314,11 @@ pub(super) fn check_znode_sizes(facts: &Facts) -> Vec<Finding> {
         (bytes > limit / 5 * 4).then(|| {
             let path = &znode.path;
             let sentence = format!(
-                "{path} has {} KB of {part}, and jute.maxbuffer allows {} KB",
-                bytes >> 10,
-                limit >> 10
+                "{path} has {} of {part}, and jute.maxbuffer allows {}",
+                format_size(bytes),
+                format_size(limit)
             );
-            Finding::warning(sentence, format!("zkCli.sh stat {}", shell_word(path)))
+            Rule::LargeZnode.warning(sentence, format!("zkCli.sh stat {}", shell_word(path)))
         })
     });
     large.collect()

@@ -3,21 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use broker_common::config::{keys, strip_listener_prefix};
 use proto::kafka::{ApiKey, ErrorCode};
 use proto_security::secrets::{is_secret, mentions_secret, shown_value};
 use serde_json::Value;
 
+use super::KafkaSupport;
 use super::facts::{
     ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Unanswered, ZOOKEEPER_MIN_FREE,
 };
 
 const LEFT_OUT: &str = "[left out]";
 
-/// Keys of Kafka's authorizer, which its table does not have.
-const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
-
-/// Keys of `zoo.cfg` that checks read, or that a bug report needs. The server's table is not part of the tools.
+/// Keys of `zoo.cfg` that checks read, or that a bug report needs. The server's table is not part of this crate.
 const ZOOKEEPER_KEYS: &str = "4lw.commands.whitelist admin.enableServer admin.forceHttps admin.needClientAuth \
     admin.restore.enabled admin.serverAddress admin.serverPort admin.snapshot.enabled audit.enable autopurge.purgeInterval \
     autopurge.snapRetainCount client.portUnification clientPort clientPortAddress cnxTimeout dataDir dataLogDir \
@@ -42,14 +39,11 @@ const MAX_WORD_LETTERS: usize = 16;
 const MAX_CAPITALS: usize = 5;
 
 /// Whether a file of this kind has such a key. Any other line may be a part of a secret.
-pub(super) fn is_known_key(kind: Kind, key: &str) -> bool {
+pub(super) fn is_known_key(kind: Kind, key: &str, kafka: Option<&dyn KafkaSupport>) -> bool {
     let is_among = |keys: &str, key: &str| keys.split(' ').any(|known| known == key);
     match kind {
         Kind::MyId => key == "myid",
-        Kind::Broker => {
-            keys::broker_key(strip_listener_prefix(key).unwrap_or(key)).is_some()
-                || AUTHORIZER_KEYS.contains(&key)
-        }
+        Kind::Broker => kafka.is_some_and(|kafka| kafka.is_known_key(key)),
         Kind::ZooKeeper => {
             let of_tls = key.strip_prefix("ssl.quorum.").or(key.strip_prefix("ssl."));
             let is_numbered = key.split_once('.').is_some_and(|(family, number)| {
@@ -87,9 +81,10 @@ fn keep_plain(value: &mut Value, kept: &mut BTreeSet<String>) {
 }
 
 /// The doctor of an older version sends all lines of a file.
-fn keep_known_entries(file: &mut ConfigFile) {
+fn keep_known_entries(file: &mut ConfigFile, kafka: Option<&dyn KafkaSupport>) {
     let kind = file.kind;
-    file.entries.retain(|(key, ..)| is_known_key(kind, key));
+    file.entries
+        .retain(|(key, ..)| is_known_key(kind, key, kafka));
     for (key, value, _) in &mut file.entries {
         *value = shown_value(key, value.trim()).replace(", ", ",");
     }
@@ -103,14 +98,21 @@ pub(super) struct Harmless {
 }
 
 impl Harmless {
-    pub(super) fn new(facts: &Facts) -> serde_json::Result<Self> {
+    pub(super) fn new(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> serde_json::Result<Self> {
         let mut machines = facts.machines.clone();
         let files = machines.iter_mut().flat_map(|machine| &mut machine.files);
-        files.for_each(keep_known_entries);
+        files.for_each(|file| keep_known_entries(file, kafka));
         // as JSON, so that the rule also holds for a field that is added later
         let (mut machines, mut names) = (serde_json::to_value(machines)?, BTreeSet::new());
         keep_plain(&mut machines, &mut names);
-        let machines: Vec<Machine> = serde_json::from_value(machines)?;
+        let mut machines: Vec<Machine> = serde_json::from_value(machines)?;
+        for (shown, machine) in machines.iter_mut().zip(&facts.machines) {
+            if is_plain(&machine.version.replace([' ', '(', ')', '+'], "")) {
+                shown.version.clone_from(&machine.version);
+            }
+        }
+        let keys = kafka.into_iter().flat_map(|kafka| kafka.keys());
+        names.extend(keys.filter(|key| !is_secret(key)).map(str::to_owned));
         let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
         names.extend(topics.map(|topic| topic.name.clone()));
         names.extend(LOG_NAMES.map(str::to_owned));
@@ -125,11 +127,10 @@ impl Harmless {
                 Unanswered::Silent(_) => Unanswered::Silent(LEFT_OUT.to_owned()),
             })
         });
-        let restart = facts.restart;
         let facts = Facts {
             machines,
             kafka,
-            restart,
+            ..*facts
         };
         Ok(Self { facts, names })
     }
@@ -182,7 +183,6 @@ impl Harmless {
             || is_number(word)
             || self.names.contains(word)
             || name.is_some_and(|(name, _)| self.names.contains(name))
-            || keys::broker_key(word).is_some() && !is_secret(word)
     }
 }
 
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn log_lines_keep_only_harmless_words() {
-        let harmless = Harmless::new(&Facts::default()).unwrap();
+        let harmless = Harmless::new(&Facts::default(), None).unwrap();
         for (message, kept) in [
             ("[KafkaServer id=1] started", "[KafkaServer id=1] started"),
             (

@@ -5,9 +5,8 @@ use std::net::IpAddr;
 
 use proto::escape::name_or;
 
-use super::brokers::host_of;
-use crate::doctor::facts::{Facts, Kind, Machine};
-use crate::doctor::finding::Finding;
+use crate::doctor::facts::{Facts, Kind, Machine, host_of};
+use crate::findings::{Finding, Rule};
 
 /// A server that listens on a name with a loopback address, such as Debian's 127.0.1.1, is hidden from the others.
 fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
@@ -35,7 +34,11 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
             if let Some(address) = first.filter(|address| address.is_loopback()) {
                 let sentence =
                     format!("{host} is {address} here: other machines cannot reach this server");
-                found.push(Finding::error(sentence, command).at_key(machine, file, key));
+                found.push(
+                    Rule::NameDiffers
+                        .error(sentence, command)
+                        .at_key(machine, file, key),
+                );
             }
         }
     }
@@ -60,14 +63,18 @@ pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
                 let sentence = format!("{host} is {here} here, and {there} on {}", first.name);
                 let host = name_or(host, "HOST");
                 let command = format!("getent hosts {host} on both, then correct /etc/hosts");
-                found.push(Finding::error(sentence, command).on_machine(machine));
+                found.push(
+                    Rule::NameDiffers
+                        .error(sentence, command)
+                        .on_machine(machine),
+                );
             }
         }
     }
     found
 }
 
-fn firewall_command(address: &str) -> String {
+pub fn firewall_command(address: &str) -> String {
     let port = name_or(address.rsplit(':').next().unwrap_or_default(), "PORT");
     let host = name_or(host_of(address), "HOST");
     format!("on {host}, for the address of this machine: ufw allow from ADDRESS to any port {port}")
@@ -81,18 +88,12 @@ pub(super) fn check_reachable_ports(facts: &Facts) -> Vec<Finding> {
         let running = members.filter(|member| facts.has_answered(member));
         for address in running.flat_map(|member| &member.closed) {
             let sentence = format!("{address} cannot be reached from here, and its server runs");
-            found.push(Finding::error(sentence, firewall_command(address)).on_machine(machine));
+            found.push(
+                Rule::PortClosed
+                    .error(sentence, firewall_command(address))
+                    .on_machine(machine),
+            );
         }
-    }
-    let Some(kafka) = facts.kafka() else {
-        return found;
-    };
-    let brokers = kafka.brokers.iter();
-    for (id, address) in brokers.filter(|(id, _)| kafka.unreachable.contains(*id)) {
-        let sentence = format!(
-            "{address} cannot be reached from here, and broker {id} is registered with that address"
-        );
-        found.push(Finding::error(sentence, firewall_command(address)));
     }
     found
 }

@@ -10,21 +10,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use broker_common::clock::now_ms;
-use proto::java::properties::Properties;
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::net::port_holder;
+use proto_runtime::process::clock::now_ms;
 
-use super::checks::is_elsewhere;
 use super::facts::{
     ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
+    is_local,
 };
 use super::harmless::is_known_key;
-use super::{certificates, storage, zookeeper};
-use crate::errors::Failure;
-
-/// Default of `log.dir`.
-pub(crate) const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
+use super::{KafkaSupport, certificates, storage, zookeeper};
+use crate::tool::Error;
+use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties};
 
 /// Files whose owners are compared: deeper ones were made by the same server.
 const MAX_COMPARED_FILES: usize = 10_000;
@@ -32,92 +29,23 @@ const MAX_COMPARED_FILES: usize = 10_000;
 /// Bits of a Raspberry Pi's `get_throttled`: too low a voltage now, and since the start.
 const LOW_VOLTAGE: u64 = 0x1_0001;
 
-/// Returns the files of `--config`, or those of the installation. A folder stands for its `zoo.cfg` and `server.properties`.
-pub(crate) fn config_paths(named: &[String]) -> Vec<String> {
-    if named.is_empty() {
-        return installed_config_paths();
+/// Reads a configuration file without its unknown keys.
+pub fn read_config_file(path: &str, kafka: Option<&dyn KafkaSupport>) -> Result<ConfigFile, Error> {
+    let mut file = ConfigFile::read(path)?;
+    let kind = file.kind;
+    if kind == Kind::Broker && kafka.is_none() {
+        return Err(Error::NeedsKafka(path.to_owned()));
     }
-    let mut paths = Vec::new();
-    for path in named {
-        let inside = ["zoo.cfg", "server.properties"].map(|name| Path::new(path).join(name));
-        let inside: Vec<_> = inside.iter().filter(|file| file.exists()).collect();
-        if inside.is_empty() {
-            paths.push(path.clone());
-        }
-        paths.extend(inside.iter().map(|file| file.display().to_string()));
-    }
-    paths
-}
-
-/// The configuration of the installation that this program belongs to.
-fn installed_config_paths() -> Vec<String> {
-    let program = std::env::current_exe().and_then(|path| path.canonicalize());
-    let Ok(program) = program else {
-        return Vec::new();
-    };
-    let kafka = program.ancestors().nth(2).map(Path::to_owned);
-    let Some(kafka) = kafka else {
-        return Vec::new();
-    };
-    let zookeeper = kafka.with_file_name("zookeeper");
-    let files = [
-        zookeeper.join("conf/zoo.cfg"),
-        kafka.join("config/server.properties"),
-    ];
-    let files = files.iter().filter(|file| file.exists());
-    files.map(|file| file.display().to_string()).collect()
-}
-
-fn read(path: &str) -> Result<Properties, Failure> {
-    if Path::new(path).is_dir() {
-        return Err(Failure(format!(
-            "{path} is a folder: name a zoo.cfg or a server.properties"
-        )));
-    }
-    let text = std::fs::read(path).map_err(|error| Failure(format!("{path}: {error}")))?;
-    Properties::parse(path, &text).map_err(|error| Failure(error.to_string()))
-}
-
-/// A `zoo.cfg`, `server.properties` or `myid`, by its name and its keys.
-pub(crate) fn read_config_file(path: &str) -> Result<ConfigFile, Failure> {
-    if Path::new(path)
-        .file_name()
-        .is_some_and(|name| name == "myid")
-    {
-        let id = std::fs::read_to_string(path);
-        let id = id.map_err(|error| Failure(format!("{path}: {error}")))?;
-        let mut properties = Properties::new(path);
-        properties.set("myid".to_owned(), id.trim().to_owned(), 1);
-        return Ok(ConfigFile::new(Kind::MyId, path, &properties));
-    }
-    let mut properties = read(path)?;
-    let has = |key: &str| properties.value(key).is_some();
-    let kind = if has("dataDir") {
-        Kind::ZooKeeper
-    } else if ["zookeeper.connect", "broker.id", "log.dirs"]
-        .iter()
-        .any(|key| has(key))
-    {
-        Kind::Broker
-    } else {
-        return Err(Failure(format!(
-            "{path} is neither a zoo.cfg (dataDir is missing) nor a server.properties (zookeeper.connect is missing)"
-        )));
-    };
-    // members that were changed while the ensemble ran
-    let dynamic = properties
-        .trimmed_value("dynamicConfigFile")
-        .map(str::to_owned);
-    if let Some(members) = dynamic.and_then(|file| read(&file).ok()) {
-        for member in members.iter() {
-            properties.set(member.key.clone(), member.value.clone(), 0);
-        }
-    }
-    Ok(ConfigFile::new(kind, path, &properties))
+    file.entries
+        .retain(|(key, ..)| is_known_key(kind, key, kafka));
+    Ok(file)
 }
 
 /// Reads this machine, and asks ZooKeeper as these files name it.
-pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
+pub(super) async fn inspect(
+    paths: &[String],
+    kafka: Option<&dyn KafkaSupport>,
+) -> Result<Machine, Error> {
     let root = Path::new("/");
     let mut machine = Machine {
         name: proto_runtime::net::names::host_name(),
@@ -130,7 +58,7 @@ pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
         ..Machine::default()
     };
     for path in paths {
-        let mut file = read_config_file(path)?;
+        let mut file = read_config_file(path, kafka)?;
         let server = find_server_process(&file);
         let pid = server.as_ref().map(|server| server.pid);
         if let Some(checked) = run_check(&file, pid) {
@@ -147,15 +75,23 @@ pub(super) async fn inspect(paths: &[String]) -> Result<Machine, Failure> {
         }
         add_folders(&mut machine, &file);
         add_hosts(&mut machine, &file);
-        let with_secrets = read(path)?;
-        let certificates = certificates::read(file.kind, &with_secrets);
-        machine.certificates.extend(certificates);
-        match file.kind {
-            Kind::ZooKeeper if machine.ensemble.members.is_empty() => {
-                machine.ensemble = zookeeper::inspect_ensemble(&file, &with_secrets).await;
+        let with_secrets = read_properties(path)?;
+        match (file.kind, kafka) {
+            (Kind::ZooKeeper, _) => {
+                let stores = certificates::all_zookeeper_stores(&with_secrets);
+                machine.certificates.extend(certificates::read(&stores));
+                if machine.ensemble.members.is_empty() {
+                    machine.ensemble =
+                        zookeeper::inspect_ensemble(&file, &with_secrets, kafka).await;
+                }
             }
-            Kind::Broker if machine.deletions.is_empty() => {
-                machine.deletions = zookeeper::read_pending_deletions(&file).await;
+            (Kind::Broker, Some(kafka)) => {
+                machine
+                    .certificates
+                    .extend(certificates::read(&kafka.stores(&with_secrets)));
+                if machine.deletions.is_empty() {
+                    machine.deletions = kafka.read_deletions(&file).await;
+                }
             }
             _ => {}
         }
@@ -182,7 +118,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
         let path = Path::new(&path);
         if key == "dataDir" {
             let myid = path.join("myid").display().to_string();
-            machine.files.extend(read_config_file(&myid).ok());
+            machine.files.extend(ConfigFile::read(&myid).ok());
         }
         if let Some(folder) = &mut folder {
             folder.snapshot_bytes = storage::snapshot_bytes(path);
@@ -223,7 +159,8 @@ fn add_options(file: &mut ConfigFile, pid: u32) {
         let key = name.strip_prefix("-Dzookeeper.").unwrap_or(name);
         let is_read =
             [MAX_BUFFER_OPTION, ZOOKEEPER_MIN_FREE].contains(&key) || key.starts_with("admin.");
-        (is_read && is_known_key(file.kind, key)).then(|| (key.to_owned(), value.to_owned(), 0))
+        (is_read && is_known_key(file.kind, key, None))
+            .then(|| (key.to_owned(), value.to_owned(), 0))
     });
     let mut entries: Vec<_> = options.collect();
     entries.append(&mut file.entries);
@@ -304,7 +241,7 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
     let mut named = Vec::new();
     for (_, path) in &folders {
         let folder = start.join(path);
-        let meta = read(&folder.join("meta.properties").display().to_string()).ok();
+        let meta = read_properties(&folder.join("meta.properties").display().to_string()).ok();
         let id: Option<i64> = meta.and_then(|meta| meta.trimmed_value("broker.id")?.parse().ok());
         file.stored_ids.extend(id.map(|id| (path.clone(), id)));
         named.extend(folder.canonicalize().ok());
@@ -344,6 +281,11 @@ fn find_server_process(file: &ConfigFile) -> Option<Server> {
         }
         let command = std::fs::read_to_string(folder.join("cmdline")).ok()?;
         let mut arguments = command.split('\0').filter(|argument| !argument.is_empty());
+        // `zk-server` also runs ZooKeeper's tools, this one included, each under a name of its own.
+        let started_as = Path::new(arguments.next()?).file_name()?.to_string_lossy();
+        if started_as.starts_with("zk-") && started_as != "zk-server" {
+            return None;
+        }
         let has_file =
             arguments.any(|one| Path::new(one).canonicalize().is_ok_and(|p| p == wanted));
         let program = std::fs::read_link(folder.join("exe")).unwrap_or_default();
@@ -412,15 +354,26 @@ fn inspect_folder(path: &str) -> Option<Folder> {
         free_inodes: volume.free_inodes,
         is_volatile: proto_runtime::process::folders::is_tmpfs(folder)
             || folder.starts_with("/tmp"),
-        foreign: foreign_files(folder),
+        foreign: folder
+            .metadata()
+            .ok()
+            .and_then(|found| foreign_files(folder, found.uid())),
         card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),
         ..Folder::default()
     })
 }
 
-/// Files in a data folder, and in its folders, that belong to another user than the folder.
-fn foreign_files(folder: &Path) -> Option<(usize, String)> {
-    let owner = folder.metadata().ok()?.uid();
+/// Whether the owner of a file is of no concern to a server, which only reads `myid`. Operators write it with `sudo`.
+fn may_have_any_owner(path: &Path) -> bool {
+    const READABLE_BY_ALL: u32 = 0o004;
+    path.ends_with("myid")
+        && path
+            .metadata()
+            .is_ok_and(|found| found.mode() & READABLE_BY_ALL != 0)
+}
+
+/// Files in a data folder, and in its folders, that do not belong to `owner`.
+fn foreign_files(folder: &Path, owner: u32) -> Option<(usize, String)> {
     let list = |folder: &Path| {
         let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
         entries.map(|entry| entry.path()).collect::<Vec<_>>()
@@ -434,6 +387,7 @@ fn foreign_files(folder: &Path) -> Option<(usize, String)> {
     let is_foreign = |path: &PathBuf| {
         path.symlink_metadata()
             .is_ok_and(|found| found.uid() != owner)
+            && !may_have_any_owner(path)
     };
     let foreign: Vec<PathBuf> = all.filter(is_foreign).collect();
     let first = foreign.first()?.display().to_string();
@@ -457,7 +411,7 @@ fn add_hosts(machine: &mut Machine, file: &ConfigFile) {
     }));
     for host in hosts {
         let name = host.trim_start_matches('[').trim_end_matches(']');
-        if name.is_empty() || is_every_interface(name) || !is_elsewhere(&host) {
+        if name.is_empty() || is_every_interface(name) || is_local(&host) {
             continue;
         }
         match (name, 0).to_socket_addrs() {
@@ -523,17 +477,34 @@ mod tests {
     }
 
     #[test]
+    fn myid_of_another_user_is_foreign_only_if_it_is_private() {
+        use std::os::unix::fs::PermissionsExt;
+
+        let dir = tempfile::tempdir().unwrap();
+        let server = dir.path().metadata().unwrap().uid() + 1;
+        let foreign_with = |name: &str, mode| {
+            let path = dir.path().join(name);
+            std::fs::write(&path, "1").unwrap();
+            std::fs::set_permissions(&path, PermissionsExt::from_mode(mode)).unwrap();
+            foreign_files(dir.path(), server).map(|(count, _)| count)
+        };
+        assert_eq!(foreign_with("myid", 0o600), Some(1));
+        assert_eq!(foreign_with("myid", 0o644), None);
+        assert_eq!(foreign_with("log.1", 0o644), Some(1));
+    }
+
+    #[test]
     fn folder_on_disk_is_described_and_passwords_stay_out() {
         let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
         let folder = inspect_folder(dir.path().to_str().unwrap()).unwrap();
         assert!(folder.total_bytes >= folder.free_bytes && folder.total_bytes > 0);
         assert_eq!(folder.foreign, None);
-        let path = dir.path().join("server.properties");
-        std::fs::write(&path, "broker.id=1\nssl.key.password=geheim\n").unwrap();
-        let file = read_config_file(path.to_str().unwrap()).unwrap();
-        assert_eq!(file.kind, Kind::Broker);
-        assert_eq!(file.value("ssl.key.password"), Some("[hidden]"));
+        let path = dir.path().join("zoo.cfg");
+        std::fs::write(&path, "dataDir=/a\nssl.keyStore.password=geheim\ngeheim\n").unwrap();
+        let file = read_config_file(path.to_str().unwrap(), None).unwrap();
+        assert_eq!((file.kind, file.entries.len()), (Kind::ZooKeeper, 2));
+        assert_eq!(file.value("ssl.keyStore.password"), Some("[hidden]"));
         std::fs::write(&path, "a=b\n").unwrap();
-        assert!(read_config_file(path.to_str().unwrap()).is_err());
+        assert!(read_config_file(path.to_str().unwrap(), None).is_err());
     }
 }

@@ -1,0 +1,57 @@
+//! Assertions for servers that were set up by the manual: the doctor finds nothing, and the logs have no warning.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    reason = "a test: reads logs"
+)]
+
+use std::path::Path;
+
+use harness::proc::Finished;
+use serde_json::Value;
+
+/// Checks of the hardware and the load of the machine that runs the tests.
+const HARDWARE_CHECKS: [&str; 8] = [
+    "disk",
+    "fs-errors",
+    "power",
+    "files",
+    "swap",
+    "oom",
+    "fsync",
+    "wear",
+];
+/// Parts of the warnings about a machine that is busy with other tests.
+const LOAD_WARNINGS: [&str; 2] = ["fsync-ing the write ahead log", "stood still"];
+
+/// Returns the findings in the doctor's `--json` that concern the setup.
+#[track_caller]
+pub(crate) fn findings(doctor: &Finished) -> Vec<Value> {
+    let report: Value = serde_json::from_str(&doctor.stdout).expect(&doctor.stderr);
+    let mut findings = report["findings"].as_array().unwrap().clone();
+    findings.retain(|finding| !HARDWARE_CHECKS.iter().any(|id| finding["id"] == *id));
+    findings
+}
+
+#[track_caller]
+pub(crate) fn assert_no_finding(doctor: &Finished) {
+    let findings = findings(doctor);
+    assert!(findings.is_empty(), "{findings:#?}");
+}
+
+/// Reads all files in a folder of logs.
+#[track_caller]
+pub(crate) fn assert_no_warning(logs: &Path) {
+    let files = std::fs::read_dir(logs).unwrap();
+    let text: String = files
+        .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap())
+        .collect();
+    assert!(text.contains(" INFO "), "{logs:?} has no log");
+    let warnings = text
+        .lines()
+        .filter(|line| line.contains(" WARN ") || line.contains(" ERROR "));
+    let warnings: Vec<&str> = warnings
+        .filter(|line| !LOAD_WARNINGS.iter().any(|part| line.contains(part)))
+        .collect();
+    assert!(warnings.is_empty(), "{logs:?}: {warnings:#?}");
+}

@@ -1,0 +1,89 @@
+//! Checks of certificates, of the AdminServer, and of the doctor's own rights.
+
+use std::collections::BTreeSet;
+
+use crate::doctor::SCRIPTS;
+use crate::doctor::facts::{ConfigFile, Facts, Kind, is_local};
+use crate::findings::rules::certificate_level;
+use crate::findings::{Finding, Level, Rule};
+
+pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for machine in &facts.machines {
+        let faults = machine.certificates.iter().flat_map(|one| &one.faults);
+        for fault in faults.collect::<BTreeSet<_>>() {
+            let command = match fault.is_early {
+                true => "timedatectl   # if the time is wrong, set it or name a time server",
+                false => "replace it in that store, which the servers read again within 10 s",
+            };
+            found.push(
+                Rule::Certificate
+                    .error(&fault.sentence, command)
+                    .on_machine(machine),
+            );
+        }
+        for one in &machine.certificates {
+            let Some(level) = certificate_level(one.days_left) else {
+                continue;
+            };
+            let name = format!("the certificate {} in {}", one.subject, one.store);
+            let command = "replace it in that store, which the servers read again within 10 s: scripts/secure.sh renews \
+                           the certificates that it made";
+            let (day, days) = (&one.last_day, one.days_left);
+            let sentence = match level {
+                Level::Error => format!("{name} expired on {day}"),
+                _ => format!("{name} expires in {days} days, on {day}"),
+            };
+            let finding = Rule::Certificate.finding(level, sentence, command);
+            found.push(finding.on_machine(machine));
+        }
+    }
+    found
+}
+
+fn serves_snapshots_to_all(file: &ConfigFile) -> bool {
+    let is_off = |key: &str| file.has_value(key, "false");
+    let is_disabled = is_off("admin.enableServer")
+        || is_off("admin.snapshot.enabled") && is_off("admin.restore.enabled");
+    let is_private = file.value("admin.serverAddress").is_some_and(is_local)
+        || file.has_value("admin.forceHttps", "true")
+            && file.has_value("admin.needClientAuth", "true");
+    !(is_disabled || is_private)
+}
+
+/// The commands `snapshot` and `restore` accept any user that has all rights on the root.
+pub(super) fn check_admin_commands(facts: &Facts) -> Vec<Finding> {
+    if !facts.tree().is_some_and(|tree| tree.is_root_open) {
+        return Vec::new();
+    }
+    let files = facts.files(Kind::ZooKeeper);
+    let open = files.filter(|(_, file)| serves_snapshots_to_all(file));
+    open.map(|(machine, file)| {
+        let port = file.value("admin.serverPort").unwrap_or("8080");
+        let sentence = format!(
+            "any client that reaches port {port} may copy or replace all znodes: / is open to all"
+        );
+        let command = "set admin.serverAddress=127.0.0.1";
+        Rule::OpenAdmin
+            .warning(sentence, command)
+            .at_key(machine, file, "admin.serverAddress")
+    })
+    .collect()
+}
+
+pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
+    let script = if facts.is_kafka_missing {
+        SCRIPTS.zookeeper
+    } else {
+        SCRIPTS.kafka
+    };
+    let refused = facts.machines.iter().filter_map(|machine| {
+        let why = machine.ensemble.refusal.as_ref()?;
+        let sentence = format!("not checked: this client may not read ZooKeeper: {why}");
+        let command = format!(
+            "run the doctor as the user of the servers; for a login: KAFKA_OPTS=-Djava.security.auth.login.config=FILE {script}"
+        );
+        Some(Rule::Rights.error(sentence, command).on_machine(machine))
+    });
+    refused.collect()
+}

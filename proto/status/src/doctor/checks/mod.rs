@@ -1,0 +1,66 @@
+//! The checks of machines and of ZooKeeper. Each is a function of the facts alone.
+
+mod access;
+mod ensemble;
+mod machines;
+mod network;
+mod storage;
+
+use std::cmp::Reverse;
+
+use super::KafkaSupport;
+use super::facts::Facts;
+use crate::findings::{Finding, Rule};
+
+pub use ensemble::find_duplicates;
+pub use machines::findings_per_item;
+pub use network::firewall_command;
+pub use storage::low_space_finding;
+
+pub type Check = fn(&Facts) -> Vec<Finding>;
+
+const CHECKS: &[Check] = &[
+    machines::check_config,
+    machines::check_typos,
+    machines::check_clock,
+    machines::check_host_names,
+    network::check_name_resolution,
+    network::check_reachable_ports,
+    machines::check_ports,
+    storage::check_fsync,
+    storage::check_disk_space,
+    storage::check_sd_card_wear,
+    machines::check_volatile_folders,
+    machines::check_fs_errors,
+    machines::check_power,
+    machines::check_swap,
+    machines::check_oom,
+    machines::check_file_owners,
+    machines::check_versions,
+    access::check_certificates,
+    access::check_rights,
+    ensemble::check_myid,
+    ensemble::check_duplicate_myid,
+    ensemble::check_members,
+    ensemble::check_ticks,
+    ensemble::check_even_voters,
+    ensemble::check_single_host,
+    ensemble::check_autopurge,
+    ensemble::check_quorum,
+    ensemble::check_lag,
+    ensemble::check_init_limit,
+    ensemble::check_znode_sizes,
+    access::check_admin_commands,
+];
+
+/// Returns all findings, errors first.
+pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
+    let checks = CHECKS
+        .iter()
+        .chain(kafka.into_iter().flat_map(|kafka| kafka.checks()));
+    let mut findings: Vec<Finding> = checks.flat_map(|check| check(facts)).collect();
+    // The exit code of `--restart` answers that question alone.
+    findings.retain(|finding| facts.restart.is_none() || finding.rule == Rule::Restart);
+    findings.sort_by_key(|finding| (Reverse(finding.level), finding.rule));
+    findings
+}

@@ -1,0 +1,117 @@
+//! Checks of the disks of each machine: free space, slow syncs, and wear.
+
+use std::collections::BTreeMap;
+
+use proto::escape::shell_word;
+use proto_runtime::format::text::format_size;
+use proto_runtime::process::disk_space::{Shortage, Volume, format_megabytes};
+
+use super::machines::{findings_per_folder, findings_per_item};
+use crate::doctor::facts::{
+    BROKER_MIN_FREE, ConfigFile, Facts, Folder, Kind, SLOW_SYNC_MS, ZOOKEEPER_MIN_FREE,
+};
+use crate::findings::rules::is_disk_low;
+use crate::findings::{Finding, Rule};
+
+/// Writes a day that wear an SD card out.
+const WEAR_BYTES: u64 = 20 << 30;
+
+pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
+    findings_per_folder(facts, |folder| {
+        let ms = folder.sync_ms.filter(|ms| *ms > SLOW_SYNC_MS)?;
+        let sentence = format!(
+            "a sync in {} takes up to {ms} ms: each write to ZooKeeper waits for one",
+            folder.path
+        );
+        let command = "stop the server, move its files version-2/log.* to version-2 on a faster disk, and set \
+                       dataLogDir=/ssd/zk";
+        Some(Rule::SlowSync.warning(sentence, command))
+    })
+}
+
+pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for machine in &facts.machines {
+        let folders = machine.folders.iter();
+        let cards: BTreeMap<String, u64> = folders.filter_map(|one| one.card.clone()).collect();
+        for (card, bytes) in cards.into_iter().filter(|(_, bytes)| *bytes > WEAR_BYTES) {
+            let size = format_size(bytes);
+            let sentence = format!("the card {card} takes {size} a day, and wears out");
+            let command = "stop the broker, copy its folder to an SSD, and set log.dirs=/ssd/kafka";
+            found.push(Rule::Wear.warning(sentence, command).on_machine(machine));
+        }
+    }
+    found
+}
+
+/// Returns the amount that ends the state of a full disk. `file` is the configuration of its server, if that is known.
+fn local_shortage(kind: Kind, file: Option<&ConfigFile>, folder: &Folder) -> Option<String> {
+    let key = match kind {
+        Kind::ZooKeeper => ZOOKEEPER_MIN_FREE,
+        _ => BROKER_MIN_FREE,
+    };
+    let volume = Volume {
+        total_bytes: folder.total_bytes,
+        free_bytes: folder.free_bytes,
+        free_inodes: folder.free_inodes,
+    };
+    let configured = file.and_then(|file| u64::try_from(file.number(key)?).ok());
+    let shortage = volume.shortage(configured.map(|bytes| bytes.max(1)));
+    shortage.map(|shortage| shortage.to_string())
+}
+
+/// Returns the finding about a disk that is full, or nearly so. `name` is the folder in its sentence.
+pub fn low_space_finding(
+    facts: &Facts,
+    kind: Kind,
+    shortage: Option<String>,
+    folder: &Folder,
+    name: &str,
+) -> Option<Finding> {
+    let (free, total) = (folder.free_bytes, folder.total_bytes);
+    let mount_point = format!("\"$(stat -c %m {})\"", shell_word(&folder.path));
+    let command = match kind {
+        Kind::ZooKeeper => format!(
+            "zkCleanup.sh -n 3 removes old snapshots and logs, du -x -d 1 {mount_point} shows all other files"
+        ),
+        _ => format!(
+            "kafka-log-dirs.sh --bootstrap-server {} --describe shows the largest topics, du -x -d 1 {mount_point} all others",
+            facts.broker_address()
+        ),
+    };
+    if let Some(shortage) = shortage.filter(|_| total > 0) {
+        let free = format_megabytes(free);
+        let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
+        let command = match Shortage::command(&shortage) {
+            "df -i" => {
+                format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
+            }
+            _ => command,
+        };
+        return Some(Rule::DiskFull.error(sentence, command));
+    }
+    let sentence = format!(
+        "{} of {} are free for {name}",
+        format_size(free),
+        format_size(total)
+    );
+    is_disk_low(free, total).then(|| Rule::DiskLow.warning(sentence, command))
+}
+
+pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
+        facts,
+        |machine| machine.folders.iter().collect(),
+        |machine, folder| {
+            let has_folder = |file: &&ConfigFile| {
+                file.data_folders()
+                    .iter()
+                    .any(|(_, path)| *path == folder.path)
+            };
+            let file = machine.files.iter().find(has_folder);
+            let kind = file.map_or(Kind::Broker, |file| file.kind);
+            let shortage = local_shortage(kind, file, folder);
+            low_space_finding(facts, kind, shortage, folder, &folder.path)
+        },
+    )
+}

@@ -1,0 +1,318 @@
+//! Facts that the checks judge: configuration files, machines, and answers of the running servers. Plain values, so that
+//! another machine can send them, and a test can write them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use proto::escape::name_or;
+use proto_client::kafka_client::CallError;
+use serde::{Deserialize, Serialize};
+
+pub use crate::tool::{ConfigFile, Kind};
+
+pub const HOUR_MS: i64 = 3_600_000;
+pub const DAY_MS: i64 = 24 * HOUR_MS;
+/// A sync that takes longer is slow.
+pub const SLOW_SYNC_MS: u64 = 100;
+/// Key under which a `zoo.cfg` has this option of its running server.
+pub const MAX_BUFFER_OPTION: &str = "-Djute.maxbuffer";
+/// Keys with the free bytes below which ZooKeeper and a broker refuse writes.
+pub const ZOOKEEPER_MIN_FREE: &str = "diskMinFreeBytes";
+pub const BROKER_MIN_FREE: &str = "log.dir.min.free.bytes";
+
+/// A data folder on its disk.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Folder {
+    pub path: String,
+    pub total_bytes: u64,
+    pub free_bytes: u64,
+    /// `None`: the file system has no limit
+    pub free_inodes: Option<u64>,
+    /// in memory
+    pub is_volatile: bool,
+    /// files of other users than the folder's, and one of them
+    pub foreign: Option<(usize, String)>,
+    /// time of a slow sync, in the folder of ZooKeeper's transaction log
+    pub sync_ms: Option<u64>,
+    /// the SD card that has it, and the bytes written to that a day
+    pub card: Option<(String, u64)>,
+    /// size of the newest snapshot, in a `dataDir`
+    pub snapshot_bytes: Option<u64>,
+}
+
+/// A running server of ours.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Server {
+    pub name: String,
+    pub pid: u32,
+    pub swapped_kb: u64,
+    pub open_file_limit: u64,
+    /// its program was replaced on the disk after its start
+    pub is_replaced: bool,
+}
+
+/// A port of the configuration that another program listens on.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TakenPort {
+    pub port: u16,
+    pub key: String,
+    pub file: String,
+    pub holder: String,
+}
+
+/// A certificate that a server depends on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Certificate {
+    /// the file, or the key with its text
+    pub store: String,
+    pub subject: String,
+    pub days_left: i64,
+    pub last_day: String,
+    /// the reasons for which peers refuse it, other than its end
+    #[serde(default)]
+    pub faults: Vec<CertificateFault>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CertificateFault {
+    pub sentence: String,
+    /// the certificate is not valid yet
+    pub is_early: bool,
+}
+
+/// A topic that is marked for deletion.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Deletion {
+    pub topic: String,
+    pub waited_ms: i64,
+    /// brokers that have replicas of it and are not registered
+    pub absent_brokers: Vec<i64>,
+}
+
+/// One machine and the files on it. The doctor of an older version sends fewer fields.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Machine {
+    /// empty where files alone are compared
+    pub name: String,
+    /// milliseconds before the clock of the machine that asks, where it was compared, and how wrong that may be
+    pub clock_ahead_ms: Option<i64>,
+    pub clock_error_ms: i64,
+    pub files: Vec<ConfigFile>,
+    pub folders: Vec<Folder>,
+    pub servers: Vec<Server>,
+    pub taken_ports: Vec<TakenPort>,
+    /// hosts of the configuration that have no address here
+    pub unknown_hosts: Vec<String>,
+    /// disks with errors of the ext4 file system, and how many
+    pub disk_errors: Vec<(String, u64)>,
+    /// processes that the kernel has killed for memory since the machine started
+    pub oom_kills: u64,
+    /// a Raspberry Pi has had too low a voltage since it started
+    pub low_voltage: bool,
+    /// addresses that the hosts of the configuration have here
+    pub addresses: BTreeMap<String, Vec<IpAddr>>,
+    /// megabits a second of the slowest network interface
+    pub link_mbits: Option<u64>,
+    /// version of the installation, which is only compared, and the time since it was installed
+    pub version: String,
+    pub installed_ms_ago: i64,
+    pub certificates: BTreeSet<Certificate>,
+    pub ensemble: Ensemble,
+    pub deletions: Vec<Deletion>,
+}
+
+/// A ZooKeeper server that the configuration names, asked with `srvr`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Member {
+    pub address: String,
+    /// `leader`, `follower`, `observer` or `standalone`; `None`: no answer
+    pub mode: Option<String>,
+    /// transactions that it stayed behind its leader
+    pub lag: u64,
+    /// its addresses that take no connection
+    pub closed: Vec<String>,
+}
+
+impl Member {
+    pub fn is_leader(&self) -> bool {
+        self.mode.as_deref() == Some("leader")
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Znode {
+    pub path: String,
+    pub data_bytes: u64,
+    /// size of the list of its children in an answer
+    pub children_bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Tree {
+    /// all clients have all rights on `/`
+    pub is_root_open: bool,
+    pub largest: Vec<Znode>,
+}
+
+/// ZooKeeper as one machine sees it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Ensemble {
+    /// empty: not asked
+    pub members: Vec<Member>,
+    pub tree: Option<Tree>,
+    /// reason why the doctor may not ask the members, or not read the tree
+    pub refusal: Option<String>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Partition {
+    pub index: i32,
+    pub leader: i32,
+    pub replicas: Vec<i32>,
+    pub in_sync: Vec<i32>,
+    /// the time of a record is more than an hour ahead
+    pub has_future_record: bool,
+    /// share of its records that are from the last day, 0 to 1
+    pub recent_share: f64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct TopicSettings {
+    pub min_in_sync: usize,
+    pub is_unclean: bool,
+    pub is_compacted: bool,
+    /// `None`: no limit
+    pub retention_ms: Option<u64>,
+    pub retention_bytes: Option<u64>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Topic {
+    pub name: String,
+    pub partitions: Vec<Partition>,
+    /// `None`: the broker did not describe them
+    pub settings: Option<TopicSettings>,
+}
+
+/// A log directory as its broker describes it.
+#[derive(Debug, Clone)]
+pub struct LogDir {
+    pub broker: i32,
+    pub path: String,
+    pub has_failed: bool,
+    /// all and free bytes; brokers before 3.3 do not say
+    pub space: Option<(u64, u64)>,
+    /// the amount that ends the state of a full disk, as its broker names it
+    pub shortage: Option<String>,
+    /// bytes of each replica, by topic and partition
+    pub partitions: BTreeMap<(String, i32), u64>,
+}
+
+/// The answers of the brokers.
+#[derive(Debug, Clone, Default)]
+pub struct Kafka {
+    pub brokers: BTreeMap<i32, String>,
+    pub topics: Vec<Topic>,
+    pub log_dirs: Vec<LogDir>,
+    /// registered brokers that take no connection from this machine
+    pub unreachable: BTreeSet<i32>,
+    /// the ACLs do not allow the doctor to describe the cluster, or these topics
+    pub is_cluster_forbidden: bool,
+    pub forbidden_topics: BTreeSet<String>,
+}
+
+/// Reason why there are no answers of the brokers.
+#[derive(Debug, Clone)]
+pub enum Unanswered {
+    /// these addresses need TLS or a login, and `--command-config` is missing
+    NoKeys(String),
+    /// the keys of `--command-config` cannot be read, or the broker refuses them
+    Refused(String),
+    Silent(String),
+}
+
+impl From<CallError> for Unanswered {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Connect { .. } if error.is_final() => Self::Refused(error.to_string()),
+            _ => Self::Silent(error.to_string()),
+        }
+    }
+}
+
+/// All that the checks see.
+#[derive(Debug, Default)]
+pub struct Facts {
+    pub machines: Vec<Machine>,
+    /// `None`: not asked
+    pub kafka: Option<Result<Kafka, Unanswered>>,
+    /// the broker of `--restart`
+    pub restart: Option<i32>,
+    /// this machine has no `kafka-doctor.sh`
+    pub is_kafka_missing: bool,
+}
+
+impl Facts {
+    /// The members of the ensemble, as the first machine that asked them knows them.
+    pub fn members(&self) -> &[Member] {
+        let mut all = self.machines.iter().map(|one| &one.ensemble.members[..]);
+        all.find(|members| !members.is_empty()).unwrap_or_default()
+    }
+
+    /// Whether the member has answered any of the machines.
+    pub fn has_answered(&self, member: &Member) -> bool {
+        let mut all = self.machines.iter().flat_map(|one| &one.ensemble.members);
+        all.any(|one| one.address == member.address && one.mode.is_some())
+    }
+
+    pub fn tree(&self) -> Option<&Tree> {
+        let mut machines = self.machines.iter();
+        machines.find_map(|machine| machine.ensemble.tree.as_ref())
+    }
+
+    /// Address of a broker that has answered, for commands to copy.
+    pub fn broker_address(&self) -> &str {
+        let Some(kafka) = self.kafka() else {
+            return "localhost:9092";
+        };
+        let brokers = kafka.brokers.iter();
+        let reachable = brokers.filter(|(id, _)| !kafka.unreachable.contains(id));
+        let mut addresses = reachable.map(|(_, address)| name_or(address, ""));
+        let address = addresses.find(|address| !address.is_empty());
+        address.unwrap_or("HOST:9092")
+    }
+
+    /// The files of a kind, with their machines.
+    pub fn files(&self, kind: Kind) -> impl Iterator<Item = (&Machine, &ConfigFile)> {
+        let all = self.machines.iter();
+        let files = all.flat_map(|machine| machine.files.iter().map(move |file| (machine, file)));
+        files.filter(move |(_, file)| file.kind == kind)
+    }
+
+    pub fn kafka(&self) -> Option<&Kafka> {
+        self.kafka.as_ref()?.as_ref().ok()
+    }
+}
+
+/// Whether a host of a configuration is the machine that reads it.
+pub fn is_local(host: &str) -> bool {
+    host == "localhost" || host.starts_with("127.") || host == "::1" || host == "[::1]"
+}
+
+/// Returns the host of `host:port`, or of a listener.
+pub fn host_of(address: &str) -> &str {
+    let address = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// A name by which this machine reaches a server that listens on `host`.
+pub fn connectable_host(host: &str) -> &str {
+    if host.is_empty() || proto_runtime::net::listen::is_every_interface(host) {
+        "localhost"
+    } else {
+        host
+    }
+}

@@ -1,0 +1,105 @@
+//! Problems as the doctor and the status page report them. Both make the same [`Finding`]s by the same [`rules`]. Each has
+//! sentences and a JSON form of its own.
+
+pub mod rules;
+
+pub use rules::Rule;
+
+use crate::history::Question;
+
+/// Severity of a finding, or the state of a cell of the page. A finding is a warning or an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// neither good nor bad
+    Neutral,
+    Ok,
+    Warning,
+    Error,
+}
+
+impl Level {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Neutral => "neutral",
+            Self::Ok => "ok",
+            Self::Warning => "warning",
+            Self::Error => "error",
+        }
+    }
+}
+
+/// One problem.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    pub rule: Rule,
+    pub level: Level,
+    /// the machine, server or broker that has it; empty for a problem of the cluster
+    pub about: String,
+    /// the configuration that causes it
+    pub file: Option<String>,
+    pub line: Option<u32>,
+    pub sentence: String,
+    /// The remedy, or empty. An operator may paste it whole, so foreign text gets here only through
+    /// [`proto::escape::shell_word`] or [`proto::escape::name_or`].
+    pub command: String,
+    /// its beginning, in milliseconds since 1970
+    pub since_ms: Option<i64>,
+    /// the first time that the page showed it
+    pub noticed_ms: Option<i64>,
+    /// the question to the history that explains it
+    pub question: Option<Question>,
+    pub why: Option<String>,
+    pub href: Option<String>,
+}
+
+impl Rule {
+    pub fn finding(
+        self,
+        level: Level,
+        sentence: impl Into<String>,
+        command: impl Into<String>,
+    ) -> Finding {
+        Finding {
+            rule: self,
+            level,
+            about: String::new(),
+            file: None,
+            line: None,
+            sentence: sentence.into(),
+            command: command.into(),
+            since_ms: None,
+            noticed_ms: None,
+            question: None,
+            why: None,
+            href: None,
+        }
+    }
+
+    pub fn error(self, sentence: impl Into<String>, command: impl Into<String>) -> Finding {
+        self.finding(Level::Error, sentence, command)
+    }
+
+    pub fn warning(self, sentence: impl Into<String>, command: impl Into<String>) -> Finding {
+        self.finding(Level::Warning, sentence, command)
+    }
+}
+
+impl Finding {
+    #[must_use]
+    pub fn about(mut self, name: &str) -> Self {
+        name.clone_into(&mut self.about);
+        self
+    }
+
+    #[must_use]
+    pub fn with_since(mut self, since_ms: Option<i64>) -> Self {
+        self.since_ms = since_ms;
+        self
+    }
+
+    #[must_use]
+    pub fn with_link(mut self, href: String) -> Self {
+        self.href = Some(href);
+        self
+    }
+}

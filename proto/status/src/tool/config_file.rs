@@ -1,0 +1,178 @@
+//! A configuration file as the tools read it: without the table of its server, and without the values of secrets.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reads the files that the operator names"
+)]
+
+use std::path::Path;
+
+use proto::java::properties::Properties;
+use proto::quorum::{QuorumConfig, Role};
+use proto_security::secrets::shown_value;
+use serde::{Deserialize, Serialize};
+
+use super::Error;
+
+/// Default of `log.dir`.
+pub(crate) const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Kind {
+    /// `zoo.cfg`
+    ZooKeeper,
+    /// `server.properties`
+    Broker,
+    /// `myid`: its text is the value of the key `myid`
+    MyId,
+}
+
+/// One configuration file: its keys, their values without secrets, and their lines.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ConfigFile {
+    pub kind: Kind,
+    pub path: String,
+    pub entries: Vec<(String, String, u32)>,
+    /// a server refuses to start with it
+    pub refusal: Option<String>,
+    /// warnings of `--check` about misspelt keys, with their lines
+    #[serde(default)]
+    pub typos: Vec<(Option<u32>, String)>,
+    /// a broker's folders, each with the `broker.id` in its `meta.properties`
+    #[serde(default)]
+    pub stored_ids: Vec<(String, i64)>,
+    /// log directories of the running broker that the file does not name
+    #[serde(default)]
+    pub omitted_dirs: Vec<String>,
+}
+
+impl ConfigFile {
+    pub fn new(kind: Kind, path: &str, properties: &Properties) -> Self {
+        let entries = properties
+            .iter()
+            .map(|one| (one.key.clone(), shown_value(&one.key, &one.value), one.line));
+        Self {
+            kind,
+            path: path.to_owned(),
+            entries: entries.collect(),
+            refusal: None,
+            typos: Vec::new(),
+            stored_ids: Vec::new(),
+            omitted_dirs: Vec::new(),
+        }
+    }
+
+    /// Reads a `zoo.cfg`, `server.properties` or `myid`. Its name and its keys decide which it is.
+    pub fn read(path: &str) -> Result<Self, Error> {
+        if Path::new(path)
+            .file_name()
+            .is_some_and(|name| name == "myid")
+        {
+            let id = std::fs::read_to_string(path)
+                .map_err(|error| Error::File(path.to_owned(), error))?;
+            let mut properties = Properties::new(path);
+            properties.set("myid".to_owned(), id.trim().to_owned(), 1);
+            return Ok(Self::new(Kind::MyId, path, &properties));
+        }
+        let mut properties = read_properties(path)?;
+        let has = |key: &str| properties.value(key).is_some();
+        let kind = if has("dataDir") {
+            Kind::ZooKeeper
+        } else if ["zookeeper.connect", "broker.id", "log.dirs"]
+            .into_iter()
+            .any(has)
+        {
+            Kind::Broker
+        } else {
+            return Err(Error::UnknownFile(path.to_owned()));
+        };
+        // members that were changed while the ensemble ran
+        let dynamic = properties
+            .trimmed_value("dynamicConfigFile")
+            .map(str::to_owned);
+        if let Some(members) = dynamic.and_then(|file| read_properties(&file).ok()) {
+            for member in members.iter() {
+                properties.set(member.key.clone(), member.value.clone(), 0);
+            }
+        }
+        Ok(Self::new(kind, path, &properties))
+    }
+
+    fn entry(&self, key: &str) -> Option<&(String, String, u32)> {
+        self.entries.iter().rev().find(|(name, ..)| name == key)
+    }
+
+    /// The value without blanks around it; `None` also for an empty one.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        let value = self.entry(key)?.1.trim();
+        Some(value).filter(|value| !value.is_empty())
+    }
+
+    /// Whether the key has this value, in any case.
+    pub fn has_value(&self, key: &str, word: &str) -> bool {
+        let value = self.value(key);
+        value.is_some_and(|value| value.eq_ignore_ascii_case(word))
+    }
+
+    pub fn number(&self, key: &str) -> Option<i64> {
+        self.value(key)?.parse().ok()
+    }
+
+    pub fn line(&self, key: &str) -> Option<u32> {
+        self.entry(key).map(|(_, _, line)| *line)
+    }
+
+    /// The members of the ensemble; none for a server alone, or where the lines cannot be read.
+    pub fn ensemble(&self) -> QuorumConfig {
+        let mut properties = Properties::new(&self.path);
+        for (key, value, line) in &self.entries {
+            properties.set(key.clone(), value.clone(), *line);
+        }
+        QuorumConfig::parse(&properties, false, true).unwrap_or_default()
+    }
+
+    /// The hosts of the voters.
+    pub fn voters(&self) -> Vec<String> {
+        let servers = self.ensemble().servers;
+        let voters = servers
+            .into_iter()
+            .filter(|server| server.role == Role::Participant);
+        voters
+            .filter_map(|server| server.addresses.into_iter().next())
+            .map(|(host, ..)| host)
+            .collect()
+    }
+
+    /// The hosts in a broker's `listeners`.
+    pub fn listener_hosts(&self) -> Vec<String> {
+        let listeners = self.value("listeners").unwrap_or_default().split(',');
+        let hosts = listeners.filter_map(|one| one.split_once("://")?.1.rsplit_once(':'));
+        hosts.map(|(host, _)| host.to_owned()).collect()
+    }
+
+    /// The folders that hold data.
+    pub fn data_folders(&self) -> Vec<(&'static str, String)> {
+        let keys: &[&'static str] = match self.kind {
+            Kind::ZooKeeper => &["dataDir", "dataLogDir"],
+            Kind::Broker => &["log.dirs", "log.dir"],
+            Kind::MyId => &[],
+        };
+        let set = keys.iter().filter_map(|key| Some((*key, self.value(key)?)));
+        let set = set.take(if self.kind == Kind::Broker { 1 } else { 2 });
+        let folders = set.flat_map(|(key, value)| {
+            let separator = if self.kind == Kind::Broker { ',' } else { '\n' };
+            let each = value.split(separator).map(str::trim);
+            each.filter(|folder| !folder.is_empty())
+                .map(move |folder| (key, folder.to_owned()))
+        });
+        folders.collect()
+    }
+}
+
+/// Reads a file with its secrets.
+pub(crate) fn read_properties(path: &str) -> Result<Properties, Error> {
+    if Path::new(path).is_dir() {
+        return Err(Error::Folder(path.to_owned()));
+    }
+    let text = std::fs::read(path).map_err(|error| Error::File(path.to_owned(), error))?;
+    Properties::parse(path, &text).map_err(|error| Error::Syntax(error.to_string()))
+}

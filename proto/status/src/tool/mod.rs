@@ -1,0 +1,86 @@
+//! The parts that [`crate::doctor`] and [`crate::why`] share. `zk-server` and `kafka-tools` both have these two tools, so
+//! each installation has them without the other.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `arguments` | command lines |
+//! | `config_file` | `zoo.cfg`, `server.properties` and `myid` |
+//! | `installation` | the folders of both services |
+//! | `remote` | the same tool on another machine |
+
+pub(crate) mod arguments;
+pub(crate) mod config_file;
+pub(crate) mod installation;
+pub(crate) mod remote;
+
+use std::io;
+
+use proto::escape;
+
+pub use config_file::{ConfigFile, Kind};
+
+/// Exit code of a tool that has no result, which includes a wrong command line.
+pub(crate) const NO_RESULT: i32 = 3;
+
+/// The program that runs a tool.
+#[derive(Debug, Clone, Copy)]
+pub struct Program {
+    /// the name in help and errors
+    pub name: &'static str,
+    /// answers `--version`, and returns the exit code
+    pub print_version: fn() -> i32,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("{0}: {1}")]
+    File(String, io::Error),
+    #[error("{0} is a folder: name a zoo.cfg or a server.properties")]
+    Folder(String),
+    /// the message of the parser, which names the file
+    #[error("{0}")]
+    Syntax(String),
+    #[error(
+        "{0} is neither a zoo.cfg (dataDir is missing) nor a server.properties (zookeeper.connect is missing)"
+    )]
+    UnknownFile(String),
+    #[error(
+        "No zoo.cfg and no server.properties belong to this installation: name them with --config FILE..., or a \
+             cluster with --bootstrap-server HOST:9092"
+    )]
+    NothingToCheck,
+    #[error(
+        "No {0} of a server on this machine was found: name it with --config FILE, or other machines with --ssh"
+    )]
+    NothingToAsk(&'static str),
+    #[error(
+        "{0} needs the checks of Kafka, which is not installed here: run kafka-doctor.sh on a machine that has it"
+    )]
+    NeedsKafka(String),
+    #[error("{file}: {folders} does not exist: has this server run on this machine?")]
+    NoData { file: String, folders: String },
+    #[error("dataDir is not set")]
+    NoDataDir,
+    /// the reason for each folder
+    #[error("{}", .0.join("; "))]
+    History(Vec<String>),
+    #[error("ssh cannot be started: {0}")]
+    NoSsh(io::Error),
+    #[error("{command}: {reason}")]
+    Command { command: String, reason: String },
+    #[error("the answer of {0} cannot be read: {1}")]
+    Answer(String, serde_json::Error),
+    #[error("{archive} cannot be written: {reason}")]
+    Archive { archive: String, reason: String },
+}
+
+impl Error {
+    #[allow(clippy::print_stderr, reason = "a command line tool")]
+    pub(crate) fn print(&self) {
+        eprintln!("{}", escape::line(&self.to_string()));
+    }
+}

@@ -97,6 +97,7 @@ dataDir=$data/zookeeper
 clientPort=$zk_port
 clientPortAddress=127.0.0.1
 admin.enableServer=false
+autopurge.purgeInterval=24
 CFG
 cat > "$data/server.properties" <<CFG
 broker.id=0
@@ -157,9 +158,12 @@ printf '%s\n' "one" "two" "three, at $(date +%T)" |
   scripts/kafka-console-producer.sh --bootstrap-server "127.0.0.1:$kafka_port" --topic quickstart
 
 step "Reading them back, from the beginning"
+offset() { scripts/kafka-get-offsets.sh --bootstrap-server "127.0.0.1:$kafka_port" --topic quickstart --time "$1" | cut -d: -f3; }
+# A consumer that ends by its timeout logs an error.
+count=$(($(offset latest) - $(offset earliest)))
 # by partition: without --group it would be a member of a group made for it, which is listed for minutes after
 scripts/kafka-console-consumer.sh --bootstrap-server "127.0.0.1:$kafka_port" --topic quickstart --partition 0 \
-  --offset earliest --timeout-ms 3000 2> "$data/logs/consumer.err" || {
+  --offset earliest --max-messages "$count" --timeout-ms 30000 2> "$data/logs/consumer.err" || {
   cat "$data/logs/consumer.err" >&2
   exit 1
 }
@@ -174,4 +178,5 @@ done
 step "Both services go on running"
 echo "Look around with: scripts/zkCli.sh -server 127.0.0.1:$zk_port"
 echo "            and: scripts/kafka-topics.sh --bootstrap-server 127.0.0.1:$kafka_port --describe"
+echo "Check them with: scripts/kafka-doctor.sh --config $(printf %q "$data")"
 echo "Stop them with: ${QUICKSTART_DIR:+QUICKSTART_DIR=$(printf %q "$QUICKSTART_DIR") }scripts/quickstart.sh stop"

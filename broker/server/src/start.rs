@@ -671,13 +671,18 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
         .settings
         .location_of("offsets.topic.replication.factor");
     let needed = usize::try_from(factor / 2 + 1).unwrap_or(1);
-    if needed > live.len() {
-        warn!(
-            target: proto_runtime::logging::STARTUP,
-            "{place}: offsets.topic.replication.factor={factor}, but brokers that live: {}; until there \
-             are {needed}, consumer groups wait (COORDINATOR_NOT_AVAILABLE): start more, or set it to 1",
-            live.len()
-        );
+    if needed <= live.len() {
+        return;
+    }
+    let text = format!(
+        "{place}: offsets.topic.replication.factor={factor}, but brokers that live: {}; until there \
+         are {needed}, consumer groups wait (COORDINATOR_NOT_AVAILABLE): start more, or set it to 1",
+        live.len()
+    );
+    // One broker of a new cluster is always the first. A group that has to wait causes a warning of its own.
+    match config.zookeeper_connect.contains(',') {
+        true => info!(target: proto_runtime::logging::STARTUP, "{text}"),
+        false => warn!(target: proto_runtime::logging::STARTUP, "{text}"),
     }
 }
 

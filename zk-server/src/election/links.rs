@@ -274,9 +274,14 @@ impl Links {
         if peer.failures == 0 {
             peer.failing_since = now.mono_us;
             peer.warned_at = now.mono_us;
-            out.push(Order::Warn(format!(
-                "Cannot open channel to {server} at election address {reason}"
-            )));
+            let text = format!("Cannot open channel to {server} at election address {reason}");
+            // The servers of an ensemble start one after the other. One that stays away gets the warning below.
+            let may_be_starting = refused && peer.last_message_at.is_none();
+            out.push(if may_be_starting {
+                Order::Info(text)
+            } else {
+                Order::Warn(text)
+            });
         } else if now.mono_us >= peer.warned_at + LOG_AGAIN_US {
             peer.warned_at = now.mono_us;
             let seconds = (now.mono_us - peer.failing_since) / 1_000_000;

@@ -82,9 +82,17 @@ impl QuorumReport {
         }
         let begun = self.lost.map_or(since, |(begun, _)| begun);
         self.lost = Some((begun, now_us));
-        Some(Line::Warn(
-            reachability.no_quorum_text(&reachable, begun, now_us),
-        ))
+        let text = reachability.no_quorum_text(&reachable, begun, now_us);
+        // The server that starts first has to wait for the second. That becomes a warning with the next line.
+        let is_first = reachability
+            .contacts
+            .iter()
+            .all(|contact| contact.last_message_at.is_none());
+        Some(if is_first && logged_at.is_none() {
+            Line::Info(text)
+        } else {
+            Line::Warn(text)
+        })
     }
 
     fn quorum_back_line(
@@ -292,6 +300,17 @@ mod tests {
             )
         );
         assert_eq!(look(&mut report, &contacts, None, 81 * S), None);
+    }
+
+    #[test]
+    fn server_that_starts_first_warns_after_a_minute() {
+        let mut report = QuorumReport::default();
+        let contacts = [refused(2, 0), refused(3, 0)];
+        let lines = [2, 62].map(|seconds| look(&mut report, &contacts, Some(0), seconds * S));
+        assert!(
+            matches!(lines, [Some(Line::Info(_)), Some(Line::Warn(_))]),
+            "{lines:?}"
+        );
     }
 
     #[test]

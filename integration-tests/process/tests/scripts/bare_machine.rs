@@ -14,7 +14,9 @@ use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use harness::proc::{Finished, Port, binary, exchange, repo_root, run};
+use harness::proc::{Finished, Port, binary, exchange, repo_root, run, target_dir};
+
+use crate::healthy::{assert_no_finding, assert_no_warning};
 
 /// Programs of every Debian machine, as far as the scripts need them before they build.
 const TOOLS: [&str; 15] = [
@@ -36,7 +38,8 @@ impl Machine {
     fn new(programs: &[(&str, &str)]) -> Self {
         let machine = Self {
             _one: ONE.lock().unwrap_or_else(PoisonError::into_inner),
-            dir: tempfile::tempdir().unwrap(),
+            // The servers warn of data in /tmp.
+            dir: tempfile::tempdir_in(target_dir()).unwrap(),
         };
         machine.tools(&TOOLS);
         machine.program("id", "echo 1000");
@@ -207,6 +210,12 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
         assert!(finished.stdout.contains(part), "{part}: {finished:?}");
     }
     assert!(exchange(zk.addr(), b"srvr").starts_with(b"Zookeeper version: "));
+    let mut doctor = machine.command("kafka-doctor.sh", &[]);
+    doctor
+        .args(["--json", "--config"])
+        .arg(machine.file("data"));
+    assert_no_finding(&run(doctor, b""));
+    assert_no_warning(&machine.file("data/logs"));
     let stopped = started.stop();
     for name in ["zk-server", "broker"] {
         assert!(

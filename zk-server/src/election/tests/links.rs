@@ -189,7 +189,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
     assert_eq!(
         out,
         [
-            Order::Warn(format!(
+            Order::Info(format!(
                 "Cannot open channel to 1 at election address {why}"
             )),
             Order::Reach {

@@ -13,9 +13,10 @@ use harness::broker::{Client, Load};
 use harness::machine::Machine;
 use harness::netns::{Net, unavailable};
 use harness::peers::broker_count;
-use harness::proc::{Finished, install, repo_root, run, skipped, wait_until};
+use harness::proc::{Finished, install, repo_root, run, skipped, target_dir, wait_until};
 use harness::zk::four_letter;
 
+use crate::healthy::{assert_no_finding, assert_no_warning};
 use crate::tutorials::lab::show_logs;
 
 const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
@@ -31,7 +32,7 @@ struct Pis {
 impl Pis {
     /// Three machines with both services under /opt and the files of `conf/cluster`.
     fn boot() -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir_in(target_dir()).unwrap();
         let net = Net::new(3).unwrap();
         net.enter();
         let hosts = dir.path().join("hosts");
@@ -277,6 +278,40 @@ fn cluster_start_and_stop() {
     pis.wait_for_leader(&rest);
     let output = pis.on(rest[0], &format!("{topics} --list")).success();
     assert!(output.lines().any(|line| line == "test"), "{output}");
+}
+
+/// The order of docs/cluster.md, with a first server that waits for the others.
+#[test]
+fn cluster_of_the_manual_has_no_finding_and_no_warning() {
+    if let Some(why) = unavailable() {
+        return skipped(&why);
+    }
+    let pis = Pis::boot();
+    let zookeeper = "/opt/zookeeper/bin/zkServer.sh start";
+    pis.on(0, zookeeper).success();
+    wait_until("the first server to report the others", || {
+        pis.on(0, "grep -r 'No quorum for' /opt/zookeeper/logs")
+            .status
+            .success()
+    });
+    for machine in 1..3 {
+        pis.on(machine, zookeeper).success();
+    }
+    pis.wait_for_leader(&[0, 1, 2]);
+    let kafka = "/opt/kafka/bin/kafka-server-start.sh -daemon /opt/kafka/config/server.properties";
+    for machine in 0..3 {
+        pis.on(machine, kafka).success();
+        pis.wait_for_brokers(&[0, 1, 2][..=machine]);
+    }
+    pis.on(0, &format!("{TOPICS} --create --topic test --partitions 3"))
+        .success();
+    pis.wait_for_recovery(0);
+    assert_no_finding(&pis.on(0, "/opt/kafka/bin/kafka-doctor.sh --json"));
+    for name in NAMES {
+        for logs in ["opt/zookeeper/logs", "opt/kafka/logs"] {
+            assert_no_warning(&pis.dir.path().join(name).join(logs));
+        }
+    }
 }
 
 /// Three replicas of everything, and both services of any one machine may go while clients are at work.

@@ -13,6 +13,7 @@ mod brokers;
 mod cluster;
 mod confluent;
 mod lab;
+mod manual;
 mod programs;
 mod single_node;
 mod zookeeper;

@@ -91,12 +91,13 @@ fn a_quorum_that_is_missing_lost_or_back_is_logged_and_zkserver_sh_prints_the_mo
     for part in ["1 of 3 servers heard (1), 2 needed", "; server 3 at "] {
         assert!(line.contains(part), "{line}");
     }
-    // The error of each try is logged once, too.
-    wait_line(
-        &ensemble,
-        1,
-        &["Cannot open channel to 2 at election address"],
-    );
+    // The error of each try is logged once, too. It is no warning yet, so only the file has it.
+    let tries = || {
+        let log = std::fs::read_to_string(dir.path().join("members.log")).unwrap();
+        log.matches("Cannot open channel to 2 at election address")
+            .count()
+    };
+    wait_until("the first try to be logged", || tries() > 0);
     let (code, output, why) = status(&ensemble, 1);
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains("Error contacting service. It is probably not running."));
@@ -104,7 +105,7 @@ fn a_quorum_that_is_missing_lost_or_back_is_logged_and_zkserver_sh_prints_the_mo
     for _ in 0..4 {
         std::thread::sleep(Duration::from_millis(500));
         assert_eq!(count(&ensemble, 1, "No quorum for "), 1, "not each second");
-        assert_eq!(count(&ensemble, 1, "Cannot open channel to 2 "), 1);
+        assert_eq!(tries(), 1);
     }
 
     ensemble.start(2, OURS);

@@ -8,7 +8,6 @@ pub mod config;
 pub mod flags;
 pub mod ids;
 pub mod java_errors;
-pub mod join_bounded;
 pub mod log_files;
 pub mod names;
 pub mod quota;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
-use proto_status::history::text::{self, format_duration};
+use proto_runtime::format::text::{self, format_duration};
 
 use crate::ids::{ServerId, SessionId};
 

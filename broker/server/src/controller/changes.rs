@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
-use proto_status::history::{Event, Kind, Partitions, text};
+use proto_runtime::format::text;
+use proto_status::history::{Event, Kind, Partitions};
 
 use super::LeaderAndIsr;
 use super::context::Partition;

@@ -100,6 +100,7 @@ stop_server() {
   local pids
   case ${3:-} in
     '') ;;
+    --version) exec "$1" --version ;;
     -h | --help)
       echo "USAGE: $0 (ends every $2 server of this installation; SIGNAL=KILL: at once)"
       exit 0

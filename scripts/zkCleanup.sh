@@ -12,6 +12,7 @@ case ${1:-} in
     echo "Removes old snapshots and logs from the folders of zoo.cfg, and keeps the newest: count of them, 3 or more."
     exit 0
     ;;
+  --version) program=$(zoo_binary zk-cleanup) && exec "$program" --version || exit 1 ;;
 esac
 program=$(zoo_binary zk-cleanup) || exit 1
 data_dir=$(zoo_value dataDir)

@@ -33,6 +33,7 @@ while [ -n "$1" ]; do
     --myid=?*) myid=${1#*=}; shift ;;
     --force) force=yes; shift ;;
     -h | --help) usage ;;
+    --version) program=$(zoo_binary zk-server) && exec "$program" --version || exit 1 ;;
     *) echo "Unknown option: $1"; usage ;;
   esac
 done

@@ -6,19 +6,30 @@
     reason = "command line programs speak to their user"
 )]
 
+use std::sync::LazyLock;
+
 use proto::java::config_lint::Stray;
+use proto_runtime::version;
 use proto_security::secrets::{HIDDEN, mentions_secret};
 
 use crate::flags::{ParsedArgs, Table, UsageError, flag, usage};
 
 /// The release whose tools these are, for `--version`.
 pub const VERSION: &str = "3.9.2";
+
 /// Name and version of these programs, in addition to Kafka's.
-const OWN_VERSION: &str = concat!(
-    "broker ",
-    env!("CARGO_PKG_VERSION"),
-    " in the place of Kafka "
-);
+pub fn own_version() -> &'static str {
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| format!("broker {} in the place of Kafka {VERSION}", version::line()));
+    &TEXT
+}
+
+/// Answers `--version`, and returns the exit code. Scripts read standard output, so it has only Kafka's number.
+pub fn print_version() -> i32 {
+    eprintln!("{}", own_version());
+    println!("{VERSION}");
+    0
+}
 
 /// A tool, and how it reports mistakes in its arguments.
 pub struct Tool {
@@ -68,10 +79,7 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
         return Err(help(tool.about));
     }
     if given.has("version") {
-        // scripts read the output
-        eprintln!("{OWN_VERSION}{VERSION}");
-        println!("{VERSION}");
-        return Err(0);
+        return Err(print_version());
     }
     for line in stray_character_warnings(&given) {
         tracing::warn!("{line}");

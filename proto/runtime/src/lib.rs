@@ -5,3 +5,4 @@ pub mod logging;
 pub mod metrics;
 pub mod net;
 pub mod process;
+pub mod version;

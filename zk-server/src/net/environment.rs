@@ -1,37 +1,35 @@
 //! Facts about the process and its machine: the version line, and the entries of `envi` (Java:
 //! `Environment`, `Version`). Entries of a JVM are `<NA>`, as Java prints what it does not know.
 
-use std::sync::{OnceLock, mpsc};
+use std::sync::{LazyLock, OnceLock, mpsc};
 use std::time::Duration;
 
 use nix::unistd::{Uid, User};
 use proto_runtime::net::names;
+use proto_runtime::version::{self, COMMIT, DATE};
 
 /// The ZooKeeper whose behaviour this server has.
 pub const ZOOKEEPER: &str = "3.9.5";
 
 /// `3.9.5-COMMIT, built on DATE`
 pub fn full_version() -> &'static str {
-    concat!(
-        "3.9.5-",
-        env!("BUILD_COMMIT"),
-        ", built on ",
-        env!("BUILD_DATE")
-    )
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| format!("{ZOOKEEPER}-{COMMIT}, built on {DATE}"));
+    &TEXT
 }
 
 /// Name and version of this program, in addition to ZooKeeper's.
 pub fn own_version() -> &'static str {
-    concat!(
-        "zk-server ",
-        env!("CARGO_PKG_VERSION"),
-        " in the place of ZooKeeper 3.9.5"
-    )
+    static TEXT: LazyLock<String> = LazyLock::new(|| {
+        let own = version::line();
+        format!("zk-server {own} in the place of ZooKeeper {ZOOKEEPER}")
+    });
+    &TEXT
 }
 
 /// Version and date as `zkServer.sh version` prints them (Java: `VersionInfoMain`).
-pub fn version_line() -> &'static str {
-    concat!("3.9.5 ", env!("BUILD_DATE"))
+pub fn version_line() -> String {
+    format!("{ZOOKEEPER} {DATE}")
 }
 
 /// Time that a start waits for the name service. Java's waits for as long as that takes.

@@ -17,7 +17,7 @@ use super::input::Input;
 use super::options::{Parsed, parse};
 use super::table::{Command, find, print_usage};
 use super::{access, ensemble, nodes, quota, text, watching, words};
-use crate::net::environment::full_version;
+use crate::net::environment::{full_version, own_version};
 
 /// Time after which a wait for a connection is explained.
 const MOMENT: Duration = Duration::from_secs(2);
@@ -78,6 +78,7 @@ pub fn run(args: &[String]) -> ! {
             std::process::exit(0);
         }
         Some("version") if args[0].starts_with(HYPHENS) => {
+            err!("{}", own_version());
             out!("ZooKeeper CLI version: {}", full_version());
             std::process::exit(0);
         }

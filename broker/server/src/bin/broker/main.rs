@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use broker::start;
+use broker_common::arguments::own_version;
 use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
 use proto_runtime::process::thread_dump::ThreadDump;
@@ -34,7 +35,7 @@ fn main() -> ExitCode {
         return print_check(&file, &overrides);
     }
     proto_runtime::process::allocator::configure_trimming();
-    let dump = ThreadDump::on_quit(concat!("broker ", env!("CARGO_PKG_VERSION")));
+    let dump = ThreadDump::on_quit(own_version());
     let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
     let console = match set_up_logging(&file) {
         Ok(console) => console,

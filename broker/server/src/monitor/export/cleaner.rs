@@ -53,7 +53,7 @@ pub(super) fn export_cleaner<'a>(
         ),
         (
             "logcleanermanager_time_since_last_run_ms",
-            "Milliseconds since somebody last looked for logs to be compacted",
+            "Milliseconds since the last search for logs to compact",
             (1000.0 * figures.since_last_run.as_secs_f64()).floor(),
         ),
     ] {
@@ -67,7 +67,7 @@ pub(super) fn export_cleaner<'a>(
         ),
         (
             "uncleanable_bytes",
-            "Bytes to be compacted in partitions that cannot be",
+            "Uncompacted bytes in partitions that cannot be compacted",
             |of| to_f64(of.1),
         ),
     ] {

@@ -28,7 +28,7 @@ pub(super) fn export_brokers(broker: &Broker, out: &mut MetricsBuilder) {
     let image = broker.metadata.load_full();
     out.add_gauge(
         "kafka_brokers",
-        "Brokers that live; of the controller alone",
+        "Live brokers. Only the controller reports it",
         count_of(image.nodes.len()),
     );
     let mut topics: Vec<_> = image.topics.values().collect();
@@ -39,7 +39,7 @@ pub(super) fn export_brokers(broker: &Broker, out: &mut MetricsBuilder) {
     });
     out.add_gauges(
         "kafka_topic_partitions",
-        "Partitions of a topic; of the controller alone",
+        "Partitions of a topic. Only the controller reports it",
         counts.collect(),
     );
 }

@@ -29,15 +29,11 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
     );
     for (name, latency) in meters.times() {
         let name = format!("kafka_controller_controllerstats_{name}rateandtimems");
-        out.add_latency(
-            &name,
-            "Milliseconds of one such task of the controller",
-            latency,
-        );
+        out.add_latency(&name, "Milliseconds of a task of the controller", latency);
     }
     out.add_latency(
         "kafka_controller_controllereventmanager_eventqueuetimems",
-        "Milliseconds that news waited for the controller",
+        "Milliseconds that events waited for the controller",
         &meters.queued,
     );
     out.add_counter(

@@ -22,7 +22,7 @@ pub(super) async fn export_fetchers(broker: &Broker, out: &mut MetricsBuilder) {
     });
     out.add_gauges(
         "kafka_server_fetcherlagmetrics_consumerlag",
-        "Messages that a replica here lacks",
+        "Lag of a replica on this broker behind its leader, in messages",
         lags.collect(),
     );
     let all = reports.iter().flat_map(|(_, report)| &report.lags);
@@ -33,12 +33,12 @@ pub(super) async fn export_fetchers(broker: &Broker, out: &mut MetricsBuilder) {
     for (name, help, value) in [
         (
             "maxlag",
-            "Messages that the replica lacks that lacks most",
+            "Largest lag of any replica behind its leader, in messages",
             lag(most),
         ),
         (
             "minfetchrate",
-            "Fetches a second of the slowest fetcher",
+            "Fetches per second of the slowest fetcher",
             slowest,
         ),
         (

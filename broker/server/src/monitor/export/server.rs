@@ -55,7 +55,7 @@ pub(super) fn export_server(broker: &Broker, out: &mut MetricsBuilder) {
     );
     out.add_counter(
         &format!("{CACHE}_incrementalfetchsessionevictions_total"),
-        "Fetch sessions that had to go for others",
+        "Fetch sessions that were evicted",
         sessions.evictions,
     );
 }
@@ -121,7 +121,7 @@ fn export_purgatory(broker: &Broker, out: &mut MetricsBuilder) {
     let expires = Metric::counter(to_f64(waiting.fetch_expires.get()));
     out.add_counters(
         "kafka_server_delayedfetchmetrics_expires_total",
-        "Fetches that waited as long as they wanted",
+        "Fetches whose wait has expired",
         vec![expires.with_label("fetcherType", "consumer")],
     );
 }

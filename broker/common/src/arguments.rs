@@ -8,11 +8,13 @@
 
 use std::sync::LazyLock;
 
+use clap::Command;
+use clap::error::ErrorKind;
 use proto::java::config_lint::Stray;
 use proto_runtime::version;
 use proto_security::secrets::{HIDDEN, mentions_secret};
 
-use crate::flags::{ParsedArgs, Table, UsageError, flag, usage};
+use crate::flags::{self, ParsedArgs, Table, UsageError, usage};
 
 /// The release whose tools these are, for `--version`.
 pub const VERSION: &str = "3.9.2";
@@ -64,9 +66,7 @@ pub fn parse<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
 
 /// Parses the command line of a tool that also takes words.
 pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, Vec<String>), i32> {
-    let mut flags = T::flags();
-    flags.push(flag("Print usage information").named("help"));
-    flags.push(flag("Display Kafka version").named("version"));
+    let flags = [T::flags(), vec![flags::HELP, flags::VERSION]].concat();
     let help = |about: &str| on_standard_error(&format!("{about}\n{}", usage(&flags)));
     if let Some(about) = tool.alone.filter(|_| args.is_empty()) {
         return Err(help(about));
@@ -78,17 +78,52 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
     if given.has("help") {
         return Err(help(tool.about));
     }
-    if given.has("version") {
-        return Err(print_version());
-    }
-    for line in stray_character_warnings(&given) {
-        tracing::warn!("{line}");
-    }
+    answer_version_and_warn(&given)?;
     match T::read(&given) {
         Ok(options) => Ok((options, given.words)),
         Err(UsageError::Value(text)) => Err((tool.bad_value)(&text)),
         Err(UsageError::Option(text)) => Err(on_standard_error(&text)),
     }
+}
+
+/// Builds the definition of a tool that Apache does not have. Such a tool has clap's own help and errors.
+pub fn own_command<T: Table>(name: &'static str) -> Command {
+    flags::command(name, &own_flags::<T>()).disable_help_flag(false)
+}
+
+fn own_flags<T: Table>() -> Vec<flags::Flag> {
+    [T::flags(), vec![flags::VERSION]].concat()
+}
+
+/// Parses the arguments with an [`own_command`]. The error is the exit code: 0 after help, 1 after a mistake.
+pub fn parse_own<T: Table>(mut command: Command, mut args: Vec<String>) -> Result<T, i32> {
+    if args.is_empty() || asks_for_help(&args) {
+        args = vec!["--help".to_owned()];
+    }
+    let report = |error: clap::Error| {
+        // The reader may be gone.
+        let _ = error.print();
+        i32::from(error.use_stderr())
+    };
+    let given = ParsedArgs::parse_with(&mut command, &own_flags::<T>(), args).map_err(report)?;
+    answer_version_and_warn(&given)?;
+    T::read(&given)
+        .map_err(|mistake| report(command.error(ErrorKind::InvalidValue, mistake.text())))
+}
+
+/// Whether any argument is `-h` or `--help`, also in the place of a value.
+pub fn asks_for_help(args: &[String]) -> bool {
+    args.iter().any(|arg| arg == "-h" || arg == "--help")
+}
+
+fn answer_version_and_warn(given: &ParsedArgs) -> Result<(), i32> {
+    if given.has("version") {
+        return Err(print_version());
+    }
+    for line in stray_character_warnings(given) {
+        tracing::warn!("{line}");
+    }
+    Ok(())
 }
 
 /// Options whose values are text of records, or between them.

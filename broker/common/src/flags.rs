@@ -1,16 +1,19 @@
-//! The options of a tool as a table, and the parser that reads arguments by it. As with jopt-simple, which Apache's
+//! The options of a tool as a table, from which clap's parser and help are built. As with jopt-simple, which Apache's
 //! tools use, names may be shortened and have one hyphen, and the value that an option needs is the next argument,
 //! whatever that begins with.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::str::FromStr;
 
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, ArgAction, Command, ValueHint};
 use proto::java::config_lint::Stray;
 
-/// Columns of a usage text: all of it, and the names in front.
-const USAGE_COLUMNS: usize = 100;
-const NAMES: usize = 42;
+const MAX_HELP_COLUMNS: usize = 120;
+/// Id of the arguments that belong to no option.
+const WORDS: &str = "WORDS";
+
+pub const HELP: Flag = flag("Print usage information").named("help");
+pub const VERSION: Flag = flag("Print the version").named("version");
 
 #[derive(Debug, Clone, Copy)]
 enum Value {
@@ -22,7 +25,7 @@ enum Value {
     Optional(&'static str, &'static str),
 }
 
-/// A row of the table. Without help it is an option of old releases, which a usage text leaves out.
+/// A row of the table. Without help it is an option of old releases, which the help leaves out.
 #[derive(Debug, Clone, Copy)]
 pub struct Flag {
     name: &'static str,
@@ -48,7 +51,7 @@ pub const fn flag(help: &'static str) -> Flag {
     }
 }
 
-/// An option with a value, which the usage text calls `value`.
+/// An option with a value, which the help calls `value`. Shells complete a `FILE` and a `DIR`.
 pub const fn takes_value(value: &'static str, help: &'static str) -> Flag {
     Flag {
         value: Value::Needed(value),
@@ -64,7 +67,7 @@ pub const fn takes_values(value: &'static str, help: &'static str) -> Flag {
     }
 }
 
-/// An option whose value may lack, and what is meant then.
+/// An option whose value is `default` if it is omitted.
 pub const fn may_take(value: &'static str, default: &'static str, help: &'static str) -> Flag {
     Flag {
         value: Value::Optional(value, default),
@@ -73,7 +76,7 @@ pub const fn may_take(value: &'static str, default: &'static str, help: &'static
 }
 
 impl Flag {
-    /// Where it has not the name of its field.
+    /// Sets a name other than that of the option's field.
     pub const fn named(self, name: &'static str) -> Self {
         Self { name, ..self }
     }
@@ -82,7 +85,7 @@ impl Flag {
         Self { other_name, ..self }
     }
 
-    /// The actions that it goes with.
+    /// Allows the option only with these actions.
     pub const fn only_with(self, actions: &'static [&'static str]) -> Self {
         Self {
             allowed_with: Some(actions),
@@ -90,7 +93,7 @@ impl Flag {
         }
     }
 
-    /// The actions that go only with it.
+    /// Requires the option with these actions, and allows it with no other.
     pub const fn needed_with(self, actions: &'static [&'static str]) -> Self {
         Self {
             needed_with: actions,
@@ -113,7 +116,7 @@ impl Flag {
         }
     }
 
-    /// As it is written behind the hyphens.
+    /// Returns the name as it is typed after the hyphens.
     pub fn name(&self) -> String {
         self.name.replace('_', "-")
     }
@@ -122,6 +125,45 @@ impl Flag {
         let other = Some(self.other_name).filter(|name| !name.is_empty());
         std::iter::once(self.name()).chain(other.map(str::to_owned))
     }
+
+    /// Every option may be repeated here. The type of its field decides whether that is a mistake.
+    fn to_arg(self) -> Arg {
+        let arg = Arg::new(self.name())
+            .long(self.name())
+            .aliases(self.names().skip(1))
+            .action(ArgAction::Append)
+            .help(self.help)
+            .hide(self.help.is_empty());
+        let (arg, value) = match self.value {
+            Value::None => return arg.num_args(0).default_missing_value(""),
+            Value::Needed(value) => (arg.allow_hyphen_values(true), value),
+            Value::Many(value) => (arg.num_args(1..), value),
+            Value::Optional(value, default) => {
+                (arg.num_args(0..=1).default_missing_value(default), value)
+            }
+        };
+        arg.value_name(value).value_hint(match value {
+            "FILE" | "FILES" => ValueHint::FilePath,
+            "DIR" => ValueHint::DirPath,
+            _ => ValueHint::Other,
+        })
+    }
+}
+
+/// Builds clap's definition of a table. It has only the options of `flags`, not clap's `--help`.
+pub fn command(name: &'static str, flags: &[Flag]) -> Command {
+    Command::new(name)
+        .no_binary_name(true)
+        .disable_help_flag(true)
+        .infer_long_args(true)
+        .max_term_width(MAX_HELP_COLUMNS)
+        .args(flags.iter().map(|flag| flag.to_arg()))
+}
+
+/// Returns the list of options for `--help`.
+pub fn usage(flags: &[Flag]) -> String {
+    let mut command = command("", flags).help_template("{all-args}");
+    format!("\n{}", command.render_help().to_string().trim_end())
 }
 
 /// Mistake in the arguments, in jopt-simple's words.
@@ -147,6 +189,11 @@ pub trait Table: Sized {
     /// Flags that were given, in the order of the table.
     fn given(&self) -> Vec<Flag>;
 
+    /// Returns the definition for the manual page and the completions of the script `name`.
+    fn command(name: &'static str) -> Command {
+        command(name, &[Self::flags(), vec![HELP, VERSION]].concat())
+    }
+
     fn parse(args: impl IntoIterator<Item = String>) -> Result<Self, UsageError> {
         Self::read(&ParsedArgs::parse(&Self::flags(), args)?)
     }
@@ -155,7 +202,7 @@ pub trait Table: Sized {
         self.given().iter().any(|flag| flag.name() == name)
     }
 
-    /// The action that was given, where it is one alone.
+    /// Returns the action, if exactly one was given.
     fn action<A: Copy>(&self, actions: &[(&'static str, A)]) -> Option<(&'static str, A)> {
         let mut chosen = actions.iter().filter(|(name, _)| self.is_given(name));
         let action = chosen.next()?;
@@ -213,71 +260,69 @@ pub use options;
 /// Arguments, sorted into options with their values and words that belong to none.
 #[derive(Debug, Default)]
 pub struct ParsedArgs {
-    values: BTreeMap<String, Vec<String>>,
+    /// names and values, in the order of the arguments
+    values: Vec<(String, String)>,
     pub words: Vec<String>,
 }
 
 impl ParsedArgs {
+    /// Parses the arguments of one of Apache's tools. Errors have the texts of jopt-simple.
     pub fn parse(
         flags: &[Flag],
         args: impl IntoIterator<Item = String>,
     ) -> Result<Self, UsageError> {
-        let mut given = Self::default();
-        let mut args = args.into_iter().peekable();
-        while let Some(arg) = args.next() {
-            if arg == "--" {
-                given.words.extend(args);
-                break;
-            }
-            let Some(option) = option_name(&arg) else {
-                given.words.push(arg);
-                continue;
-            };
-            let (typed, value) = match option.split_once('=') {
-                Some((name, value)) => (name, Some(value.to_owned())),
-                None => (option, None),
-            };
-            let flag = find(flags, typed).ok_or_else(|| unknown_option_error(flags, typed))?;
-            let value = match (flag.value, value) {
-                (Value::None, _) => String::new(),
-                (_, Some(value)) => value,
-                (Value::Needed(_) | Value::Many(_), None) => args.next().ok_or_else(|| {
-                    UsageError::Option(format!("Option {} requires an argument", flag.name()))
-                })?,
-                (Value::Optional(_, default), None) => {
-                    let next = args.next_if(|next| option_name(next).is_none());
-                    next.unwrap_or_else(|| default.to_owned())
+        let mut command = command("", flags).arg(Arg::new(WORDS).action(ArgAction::Append));
+        Self::parse_with(&mut command, flags, args).map_err(|error| java_error(flags, &error))
+    }
+
+    /// Parses with a `command` that has the options of `flags`. Errors are clap's.
+    pub fn parse_with(
+        command: &mut Command,
+        flags: &[Flag],
+        args: impl IntoIterator<Item = String>,
+    ) -> Result<Self, clap::Error> {
+        let matches = command.try_get_matches_from_mut(respell(flags, args))?;
+        let values_of = |id: &str| {
+            matches
+                .try_get_many::<String>(id)
+                .ok()
+                .flatten()
+                .into_iter()
+                .flatten()
+        };
+        let mut values = Vec::new();
+        for flag in flags {
+            let name = flag.name();
+            let indices = matches.indices_of(&name).into_iter().flatten();
+            for (index, value) in indices.zip(values_of(&name)) {
+                values.push((index, (name.clone(), value.clone())));
+                if !flag.empties.is_empty() {
+                    values.push((index, (flag.empties.to_owned(), String::new())));
                 }
-            };
-            if !flag.empties.is_empty() {
-                let others = given.values.entry(flag.empties.to_owned()).or_default();
-                others.push(String::new());
-            }
-            let values = given.values.entry(flag.name()).or_default();
-            values.push(value);
-            if let Value::Many(_) = flag.value {
-                values.extend(std::iter::from_fn(|| {
-                    args.next_if(|next| option_name(next).is_none())
-                }));
             }
         }
-        Ok(given)
+        values.sort_by_key(|(index, _)| *index);
+        Ok(Self {
+            values: values.into_iter().map(|(_, value)| value).collect(),
+            words: values_of(WORDS).cloned().collect(),
+        })
     }
 
     /// Names of options with each of their values.
     pub fn values(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.values.iter();
-        all.flat_map(|(name, values)| values.iter().map(|value| (name.as_str(), value.as_str())))
+        all.map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub fn has(&self, name: &str) -> bool {
-        self.values.contains_key(name)
+        self.values().any(|(given, _)| given == name)
     }
 
     pub fn get<T: Argument>(&self, flag: &Flag) -> Result<T, UsageError> {
         let name = flag.name();
-        let values = self.values.get(&name).map(Vec::as_slice);
-        T::read(values.unwrap_or_default()).map_err(|unread| {
+        let values = self.values().filter(|(given, _)| *given == name);
+        let values: Vec<String> = values.map(|(_, value)| value.to_owned()).collect();
+        T::read(&values).map_err(|unread| {
             UsageError::Value(match unread {
                 BadValue::Bad(value) => format!("Cannot parse argument '{value}' of option {name}"),
                 BadValue::Many => format!(
@@ -285,6 +330,58 @@ impl ParsedArgs {
                 ),
             })
         })
+    }
+}
+
+/// Rewrites the spellings of jopt-simple and argparse4j that clap does not have.
+fn respell(flags: &[Flag], args: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut respelled = Vec::new();
+    let mut args = args.into_iter().peekable();
+    while let Some(arg) = args.next() {
+        let Some(option) = option_name(&arg).filter(|option| !option.is_empty()) else {
+            let is_last_option = arg == "--";
+            respelled.push(arg);
+            if is_last_option {
+                respelled.extend(args.by_ref());
+            }
+            continue;
+        };
+        let (typed, joined) = match option.split_once('=') {
+            Some((typed, value)) => (typed, Some(value.to_owned())),
+            None => (option, None),
+        };
+        let kind = find(flags, typed).map(|flag| flag.value);
+        let value = match kind {
+            // Java ignores the value of `--list=x`.
+            Some(Value::None) => None,
+            // The next argument keeps its hyphen.
+            Some(Value::Needed(_) | Value::Many(_)) => joined.or_else(|| args.next()),
+            Some(Value::Optional(..)) | None => joined,
+        };
+        respelled.push(match value {
+            Some(value) => format!("--{typed}={value}"),
+            None => format!("--{typed}"),
+        });
+        // For clap a joined value is the last one.
+        let is_word_next = args.peek().is_some_and(|next| option_name(next).is_none());
+        if matches!(kind, Some(Value::Many(_))) && is_word_next {
+            respelled.push(format!("--{typed}"));
+        }
+    }
+    respelled
+}
+
+/// Translates an error of clap. Only a name can be wrong, or a value be missing.
+fn java_error(flags: &[Flag], error: &clap::Error) -> UsageError {
+    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    let argument = argument.unwrap_or_default();
+    let option = argument.strip_prefix("--").unwrap_or(&argument);
+    match error.kind() {
+        ErrorKind::UnknownArgument => unknown_option_error(flags, option),
+        _ => {
+            let name = option.split(' ').next().unwrap_or_default();
+            UsageError::Option(format!("Option {name} requires an argument"))
+        }
     }
 }
 
@@ -316,7 +413,7 @@ fn unknown_option_error(flags: &[Flag], typed: &str) -> UsageError {
     UsageError::Option(text)
 }
 
-/// Why a value has not the type of its field.
+/// Reason why a value does not have the type of its field.
 #[derive(Debug)]
 pub enum BadValue {
     Bad(String),
@@ -364,47 +461,6 @@ impl Argument for Vec<String> {
     fn is_given(&self) -> bool {
         !self.is_empty()
     }
-}
-
-/// The table as a user reads it.
-pub fn usage(flags: &[Flag]) -> String {
-    let mut text = format!(
-        "{:NAMES$}Description\n{:NAMES$}-----------\n",
-        "Option", "------"
-    );
-    for flag in flags.iter().filter(|flag| !flag.help.is_empty()) {
-        let mut names = format!("--{}", flag.name());
-        match flag.value {
-            Value::None => {}
-            Value::Needed(value) => names.push_str(&format!(" <{value}>")),
-            Value::Many(value) => names.push_str(&format!(" <{value}>...")),
-            Value::Optional(value, _) => names.push_str(&format!(" [{value}]")),
-        }
-        if names.len() >= NAMES {
-            let _ = writeln!(text, "{names}");
-            names.clear();
-        }
-        for line in wrap_lines(flag.help, USAGE_COLUMNS - NAMES) {
-            let _ = writeln!(text, "{names:NAMES$}{line}");
-            names.clear();
-        }
-    }
-    text
-}
-
-fn wrap_lines(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.is_empty() => line.push_str(word),
-            Some(line) if line.len() + 1 + word.len() <= width => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
 }
 
 #[cfg(test)]
@@ -488,6 +544,25 @@ mod tests {
     }
 
     #[test]
+    fn two_hyphens_end_the_options_unless_they_are_a_value() {
+        let args = ["--config", "--", "--list=x", "-", "--", "-part", "1"].map(str::to_owned);
+        let given = ParsedArgs::parse(&Sample::flags(), args).unwrap();
+        assert!(given.values().eq([("config", "--"), ("list", "")]));
+        assert_eq!(given.words, ["-", "-part", "1"]);
+    }
+
+    #[test]
+    fn cleared_value_keeps_its_place() {
+        let flags = [
+            takes_value("name", "").named("name"),
+            flag("").named("default").clears_option("name"),
+        ];
+        let args = ["--name", "a", "--default", "--name", "b"].map(str::to_owned);
+        let given = ParsedArgs::parse(&flags, args).unwrap();
+        assert_eq!(given.get::<Vec<String>>(&flags[0]).unwrap(), ["a", "", "b"]);
+    }
+
+    #[test]
     fn actions_have_their_options() {
         let actions = [("list", 1), ("config", 2)];
         let sample = read("--list --state x").unwrap();
@@ -502,7 +577,7 @@ mod tests {
     #[test]
     fn old_options_are_not_shown() {
         let text = usage(&Sample::flags());
-        assert!(text.contains("\n--bootstrap-server <hosts>"), "{text}");
+        assert!(text.contains(" --bootstrap-server <hosts>"), "{text}");
         assert!(!text.contains("new-list"), "{text}");
     }
 }

@@ -6,6 +6,7 @@
     reason = "starts the broker's tasks and reads its files"
 )]
 
+pub mod arguments;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};

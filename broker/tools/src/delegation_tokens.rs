@@ -28,26 +28,26 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ACTIONS),
         command_config: Option<String> = COMMAND_CONFIG.needed_with(ACTIONS),
-        create: bool = flag("Creates a token"),
-        renew: bool = flag("Gives a token a later expiry time"),
-        expire: bool = flag("Deletes a token, or sets its expiry time"),
-        describe: bool = flag("Lists the tokens that the user may see"),
+        create: bool = flag("Create a token"),
+        renew: bool = flag("Give a token a later expiry time"),
+        expire: bool = flag("Delete a token, or set its expiry time"),
+        describe: bool = flag("List the tokens that the user may see"),
         owner_principal: Vec<String> = takes_value(
-            "principal",
+            "PRINCIPAL",
             "Owner of the new token, or owner or renewer of those to list: User:NAME",
         ).only_with(&["create", "describe"]),
-        renewer_principal: Vec<String> = takes_value("principal", "A user that may renew the new token: User:NAME")
+        renewer_principal: Vec<String> = takes_value("PRINCIPAL", "User that may renew the new token: User:NAME")
             .only_with(&["create", "expire", "describe"]),
         max_life_time_period: Option<i64> = takes_value(
-            "milliseconds",
-            "Time after which the token cannot be renewed; -1 for delegation.token.max.lifetime.ms of the broker",
+            "MS",
+            "Time after which the token cannot be renewed. -1 uses the broker's delegation.token.max.lifetime.ms",
         ).needed_with(&["create"]),
-        hmac: Option<String> = takes_value("hmac", "HMAC of the token").needed_with(&["renew", "expire"]),
+        hmac: Option<String> = takes_value("HMAC", "HMAC of the token").needed_with(&["renew", "expire"]),
         renew_time_period: Option<i64> = takes_value(
-            "milliseconds",
-            "Time until the token expires; -1 for delegation.token.expiry.time.ms of the broker",
+            "MS",
+            "Time until the renewed token expires. -1 uses the broker's delegation.token.expiry.time.ms",
         ).needed_with(&["renew"]),
-        expiry_time_period: Option<i64> = takes_value("milliseconds", "Time until the token expires; -1 deletes it")
+        expiry_time_period: Option<i64> = takes_value("MS", "Time until the token expires. -1 deletes it")
             .needed_with(&["expire"]),
     }
 }

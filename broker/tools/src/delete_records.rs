@@ -28,8 +28,8 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ALWAYS),
         offset_json_file: Option<String> = takes_value(
-            "Offset json file path",
-            "File with the offset of the first record that stays, for each partition: \
+            "FILE",
+            "File with the first offset to keep in each partition: \
              {\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"offset\":1}],\"version\":1}",
         ).needed_with(ALWAYS),
         command_config: Option<String> = COMMAND_CONFIG,

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
+use broker_common::arguments::print_version;
 use broker_common::clock::now_ms;
 use bytes::Bytes;
+use clap::{Arg, Command, ValueHint};
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::cluster::parse_addresses;
@@ -27,22 +29,51 @@ const USAGE: &str = "USAGE: kafka-e2e-latency.sh broker_list topic num_messages 
 /// As long may a record take.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 
+const REQUIRED_ARGUMENTS: [(&str, &str); 5] = [
+    (
+        "broker_list",
+        "Brokers to connect to: host:port, separated by commas",
+    ),
+    ("topic", "Topic to send the messages through"),
+    ("num_messages", "Number of messages to send"),
+    ("producer_acks", "Acknowledgements to wait for: 1 or all"),
+    ("message_size_bytes", "Size of a message"),
+];
+const PROPERTIES_FILE: &str = "properties_file";
+
+pub(super) fn command(name: &'static str) -> Command {
+    let required = |(id, help)| {
+        Arg::new(id)
+            .help(help)
+            .required(true)
+            .value_hint(ValueHint::Other)
+    };
+    let file = Arg::new(PROPERTIES_FILE).help("Property file for the producer and the consumer");
+    Command::new(name)
+        .disable_help_flag(true)
+        .args(REQUIRED_ARGUMENTS.map(required))
+        .arg(file.value_hint(ValueHint::FilePath))
+}
+
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let [servers, topic, count, acks, size, file @ ..] = &args[..] else {
+    if args == ["--version"] {
+        return print_version();
+    }
+    // Java's tool has no options, so "--" makes every argument a value.
+    let args = ["", "--"].map(str::to_owned).into_iter().chain(args);
+    let Ok(matches) = command("").try_get_matches_from(args) else {
         return on_standard_error(USAGE);
     };
-    let number = |text: &String| {
+    let value = |id| matches.get_one::<String>(id).map_or("", String::as_str);
+    let [servers, topic, count, acks, size] = REQUIRED_ARGUMENTS.map(|(id, _)| value(id));
+    let file = Some(value(PROPERTIES_FILE)).filter(|file| !file.trim().is_empty());
+    let number = |text: &str| {
         text.parse::<usize>()
             .map_err(|_| Failure(format!("For input string: \"{text}\"")))
     };
     let test = async {
         let (count, size) = (number(count)?, number(size)?);
-        let file = match file {
-            [] => None,
-            [file] => Some(file.as_str()).filter(|file| !file.trim().is_empty()),
-            _ => return Err(Failure::new(USAGE)),
-        };
-        if !["1", "all"].contains(&acks.as_str()) {
+        if !["1", "all"].contains(&acks) {
             return Err(Failure::new(
                 "Latency testing requires synchronous acknowledgement. Please use 1 or all",
             ));

@@ -34,19 +34,24 @@ const NAMED_TIMES: [(&str, i64); 5] = [
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        broker_list: Option<String> = takes_value("HOST1:PORT1,...,HOST3:PORT3", "The same (as up to 2.8)"),
+        broker_list: Option<String> = takes_value("SERVERS", "Former name of --bootstrap-server"),
         topic_partitions: Option<String> = takes_value(
-            "topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
-            "Partitions to ask for: regular expressions of topics, each with a number, a range without its end, or all",
+            "PATTERNS",
+            "Regular expressions of topics, each with an optional partition or range: \
+             topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3. A range excludes its end",
         ),
-        topic: Option<String> = takes_value("topic", "Regular expression of the topics; all without it"),
-        partitions: Option<String> = takes_value("partition ids", "Partitions of these topics: 0,1,2; all without it"),
+        topic: Option<String> = takes_value("REGEX", "Regular expression of the topics (default: all)"),
+        partitions: Option<String> = takes_value(
+            "NUMBERS",
+            "Partitions of these topics, separated by commas (default: all)",
+        ),
         time: Option<String> = takes_value(
-            "<timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp",
-            "Milliseconds: the offset of the first record that is so young (latest)",
+            "TIME",
+            "Offset to print: -1 or latest (the default), -2 or earliest, -3 or max-timestamp, or the first at or after a \
+             timestamp in milliseconds",
         ),
         command_config: Option<String> = COMMAND_CONFIG,
-        exclude_internal_topics: bool = flag("Leave internal topics out"),
+        exclude_internal_topics: bool = flag("Leave out internal topics"),
     }
     ignored {
         "offsets" = takes_value("count", ""),

@@ -34,193 +34,296 @@ mod verifiable;
 mod verification;
 mod why;
 
-/// Each tool, and the classes that have been its main class in Java, which `kafka-run-class.sh` gets.
-const TOOLS: [(&str, &[&str]); 26] = [
-    (
-        "kafka-topics",
-        &[
+use std::pin::Pin;
+
+use broker_common::arguments::print_version;
+use broker_common::flags::Table;
+use clap::Command;
+
+/// The run of a tool, which ends with its exit code. Without the box, all tools would be compiled into one function.
+type Running = Pin<Box<dyn Future<Output = i32>>>;
+
+struct Tool {
+    script: &'static str,
+    /// first line of the manual page
+    summary: &'static str,
+    /// main classes in Apache's releases, which `kafka-run-class.sh` gets
+    classes: &'static [&'static str],
+    command: fn(&'static str) -> Command,
+    run: fn(Vec<String>) -> Running,
+}
+
+impl Tool {
+    fn name(&self) -> &'static str {
+        self.script.trim_end_matches(".sh")
+    }
+}
+
+static TOOLS: &[Tool] = &[
+    Tool {
+        script: "kafka-topics.sh",
+        summary: "Create, delete, describe or change topics",
+        classes: &[
             "org.apache.kafka.tools.TopicCommand",
             "kafka.admin.TopicCommand",
         ],
-    ),
-    (
-        "kafka-console-producer",
-        &[
+        command: topics::options::Options::command,
+        run: |args| Box::pin(topics::run(args)),
+    },
+    Tool {
+        script: "kafka-console-producer.sh",
+        summary: "Send the lines of standard input to a topic",
+        classes: &[
             "kafka.tools.ConsoleProducer",
             "org.apache.kafka.tools.ConsoleProducer",
         ],
-    ),
-    (
-        "kafka-console-consumer",
-        &[
+        command: producer::options::Options::command,
+        run: |args| Box::pin(producer::run(args)),
+    },
+    Tool {
+        script: "kafka-console-consumer.sh",
+        summary: "Print the records of topics",
+        classes: &[
             "org.apache.kafka.tools.consumer.ConsoleConsumer",
             "kafka.tools.ConsoleConsumer",
         ],
-    ),
-    (
-        "kafka-consumer-groups",
-        &[
+        command: consumer::options::Options::command,
+        run: |args| Box::pin(consumer::run(args)),
+    },
+    Tool {
+        script: "kafka-consumer-groups.sh",
+        summary: "List, describe or delete consumer groups, and reset their offsets",
+        classes: &[
             "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
             "kafka.admin.ConsumerGroupCommand",
         ],
-    ),
-    (
-        "kafka-reassign-partitions",
-        &[
+        command: groups::options::Options::command,
+        run: |args| Box::pin(groups::run(args)),
+    },
+    Tool {
+        script: "kafka-reassign-partitions.sh",
+        summary: "Move replicas between brokers or log directories",
+        classes: &[
             "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
             "kafka.admin.ReassignPartitionsCommand",
         ],
-    ),
-    (
-        "kafka-leader-election",
-        &[
+        command: reassign::options::Options::command,
+        run: |args| Box::pin(reassign::run(args)),
+    },
+    Tool {
+        script: "kafka-leader-election.sh",
+        summary: "Elect new leaders for partitions",
+        classes: &[
             "org.apache.kafka.tools.LeaderElectionCommand",
             "kafka.admin.LeaderElectionCommand",
         ],
-    ),
-    (
-        "kafka-preferred-replica-election",
-        &["kafka.admin.PreferredReplicaLeaderElectionCommand"],
-    ),
-    (
-        "kafka-log-dirs",
-        &[
+        command: elections::leader::Options::command,
+        run: |args| Box::pin(elections::leader::run(args)),
+    },
+    Tool {
+        script: "kafka-preferred-replica-election.sh",
+        summary: "Return partitions to their preferred leaders",
+        classes: &["kafka.admin.PreferredReplicaLeaderElectionCommand"],
+        command: elections::preferred::Options::command,
+        run: |args| Box::pin(elections::preferred::run(args)),
+    },
+    Tool {
+        script: "kafka-log-dirs.sh",
+        summary: "Print the size of each replica in the log directories",
+        classes: &[
             "org.apache.kafka.tools.LogDirsCommand",
             "kafka.admin.LogDirsCommand",
         ],
-    ),
-    (
-        "kafka-replica-verification",
-        &[
+        command: log_dirs::Options::command,
+        run: |args| Box::pin(log_dirs::run(args)),
+    },
+    Tool {
+        script: "kafka-replica-verification.sh",
+        summary: "Check that the replicas of topics have the same records",
+        classes: &[
             "org.apache.kafka.tools.ReplicaVerificationTool",
             "kafka.tools.ReplicaVerificationTool",
         ],
-    ),
-    (
-        "kafka-get-offsets",
-        &[
+        command: verification::Options::command,
+        run: |args| Box::pin(verification::run(args)),
+    },
+    Tool {
+        script: "kafka-get-offsets.sh",
+        summary: "Print the offsets of partitions",
+        classes: &[
             "org.apache.kafka.tools.GetOffsetShell",
             "kafka.tools.GetOffsetShell",
         ],
-    ),
-    (
-        "kafka-delete-records",
-        &[
+        command: get_offsets::Options::command,
+        run: |args| Box::pin(get_offsets::run(args)),
+    },
+    Tool {
+        script: "kafka-delete-records.sh",
+        summary: "Delete the records of partitions below an offset",
+        classes: &[
             "org.apache.kafka.tools.DeleteRecordsCommand",
             "kafka.admin.DeleteRecordsCommand",
         ],
-    ),
-    (
-        "kafka-broker-api-versions",
-        &["kafka.admin.BrokerApiVersionsCommand"],
-    ),
-    ("kafka-configs", &["kafka.admin.ConfigCommand"]),
-    ("kafka-dump-log", &["kafka.tools.DumpLogSegments"]),
-    (
-        "kafka-producer-perf-test",
-        &[
+        command: delete_records::Options::command,
+        run: |args| Box::pin(delete_records::run(args)),
+    },
+    Tool {
+        script: "kafka-broker-api-versions.sh",
+        summary: "Print the request versions that each broker supports",
+        classes: &["kafka.admin.BrokerApiVersionsCommand"],
+        command: api_versions::Options::command,
+        run: |args| Box::pin(api_versions::run(args)),
+    },
+    Tool {
+        script: "kafka-configs.sh",
+        summary: "Describe or change the configuration of topics, brokers, users and clients",
+        classes: &["kafka.admin.ConfigCommand"],
+        command: configs::options::Options::command,
+        run: |args| Box::pin(configs::run(args)),
+    },
+    Tool {
+        script: "kafka-dump-log.sh",
+        summary: "Print or check the files of a log",
+        classes: &["kafka.tools.DumpLogSegments"],
+        command: dump_log::Options::command,
+        run: |args| Box::pin(dump_log::run(args)),
+    },
+    Tool {
+        script: "kafka-producer-perf-test.sh",
+        summary: "Measure the throughput and latency of a producer",
+        classes: &[
             "org.apache.kafka.tools.ProducerPerformance",
             "org.apache.kafka.clients.tools.ProducerPerformance",
         ],
-    ),
-    (
-        "kafka-consumer-perf-test",
-        &[
+        command: producer_perf::Options::command,
+        run: |args| Box::pin(producer_perf::run(args)),
+    },
+    Tool {
+        script: "kafka-consumer-perf-test.sh",
+        summary: "Measure the throughput of a consumer",
+        classes: &[
             "org.apache.kafka.tools.ConsumerPerformance",
             "kafka.tools.ConsumerPerformance",
         ],
-    ),
-    (
-        "kafka-verifiable-producer",
-        &["org.apache.kafka.tools.VerifiableProducer"],
-    ),
-    (
-        "kafka-verifiable-consumer",
-        &["org.apache.kafka.tools.VerifiableConsumer"],
-    ),
-    (
-        "kafka-e2e-latency",
-        &[
+        command: consumer_perf::Options::command,
+        run: |args| Box::pin(consumer_perf::run(args)),
+    },
+    Tool {
+        script: "kafka-verifiable-producer.sh",
+        summary: "Produce numbers, and report each result as JSON",
+        classes: &["org.apache.kafka.tools.VerifiableProducer"],
+        command: verifiable::producer::Options::command,
+        run: |args| Box::pin(verifiable::producer::run(args)),
+    },
+    Tool {
+        script: "kafka-verifiable-consumer.sh",
+        summary: "Consume a topic, and report each event as JSON",
+        classes: &["org.apache.kafka.tools.VerifiableConsumer"],
+        command: verifiable::consumer::Options::command,
+        run: |args| Box::pin(verifiable::consumer::run(args)),
+    },
+    Tool {
+        script: "kafka-e2e-latency.sh",
+        summary: "Measure the time from a producer to a consumer",
+        classes: &[
             "org.apache.kafka.tools.EndToEndLatency",
             "kafka.tools.EndToEndLatency",
         ],
-    ),
-    (
-        "kafka-transactions",
-        &["org.apache.kafka.tools.TransactionsCommand"],
-    ),
-    ("kafka-acls", &["kafka.admin.AclCommand"]),
-    (
-        "kafka-delegation-tokens",
-        &[
+        command: end_to_end::command,
+        run: |args| Box::pin(end_to_end::run(args)),
+    },
+    Tool {
+        script: "kafka-transactions.sh",
+        summary: "List or describe transactions, and abort those that hang",
+        classes: &["org.apache.kafka.tools.TransactionsCommand"],
+        command: transactions::command,
+        run: |args| Box::pin(transactions::run(args)),
+    },
+    Tool {
+        script: "kafka-acls.sh",
+        summary: "List, add or remove ACLs",
+        classes: &["kafka.admin.AclCommand"],
+        command: acls::options::Options::command,
+        run: |args| Box::pin(acls::run(args)),
+    },
+    Tool {
+        script: "kafka-delegation-tokens.sh",
+        summary: "Create, renew, expire or describe delegation tokens",
+        classes: &[
             "org.apache.kafka.tools.DelegationTokenCommand",
             "kafka.admin.DelegationTokenCommand",
         ],
-    ),
-    (
-        "zookeeper-security-migration",
-        &["kafka.admin.ZkSecurityMigrator"],
-    ),
-    // of this repository alone
-    ("kafka-doctor", &[]),
-    ("kafka-why", &[]),
-    ("kafka-backup", &[]),
+        command: delegation_tokens::Options::command,
+        run: |args| Box::pin(delegation_tokens::run(args)),
+    },
+    Tool {
+        script: "zookeeper-security-migration.sh",
+        summary: "Protect Kafka's znodes with ACLs, or open them again",
+        classes: &["kafka.admin.ZkSecurityMigrator"],
+        command: security_migration::Options::command,
+        run: |args| Box::pin(security_migration::run(args)),
+    },
+    Tool {
+        script: "kafka-doctor.sh",
+        summary: "Find problems in the configuration, the machines and the cluster",
+        classes: &[],
+        command: doctor::Options::command,
+        run: |args| Box::pin(doctor::run(args)),
+    },
+    Tool {
+        script: "kafka-why.sh",
+        summary: "Print the recorded reasons for events in the cluster",
+        classes: &[],
+        command: why::Options::command,
+        run: |args| Box::pin(why::run(args)),
+    },
+    Tool {
+        script: "kafka-backup.sh",
+        summary: "Back up topics with their groups' offsets, and restore them",
+        classes: &[],
+        command: backup::command,
+        run: |args| Box::pin(backup::run(args)),
+    },
 ];
 
-/// Runs the tool of that name, or of that class of Java's, on this thread; its exit code.
-pub fn run(tool: &str, args: Vec<String>) -> i32 {
+/// Returns the summary and the command line of each tool, for the manual pages and completions.
+pub fn commands() -> impl Iterator<Item = (&'static str, Command)> {
+    TOOLS
+        .iter()
+        .map(|tool| (tool.summary, (tool.command)(tool.script)))
+}
+
+/// Runs the tool with this name or Java class on this thread. Returns its exit code.
+pub fn run(name: &str, args: Vec<String>) -> i32 {
+    let is_named = |tool: &&Tool| tool.name() == name || tool.classes.contains(&name);
+    let Some(tool) = TOOLS.iter().find(is_named) else {
+        return run_without_tool(name);
+    };
+    if let Err(error) = proto_runtime::logging::init_for_tool() {
+        eprintln!("{error}");
+    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     match runtime {
-        Ok(runtime) => runtime.block_on(run_tool(tool, args)),
+        Ok(runtime) => runtime.block_on((tool.run)(args)),
         Err(error) => {
-            eprintln!("{tool}: {error}");
+            eprintln!("{name}: {error}");
             1
         }
     }
 }
 
-async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
-    if let Err(error) = proto_runtime::logging::init_for_tool() {
-        eprintln!("{error}");
-    }
-    let mut tools = TOOLS.iter();
-    let named = tools.find(|(name, classes)| *name == tool || classes.contains(&tool));
-    match named.map_or(tool, |(name, _)| name) {
-        "kafka-topics" => topics::run(args).await,
-        "kafka-console-consumer" => consumer::run(args).await,
-        "kafka-consumer-groups" => groups::run(args).await,
-        "kafka-console-producer" => producer::run(args).await,
-        "kafka-reassign-partitions" => reassign::run(args).await,
-        "kafka-leader-election" => elections::leader::run(args).await,
-        "kafka-preferred-replica-election" => elections::preferred::run(args).await,
-        "kafka-log-dirs" => log_dirs::run(args).await,
-        "kafka-replica-verification" => verification::run(args).await,
-        "kafka-get-offsets" => get_offsets::run(args).await,
-        "kafka-delete-records" => delete_records::run(args).await,
-        "kafka-broker-api-versions" => api_versions::run(args).await,
-        "kafka-configs" => configs::run(args).await,
-        "kafka-dump-log" => dump_log::run(args).await,
-        "kafka-producer-perf-test" => producer_perf::run(args).await,
-        "kafka-consumer-perf-test" => consumer_perf::run(args).await,
-        "kafka-verifiable-producer" => verifiable::producer::run(args).await,
-        "kafka-verifiable-consumer" => verifiable::consumer::run(args).await,
-        "kafka-e2e-latency" => end_to_end::run(args).await,
-        "kafka-transactions" => transactions::run(args).await,
-        "kafka-acls" => acls::run(args).await,
-        "kafka-delegation-tokens" => delegation_tokens::run(args).await,
-        "zookeeper-security-migration" => security_migration::run(args).await,
-        "kafka-doctor" => doctor::run(args).await,
-        "kafka-why" => why::run(args).await,
-        "kafka-backup" => backup::run(args).await,
+fn run_without_tool(argument: &str) -> i32 {
+    match argument {
+        "--version" => print_version(),
         "--classes" => {
-            let classes = TOOLS.iter().flat_map(|(_, classes)| classes.iter());
+            let classes = TOOLS.iter().flat_map(|tool| tool.classes);
             classes.for_each(|class| println!("{class}"));
             0
         }
         other => {
-            let names: Vec<&str> = TOOLS.iter().map(|(name, _)| *name).collect();
+            let names: Vec<&str> = TOOLS.iter().map(Tool::name).collect();
             eprintln!("kafka-tools has no {other}; it has: {}", names.join(", "));
             if other.contains('.') {
                 eprintln!(
@@ -236,46 +339,25 @@ async fn run_tool(tool: &str, args: Vec<String>) -> i32 {
 mod tests {
     use std::path::Path;
 
-    use super::{
-        TOOLS, acls, api_versions, configs, consumer, consumer_perf, delete_records, dump_log,
-        elections, get_offsets, groups, log_dirs, producer, producer_perf, reassign, topics,
-        transactions, verifiable, verification,
-    };
-    use broker_common::flags::{Flag, Table};
+    use super::{TOOLS, Tool};
 
     /// Flags of Kafka's own tools: release, tool, flags.
     const FLAGS: &str = include_str!("../../../integration-tests/golden/kafka-tools/flags.txt");
 
-    fn flags(tool: &str) -> Vec<Flag> {
-        match tool {
-            "kafka-topics" => topics::options::Options::flags(),
-            "kafka-console-producer" => producer::options::Options::flags(),
-            "kafka-console-consumer" => consumer::options::Options::flags(),
-            "kafka-consumer-groups" => groups::options::Options::flags(),
-            "kafka-reassign-partitions" => reassign::options::Options::flags(),
-            "kafka-leader-election" => elections::leader::Options::flags(),
-            "kafka-preferred-replica-election" => elections::preferred::Options::flags(),
-            "kafka-log-dirs" => log_dirs::Options::flags(),
-            "kafka-replica-verification" => verification::Options::flags(),
-            "kafka-get-offsets" => get_offsets::Options::flags(),
-            "kafka-delete-records" => delete_records::Options::flags(),
-            "kafka-broker-api-versions" => api_versions::Options::flags(),
-            "kafka-configs" => configs::Options::flags(),
-            "kafka-dump-log" => dump_log::Options::flags(),
-            "kafka-producer-perf-test" => producer_perf::Options::flags(),
-            "kafka-consumer-perf-test" => consumer_perf::Options::flags(),
-            "kafka-verifiable-producer" => verifiable::producer::Options::flags(),
-            "kafka-verifiable-consumer" => verifiable::consumer::Options::flags(),
-            "kafka-transactions" => transactions::Options::flags(),
-            "kafka-acls" => acls::options::Options::flags(),
-            other => panic!("{other} is no tool of ours"),
-        }
+    fn long_options(name: &str) -> Vec<String> {
+        let tool = TOOLS.iter().find(|tool| tool.name() == name).unwrap();
+        let command = (tool.command)(tool.script);
+        let names = command.get_arguments().flat_map(|arg| {
+            let aliases = arg.get_all_aliases().unwrap_or_default();
+            arg.get_long().into_iter().chain(aliases)
+        });
+        names.map(str::to_owned).collect()
     }
 
     #[test]
     fn each_tool_has_its_script() {
         let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
-        for (name, _) in TOOLS {
+        for name in TOOLS.iter().map(Tool::name) {
             let script = std::fs::read_to_string(scripts.join(format!("{name}.sh"))).unwrap();
             assert!(
                 script.contains(&format!("\nexec \"$program\" {name} \"$@\"")),
@@ -291,9 +373,8 @@ mod tests {
             let (Some(release), Some(tool)) = (columns.next(), columns.next()) else {
                 panic!("{line}");
             };
-            let known: Vec<String> = flags(tool).iter().flat_map(Flag::names).collect();
-            let everywhere = ["--help", "--version"];
-            for flag in columns.filter(|flag| !everywhere.contains(flag)) {
+            let known = long_options(tool);
+            for flag in columns {
                 assert!(
                     known.iter().any(|name| *name == flag[2..]),
                     "{tool} does not know {flag} of {release}"

@@ -22,8 +22,8 @@ options! {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ALWAYS),
         command_config: Option<String> = COMMAND_CONFIG,
         describe: bool = flag("Describe the log directories").needed_with(ALWAYS),
-        topic_list: Option<String> = takes_value("Topic list", "Topics to show: topic1,topic2; all without it"),
-        broker_list: Option<String> = takes_value("Broker list", "Brokers to ask: 0,1,2; all without it"),
+        topic_list: Option<String> = takes_value("TOPICS", "Topics to describe, separated by commas (default: all)"),
+        broker_list: Option<String> = takes_value("IDS", "Ids of the brokers to ask, separated by commas (default: all)"),
     }
 }
 

@@ -27,26 +27,26 @@ const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 options! {
     Options {
-        topic: Option<String> = takes_value("TOPIC", "The topic to produce to").needed_with(ALWAYS),
-        num_records: Option<u64> = takes_value("NUM-RECORDS", "How many records to send").needed_with(ALWAYS),
-        record_size: Option<usize> = takes_value("RECORD-SIZE", "Bytes in a record"),
-        payload_file: Option<String> = takes_value("PAYLOAD-FILE", "A file with payloads, of which each record gets one at random"),
-        payload_delimiter: Option<String> = takes_value("PAYLOAD-DELIMITER", "What stands between them (a line end)"),
-        payload_monotonic: bool = flag("The payloads are numbers from 0 on"),
-        throughput: Option<f64> = takes_value(
-            "THROUGHPUT",
-            "So many records a second; -1: as many as there can be",
-        ).needed_with(ALWAYS),
-        producer_props: Vec<String> = takes_values("PROP-NAME=PROP-VALUE", "Settings of the producer, such as bootstrap.servers"),
-        producer_config: Option<String> = takes_value("CONFIG-FILE", "Property file for the producer").named("producer.config"),
-        print_metrics: bool = flag("Print the producer's counts at the end"),
+        topic: Option<String> = takes_value("TOPIC", "Topic to produce to").needed_with(ALWAYS),
+        num_records: Option<u64> = takes_value("COUNT", "Number of records to send").needed_with(ALWAYS),
+        record_size: Option<usize> = takes_value("BYTES", "Size of a record"),
+        payload_file: Option<String> = takes_value("FILE", "File with payloads. Each record gets one at random"),
+        payload_delimiter: Option<String> = takes_value(
+            "DELIMITER",
+            "Separator of the payloads in --payload-file (default: a line end)",
+        ),
+        payload_monotonic: bool = flag("Use the numbers from 0 as payloads"),
+        throughput: Option<f64> = takes_value("RATE", "Records per second, or -1 for no limit").needed_with(ALWAYS),
+        producer_props: Vec<String> = takes_values("KEY=VALUE", "Properties of the producer, such as bootstrap.servers"),
+        producer_config: Option<String> = takes_value("FILE", "Property file for the producer").named("producer.config"),
+        print_metrics: bool = flag("Print the producer's metrics at the end"),
         transactional_id: Option<String> = takes_value(
-            "TRANSACTIONAL-ID",
-            "The transactional id where there are transactions (performance-producer-default-transactional-id)",
+            "ID",
+            "Transactional id of the producer (default: performance-producer-default-transactional-id)",
         ),
         transaction_duration_ms: Option<i64> = takes_value(
-            "TRANSACTION-DURATION",
-            "Commits each transaction when it is so old; 0: no transactions (0)",
+            "MS",
+            "Commit each transaction after this time. The default of 0 uses no transactions",
         ),
     }
 }

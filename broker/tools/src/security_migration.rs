@@ -35,14 +35,16 @@ const ROOTS: [&str; 15] = [
 
 options! {
     Options {
-        acl: Option<String> = takes_value("secure|unsecure", "What the znodes become")
-            .named("zookeeper.acl")
+        acl: Option<String> = takes_value(
+            "secure|unsecure",
+            "secure protects the znodes, and unsecure opens them to all clients",
+        ).named("zookeeper.acl")
             .needed_with(ALWAYS),
         connect: Option<String> = takes_value(
-            "urls",
-            "ZooKeeper to connect to, host:port[/chroot], separated by commas (localhost:2181)",
+            "SERVERS",
+            "ZooKeeper servers to connect to: host:port[/chroot], separated by commas (default: localhost:2181)",
         ).named("zookeeper.connect"),
-        enable_path_check: bool = flag("End without a change if there is no cluster")
+        enable_path_check: bool = flag("Change nothing if the path has no cluster")
             .named("enable.path.check"),
         zk_tls_config_file: Option<String> = ZK_TLS_CONFIG_FILE,
     }

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker_common::arguments::asks_for_help;
 use broker_common::clock::now_ms;
 use broker_common::flags::{Table, options, takes_value, usage};
 use broker_common::names::TopicPartition;
+use clap::{Arg, Command};
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
 };
@@ -30,7 +32,7 @@ use crate::shared::options::{
 const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [--command-config FILE] COMMAND ...\n\n\
                      This tool is used to analyze the transactional state of producers in the cluster. It can be used to \
                      detect and recover from hanging transactions.\n\n\
-                     commands: list, describe, describe-producers, abort, find-hanging\n";
+                     commands: list, describe, describe-producers, abort, find-hanging";
 
 const TOOL: Tool = Tool {
     about: ABOUT,
@@ -59,22 +61,44 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
-        duration_filter: Option<i64> = takes_value("ms", "list: only transactions that run longer").only_with(&["list"]),
-        transactional_id: Option<String> = takes_value("id", "describe: whose transaction").needed_with(DESCRIBE),
-        topic: Option<String> = takes_value("name", "describe-producers, abort, find-hanging: the topic").only_with(OF_PARTITION),
-        partition: Option<i32> = takes_value("number", "The partition of it").only_with(OF_PARTITION),
-        broker_id: Option<i32> = takes_value("number", "describe-producers, find-hanging: the replica to ask").only_with(PRODUCERS),
-        start_offset: Option<i64> = takes_value("offset", "abort: where the transaction begins (brokers from 3.0 on)").only_with(ABORT),
-        producer_id: Option<i64> = takes_value("number", "abort: of an older broker, with the next two").only_with(ABORT),
-        producer_epoch: Option<i16> = takes_value("number", "The producer's epoch").only_with(ABORT),
-        coordinator_epoch: Option<i32> = takes_value("number", "The coordinator's epoch").only_with(ABORT),
-        max_transaction_timeout: Option<i64> = takes_value("minutes", "find-hanging: what runs longer (15)").only_with(&["find-hanging"]),
+        duration_filter: Option<i64> = takes_value(
+            "MS",
+            "With list, print only transactions that have run longer than this",
+        ).only_with(&["list"]),
+        transactional_id: Option<String> = takes_value("ID", "Transactional id for describe").needed_with(DESCRIBE),
+        topic: Option<String> = takes_value(
+            "TOPIC",
+            "Topic for describe-producers, abort and find-hanging",
+        ).only_with(OF_PARTITION),
+        partition: Option<i32> = takes_value("NUMBER", "Partition of --topic").only_with(OF_PARTITION),
+        broker_id: Option<i32> = takes_value(
+            "ID",
+            "Broker to ask for describe-producers and find-hanging",
+        ).only_with(PRODUCERS),
+        start_offset: Option<i64> = takes_value(
+            "OFFSET",
+            "First offset of the transaction to abort. Needs brokers of 3.0 or later",
+        ).only_with(ABORT),
+        producer_id: Option<i64> = takes_value(
+            "ID",
+            "Producer of the transaction to abort on older brokers. Needs --producer-epoch and --coordinator-epoch",
+        ).only_with(ABORT),
+        producer_epoch: Option<i16> = takes_value("EPOCH", "Epoch of --producer-id").only_with(ABORT),
+        coordinator_epoch: Option<i32> = takes_value("EPOCH", "Epoch of the transaction's coordinator").only_with(ABORT),
+        max_transaction_timeout: Option<i64> = takes_value(
+            "MINUTES",
+            "With find-hanging, check transactions that have run longer than this (default: 15)",
+        ).only_with(&["find-hanging"]),
     }
 }
 
+pub(super) fn command(name: &'static str) -> Command {
+    let command = Arg::new("COMMAND").required(true).value_parser(COMMANDS);
+    Options::command(name).arg(command.help("Action on the transactions or their producers"))
+}
+
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let asks_for_help = |arg: &String| ["-h", "--help"].contains(&arg.as_str());
-    if args.iter().any(asks_for_help) {
+    if asks_for_help(&args) {
         println!("{ABOUT}\n{}", usage(&Options::flags()));
         return 0;
     }

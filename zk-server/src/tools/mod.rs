@@ -1,4 +1,4 @@
-//! The command line tools. Each has a folder; `options` reads the command lines that Apache Commons CLI defines.
+//! The command line tools. Each has a folder; `options` gives clap the spellings and messages of Apache's toolkits.
 #![allow(
     clippy::disallowed_methods,
     reason = "programs of their own: they read files that their user names"
@@ -25,7 +25,7 @@ macro_rules! err {
 pub mod backup;
 pub mod cleanup;
 pub mod cli;
-pub mod options;
+mod options;
 pub mod snapshot;
 pub mod txnlog;
 pub mod why;

@@ -1,353 +1,182 @@
-//! The options of a command line as Apache Commons CLI 1.5 reads them (Java: `DefaultParser`), with its messages:
-//! `-rv`, `-z5`, `--recover`, `-recover`, `--rec`, `--zxid=5`, anywhere between the arguments.
-//!
-//! The commands of `zkCli.sh` have short options, the toolkits long ones too. A value of an option with a long name
-//! keeps its quotes, and begins with a dash only if it is joined to the option.
+//! Command lines of the toolkits: clap with the spellings, messages and help of Apache Commons CLI 1.5 (Java:
+//! `DefaultParser`, `HelpFormatter`). It takes `-rv`, `-z5`, `--recover`, `-recover`, `--rec` and `--zxid=5`.
 
-/// One option: `-name`, with a value when `takes_value`.
-#[derive(Debug)]
-pub struct Opt {
-    pub name: &'static str,
-    long: Option<&'static str>,
-    pub takes_value: bool,
-    pub help: &'static str,
-}
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 
-pub const fn flag(name: &'static str, help: &'static str) -> Opt {
-    Opt {
-        name,
-        long: None,
-        takes_value: false,
-        help,
-    }
-}
-
-pub const fn value(name: &'static str, help: &'static str) -> Opt {
-    Opt {
-        takes_value: true,
-        ..flag(name, help)
-    }
-}
-
-/// An option that is also spelled `--long`. One without a letter has `long` as its name too.
-pub const fn long(name: &'static str, long: &'static str, takes_value: bool) -> Opt {
-    Opt {
-        name,
-        long: Some(long),
-        takes_value,
-        help: "",
-    }
-}
-
-impl Opt {
-    /// The name by which [`Parsed`] is asked for it.
-    fn key(&self) -> &'static str {
-        self.long.unwrap_or(self.name)
-    }
-}
+use crate::net::environment::own_version;
 
 /// Java's `ParseException`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ParseError {
-    /// name of the class, without its package and `Exception`
-    pub class: &'static str,
-    pub message: String,
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum OptionError {
+    #[error("Unrecognized option: {0}")]
+    Unrecognized(String),
+    #[error("Ambiguous option: '{word}'  (could be: '{}')", .names.join("', '"))]
+    Ambiguous { word: String, names: Vec<String> },
+    #[error("Missing argument for option: {0}")]
+    MissingValue(char),
+    #[error("Missing required option{}: {}", if .0.len() == 1 { "" } else { "s" }, .0.join(", "))]
+    MissingOptions(Vec<String>),
+    #[error("For input string: \"{0}\"")]
+    NotANumber(String),
 }
 
-/// Relation between the options of a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Group {
-    /// any of them
-    Free,
-    /// at most one
-    AtMostOne,
-    /// exactly one
-    ExactlyOne,
-}
-
-/// Parsed options: options with their values, and the other words. An option with a long name has that one.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Parsed {
-    options: Vec<(&'static str, Option<String>)>,
-    pub args: Vec<String>,
-}
-
-impl Parsed {
-    pub fn has(&self, name: &str) -> bool {
-        self.options.iter().any(|(n, _)| *n == name)
+/// Prints the version if `--version` is the only argument. Apache's tools do not have this option, so it has no
+/// abbreviation: `--ver` means `--verbose`.
+pub(super) fn answer_version(args: &[String]) -> bool {
+    let is_asked = args == ["--version"];
+    if is_asked {
+        out!("{}", own_version());
     }
+    is_asked
+}
 
-    /// The first value given for an option.
-    pub fn value(&self, name: &str) -> Option<&str> {
-        let mut values = self.options.iter().filter(|(n, _)| *n == name);
-        values.find_map(|(_, value)| value.as_deref())
+/// Returns a command without clap's `--help`, for arguments without the program's name.
+pub(super) fn command(name: &'static str) -> Command {
+    Command::new(name)
+        .no_binary_name(true)
+        .disable_help_flag(true)
+        .args_override_self(true)
+}
+
+pub(super) fn flag(short: Option<char>, long: &'static str, help: &'static str) -> Arg {
+    let arg = Arg::new(long).short(short).long(long).help(help);
+    arg.action(ArgAction::SetTrue)
+}
+
+pub(super) fn value(
+    short: char,
+    long: &'static str,
+    name: &'static str,
+    help: &'static str,
+) -> Arg {
+    let arg = flag(Some(short), long, help).action(ArgAction::Append);
+    arg.value_name(name).value_hint(ValueHint::Other)
+}
+
+/// Returns the value of an argument. Java takes the first of several.
+pub(super) fn first_value<'a>(matches: &'a ArgMatches, id: &str) -> Option<&'a str> {
+    matches.get_one::<String>(id).map(String::as_str)
+}
+
+/// Parses the arguments. `command` has a positional argument that takes any number of words.
+pub(super) fn parse(command: &mut Command, args: &[String]) -> Result<ArgMatches, OptionError> {
+    let mut respelled = args.to_vec();
+    // A value never begins with a hyphen, so each option is checked alone. Java's messages need its whole word.
+    let options = args.iter().take_while(|word| *word != "--").enumerate();
+    for (at, word) in options.filter(|(_, word)| word.starts_with('-') && *word != "-") {
+        respelled[at] = respell(command, word)?;
+        let Err(error) = command.try_get_matches_from_mut([&respelled[at]]) else {
+            continue;
+        };
+        if error.kind() != ErrorKind::InvalidValue {
+            return Err(OptionError::Unrecognized(word.clone()));
+        }
+        if args.get(at + 1).is_none_or(|next| next.starts_with('-')) {
+            let option = &respelled[at];
+            let long = command
+                .get_arguments()
+                .find(|arg| arg.get_long() == option.strip_prefix("--"));
+            let letter = long.and_then(Arg::get_short).or(option.chars().last());
+            return Err(OptionError::MissingValue(letter.unwrap_or_default()));
+        }
     }
+    let matches = command.try_get_matches_from_mut(respelled);
+    matches.map_err(|_| OptionError::Unrecognized(args.join(" ")))
 }
 
-struct Parser<'a> {
-    known: &'a [Opt],
-    group: Group,
-    parsed: Parsed,
-    /// an option that waits for its value
-    open: Option<&'a Opt>,
-    only_args: bool,
-}
-
-pub fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Parsed, ParseError> {
-    let mut parser = Parser {
-        known,
-        group,
-        parsed: Parsed::default(),
-        open: None,
-        only_args: false,
+/// Gives a long option two hyphens and its whole name. Java ignores the value of `--recover=x`.
+fn respell(command: &Command, word: &str) -> Result<String, OptionError> {
+    let (name, value) = word.split_at(word.find('=').unwrap_or(word.len()));
+    let name = name.trim_start_matches('-');
+    let has_two_hyphens = word.starts_with("--");
+    let options = || {
+        command
+            .get_arguments()
+            .filter_map(|arg| Some((arg.get_long()?, arg)))
     };
-    for word in words {
-        parser.parse_word(word)?;
-    }
-    parser.check_open()?;
-    if group == Group::ExactlyOne && parser.parsed.options.is_empty() {
-        let one = |o: &Opt| format!("-{} {}", o.name, o.help);
-        let all: Vec<_> = known.iter().map(one).collect();
-        return Err(parse_error(
-            "MissingOption",
-            format!("Missing required option: [{}]", all.join(", ")),
-        ));
-    }
-    Ok(parser.parsed)
-}
-
-fn parse_error(class: &'static str, message: String) -> ParseError {
-    ParseError { class, message }
-}
-
-fn unrecognized_option_error(word: &str) -> ParseError {
-    parse_error("UnrecognizedOption", format!("Unrecognized option: {word}"))
-}
-
-/// Without the double quotes around it, if there are none inside.
-fn strip_quotes(value: &str) -> &str {
-    match value.strip_prefix('"').and_then(|v| v.strip_suffix('"')) {
-        Some(inner) if !inner.contains('"') => inner,
-        _ => value,
+    let is_letter =
+        |arg: &Arg| !has_two_hyphens && arg.get_short().is_some_and(|it| name == it.to_string());
+    let found: Vec<_> = match options().find(|(long, arg)| *long == name || is_letter(arg)) {
+        Some(exact) => vec![exact],
+        None => options()
+            .filter(|(long, _)| long.starts_with(name))
+            .collect(),
+    };
+    match found[..] {
+        [(long, arg)] if arg.get_action().takes_values() => Ok(format!("--{long}{value}")),
+        [(long, _)] => Ok(format!("--{long}")),
+        [_, ..] if has_two_hyphens => Err(OptionError::Ambiguous {
+            word: word.to_owned(),
+            names: found.iter().map(|(long, _)| (*long).to_owned()).collect(),
+        }),
+        _ => Ok(word.to_owned()),
     }
 }
 
-impl<'a> Parser<'a> {
-    fn find(&self, name: &str) -> Option<&'a Opt> {
-        self.known.iter().find(|o| o.name == name)
-    }
-
-    fn parse_word(&mut self, word: &str) -> Result<(), ParseError> {
-        if self.open.is_some_and(|open| open.long.is_some()) {
-            if word.starts_with('-') {
-                return self.check_open();
-            }
-            self.set_option_value(word);
-        } else if self.only_args {
-            self.parsed.args.push(word.to_owned());
-        } else if word == "--" {
-            self.only_args = true;
-        } else if self.open.is_some() && !self.looks_like_option(word) {
-            self.set_option_value(strip_quotes(word));
-        } else if word.starts_with('-') && word != "-" {
-            self.parse_option_word(word)?;
-        } else {
-            self.parsed.args.push(word.to_owned());
-        }
-        Ok(())
-    }
-
-    /// `-s`, `-sv`, `-s=x`: whether it begins with a known option.
-    fn looks_like_option(&self, word: &str) -> bool {
-        let Some(rest) = word.strip_prefix('-') else {
-            return false;
-        };
-        let name = rest.split('=').next().unwrap_or(rest);
-        let first = name.chars().next().map(String::from);
-        self.find(name).is_some() || first.is_some_and(|first| self.find(&first).is_some())
-    }
-
-    fn parse_option_word(&mut self, word: &str) -> Result<(), ParseError> {
-        let (name, value) = match word.split_once('=') {
-            Some((name, value)) => (name, Some(value)),
-            None => (word, None),
-        };
-        let name = name.trim_start_matches('-');
-        let whole = self.find_by_name(word, name)?;
-        // Among short options only a letter that takes a value may have `=`.
-        let allows_equals = self.known.iter().any(|o| o.long.is_some())
-            || whole.is_some_and(|o| o.takes_value && o.name.len() == 1);
-        match whole {
-            _ if value.is_some() && !allows_equals => Err(unrecognized_option_error(word)),
-            Some(option) => self.add_option(option, value),
-            None if word.starts_with("--") => Err(unrecognized_option_error(word)),
-            None => self.parse_joined_options(word, name, value),
-        }
-    }
-
-    /// The option that has `name`, or the only one whose long name begins with it.
-    fn find_by_name(&self, word: &str, name: &str) -> Result<Option<&'a Opt>, ParseError> {
-        let has_two_dashes = word.starts_with("--");
-        let long = self.known.iter().find(|o| o.long == Some(name));
-        if let Some(option) = long.or(self.find(name).filter(|_| !has_two_dashes)) {
-            return Ok(Some(option));
-        }
-        let begins = |o: &&Opt| o.long.is_some_and(|long| long.starts_with(name));
-        let longer: Vec<_> = self.known.iter().filter(begins).collect();
-        match longer[..] {
-            [option] if !name.is_empty() => Ok(Some(option)),
-            [_, ..] if has_two_dashes => {
-                let names: Vec<_> = longer.iter().map(|o| format!("'{}'", o.key())).collect();
-                let names = names.join(", ");
-                let message = format!("Ambiguous option: '{word}'  (could be: {names})");
-                Err(parse_error("AmbiguousOption", message))
-            }
-            _ => Ok(None),
-        }
-    }
-
-    /// `-sw`, `-t5`: one letter an option, what follows one with a value is its value.
-    fn parse_joined_options(
-        &mut self,
-        word: &str,
-        letters: &str,
-        value: Option<&str>,
-    ) -> Result<(), ParseError> {
-        for (at, letter) in letters.char_indices() {
-            let option = self.find(letter.encode_utf8(&mut [0; 4]));
-            let option = option.ok_or_else(|| unrecognized_option_error(word))?;
-            if option.takes_value {
-                let rest = &letters[at + letter.len_utf8()..];
-                return self.add_option(option, if rest.is_empty() { value } else { Some(rest) });
-            }
-            self.add_option(option, None)?;
-        }
-        Ok(())
-    }
-
-    /// Adds an option. `value` is what its own word has.
-    fn add_option(&mut self, option: &'a Opt, value: Option<&str>) -> Result<(), ParseError> {
-        let name = option.key();
-        self.check_open()?;
-        if self.group != Group::Free {
-            let other = self.parsed.options.iter().find(|(n, _)| *n != name);
-            if let Some((other, _)) = other {
-                let message = format!(
-                    "The option '{name}' was specified but an option from this group has already been selected: '{other}'"
-                );
-                return Err(parse_error("AlreadySelected", message));
-            }
-        }
-        let value = value.filter(|_| option.takes_value);
-        self.parsed.options.push((name, value.map(str::to_owned)));
-        self.open = (option.takes_value && value.is_none()).then_some(option);
-        Ok(())
-    }
-
-    fn set_option_value(&mut self, value: &str) {
-        if let Some((_, slot)) = self.parsed.options.last_mut() {
-            *slot = Some(value.to_owned());
-        }
-        self.open = None;
-    }
-
-    fn check_open(&self) -> Result<(), ParseError> {
-        match self.open {
-            None => Ok(()),
-            Some(Opt { name, .. }) => Err(parse_error(
-                "MissingArgument",
-                format!("Missing argument for option: {name}"),
-            )),
-        }
-    }
+/// Returns Java's help: the usage line, and a row for each option.
+pub(super) fn format_help(usage: &str, command: &Command) -> String {
+    let row = |arg: &Arg| {
+        let short = arg
+            .get_short()
+            .map_or("   ".to_owned(), |it| format!("-{it},"));
+        let value = arg
+            .get_value_names()
+            .and_then(<[_]>::first)
+            .filter(|_| arg.get_action().takes_values());
+        let value = value.map_or_else(String::new, |name| format!(" <{name}>"));
+        Some((
+            format!("{short}--{}{value}", arg.get_long()?),
+            arg.get_help()?.to_string(),
+        ))
+    };
+    let rows: Vec<_> = command.get_arguments().filter_map(row).collect();
+    let width = rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    let rows = rows
+        .iter()
+        .map(|(label, help)| format!("\n {label:width$}   {help}"));
+    format!("usage: {usage}{}", rows.collect::<String>())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools::txnlog;
 
-    static OPTIONS: [Opt; 3] = [
-        flag("s", "stats"),
-        value("v", "version"),
-        value("file", "path"),
-    ];
-
-    fn run(line: &str) -> Result<Parsed, ParseError> {
-        run_with(&OPTIONS, line)
-    }
-
-    fn run_with(known: &[Opt], line: &str) -> Result<Parsed, ParseError> {
+    fn parse_line(line: &str) -> Result<ArgMatches, OptionError> {
         let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
-        parse(known, Group::Free, &words)
+        parse(&mut txnlog::command("test"), &words)
     }
 
     #[test]
-    fn values_stand_apart_or_joined() {
-        for line in [
-            "c -s -v 5 /a",
-            "c -v5 -s /a",
-            "c /a -sv5",
-            "c -v=5 /a -s",
-            "c -sv 5 /a",
-        ] {
-            let parsed = run(line).unwrap();
-            assert!(parsed.has("s"), "{line}");
-            assert_eq!(parsed.value("v"), Some("5"), "{line}");
-            assert_eq!(parsed.args, ["c", "/a"], "{line}");
-        }
-        assert_eq!(run("c -v -1").unwrap().value("v"), Some("-1"));
-        assert_eq!(run("c -file x -- -s").unwrap().args, ["c", "-s"]);
-        assert_eq!(run("c -").unwrap().args, ["c", "-"]);
-    }
-
-    #[test]
-    fn all_spellings_of_long_options_mean_the_same() {
-        let known = [
-            long("r", "recover", false),
-            long("v", "verbose", false),
-            long("z", "zxid", true),
-        ];
+    fn all_spellings_of_an_option_mean_the_same() {
         for line in [
             "-rv -z 5 file",
             "file --recover --verbose --zxid=5",
-            "-recover file -ver -z5",
+            "-recover file -ver -z5 -z6",
             "--rec -v --zxid 5 -- file",
+            "-r=x -vz 5 -r file",
         ] {
-            let parsed = run_with(&known, line).unwrap();
-            assert!(parsed.has("recover") && parsed.has("verbose"), "{line}");
-            assert_eq!(parsed.value("zxid"), Some("5"), "{line}");
-            assert_eq!(parsed.args, ["file"], "{line}");
+            let matches = parse_line(line).unwrap();
+            assert!(
+                matches.get_flag("recover") && matches.get_flag("verbose"),
+                "{line}"
+            );
+            assert_eq!(first_value(&matches, "zxid"), Some("5"), "{line}");
+            assert_eq!(first_value(&matches, "FILE"), Some("file"), "{line}");
         }
-        let message = |line| run_with(&known, line).unwrap_err().message;
-        assert_eq!(message("-x"), "Unrecognized option: -x");
-        assert_eq!(message("--zxid"), "Missing argument for option: z");
     }
 
     #[test]
     fn messages_are_those_of_commons_cli() {
-        for (line, name, message) in [
-            ("c -z", "UnrecognizedOption", "Unrecognized option: -z"),
-            ("c --s", "UnrecognizedOption", "Unrecognized option: --s"),
-            ("c -sz", "UnrecognizedOption", "Unrecognized option: -sz"),
-            (
-                "c -file=x",
-                "UnrecognizedOption",
-                "Unrecognized option: -file=x",
-            ),
-            ("c -s=x", "UnrecognizedOption", "Unrecognized option: -s=x"),
-            ("c -1", "UnrecognizedOption", "Unrecognized option: -1"),
-            ("c -v", "MissingArgument", "Missing argument for option: v"),
-            (
-                "c -v -s",
-                "MissingArgument",
-                "Missing argument for option: v",
-            ),
+        for (line, message) in [
+            ("-rx", "Unrecognized option: -rx"),
+            ("--what=1", "Unrecognized option: --what=1"),
+            ("--c", "Ambiguous option: '--c'  (could be: 'chop', 'cut')"),
+            ("--zxid", "Missing argument for option: z"),
+            ("-rz -5", "Missing argument for option: z"),
         ] {
-            assert_eq!(
-                run(line),
-                Err(parse_error(name, message.to_owned())),
-                "{line}"
-            );
+            assert_eq!(parse_line(line).unwrap_err().to_string(), message);
         }
     }
 }

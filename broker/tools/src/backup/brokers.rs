@@ -21,8 +21,8 @@ use proto::kafka::{ErrorCode, Records, Str};
 use proto_client::kafka_client::offsets::{Committer, TopicPartition, commit, fetch_committed};
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 
+use super::error::BackupError;
 use crate::configs::resource::{self, Resource};
-use crate::errors::{self, Failure};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Time to retry after one request has used the whole timeout: a dead broker leads many partitions.
@@ -39,13 +39,9 @@ pub(super) fn is_set_for_topic(config: &DescribeConfigsResourceResult) -> bool {
     config.config_source == TOPIC_CONFIG || config.config_source < 0 && !config.is_default
 }
 
-pub(super) fn no_whole_batch_error() -> Failure {
-    Failure::new("the leader sent no whole batch")
-}
-
-/// Failure of one attempt.
+/// Error of one attempt.
 struct Setback {
-    message: String,
+    error: BackupError,
     is_retriable: bool,
 }
 
@@ -53,7 +49,7 @@ impl From<CallError> for Setback {
     fn from(error: CallError) -> Self {
         Self {
             is_retriable: !error.is_final() && !matches!(error, CallError::Unsupported { .. }),
-            message: error.to_string(),
+            error: error.into(),
         }
     }
 }
@@ -61,7 +57,10 @@ impl From<CallError> for Setback {
 impl From<ErrorCode> for Setback {
     fn from(code: ErrorCode) -> Self {
         Self {
-            message: errors::message(code, None),
+            error: BackupError::Refused {
+                code,
+                message: None,
+            },
             is_retriable: code.is_retriable(),
         }
     }
@@ -95,7 +94,7 @@ impl Brokers {
     async fn retry<T>(
         &mut self,
         attempt: impl AsyncFn(&mut Self) -> Result<T, Setback>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, BackupError> {
         let clock = Clock::start();
         loop {
             let setback = match attempt(self).await {
@@ -103,12 +102,12 @@ impl Brokers {
                 Err(setback) => setback,
             };
             if !setback.is_retriable {
-                return Err(Failure(setback.message));
+                return Err(setback.error);
             }
             self.leaders.clear();
             if Duration::from_millis(clock.uptime_ms()) >= self.timeout {
                 self.timeout = self.timeout.min(SHORT_TIMEOUT);
-                return Err(Failure(setback.message));
+                return Err(setback.error);
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
@@ -143,7 +142,7 @@ impl Brokers {
     pub(super) async fn fetch_metadata(
         &mut self,
         topic: Option<&str>,
-    ) -> Result<MetadataResponse, Failure> {
+    ) -> Result<MetadataResponse, BackupError> {
         let names = topic.map(|name| [name]);
         self.retry(async |this| {
             let names = names.as_ref().map(|names| &names[..]);
@@ -160,8 +159,8 @@ impl Brokers {
     pub(super) async fn fetch_configs(
         &mut self,
         topic: &str,
-    ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
-        resource::describe(&mut self.cluster, Resource::Topic, topic).await
+    ) -> Result<Vec<DescribeConfigsResourceResult>, BackupError> {
+        Ok(resource::describe(&mut self.cluster, Resource::Topic, topic).await?)
     }
 
     /// Sets keys of a topic, and deletes those without a value.
@@ -169,11 +168,11 @@ impl Brokers {
         &mut self,
         topic: &str,
         changes: Vec<(&str, Option<String>)>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BackupError> {
         if changes.is_empty() {
             return Ok(());
         }
-        resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await
+        Ok(resource::alter(&mut self.cluster, Resource::Topic, topic, changes).await?)
     }
 
     /// Returns the offset of `EARLIEST`, or the high watermark for `LATEST`.
@@ -181,7 +180,7 @@ impl Brokers {
         &mut self,
         partition: &TopicPartition,
         timestamp: i64,
-    ) -> Result<i64, Failure> {
+    ) -> Result<i64, BackupError> {
         let request = ListOffsetsRequest {
             replica_id: -1,
             topics: vec![ListOffsetsTopic {
@@ -211,7 +210,7 @@ impl Brokers {
         partition: &TopicPartition,
         fetch_offset: i64,
         max_bytes: i32,
-    ) -> Result<Option<Bytes>, Failure> {
+    ) -> Result<Option<Bytes>, BackupError> {
         let request = FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,
@@ -246,7 +245,7 @@ impl Brokers {
         .await
     }
 
-    pub(super) async fn list_groups(&mut self) -> Result<BTreeSet<Str>, Failure> {
+    pub(super) async fn list_groups(&mut self) -> Result<BTreeSet<Str>, BackupError> {
         self.retry(async |this| {
             let mut groups = BTreeSet::new();
             for broker in this.cluster.fetch_metadata(Some(&[])).await?.brokers {
@@ -263,7 +262,7 @@ impl Brokers {
     pub(super) async fn fetch_committed(
         &mut self,
         group: &str,
-    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    ) -> Result<BTreeMap<TopicPartition, i64>, BackupError> {
         self.retry(async |this| {
             let coordinator = this.connect_coordinator(group).await?;
             Ok(fetch_committed(&coordinator, group, None, false).await??)
@@ -275,7 +274,7 @@ impl Brokers {
         &mut self,
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BackupError> {
         self.retry(async |this| {
             let coordinator = this.connect_coordinator(group).await?;
             let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
@@ -294,7 +293,7 @@ impl Brokers {
         &mut self,
         topic: CreatableTopic,
         validate_only: bool,
-    ) -> Result<CreatableTopicResult, Failure> {
+    ) -> Result<CreatableTopicResult, BackupError> {
         let request = CreateTopicsRequest {
             topics: vec![topic],
             timeout_ms: BROKER_TIMEOUT_MS,
@@ -306,11 +305,11 @@ impl Brokers {
             codes.any(|code| code == ErrorCode::NOT_CONTROLLER)
         });
         let result = answered.await?.topics.pop();
-        result.ok_or_else(|| Failure::from_code(NO_ANSWER, None))
+        result.ok_or(BackupError::Code(NO_ANSWER))
     }
 
     /// Returns the id and epoch of an idempotent producer.
-    pub(super) async fn producer_id(&mut self) -> Result<(i64, i16), Failure> {
+    pub(super) async fn producer_id(&mut self) -> Result<(i64, i16), BackupError> {
         let request = InitProducerIdRequest {
             transaction_timeout_ms: i32::MAX,
             ..Default::default()
@@ -328,7 +327,7 @@ impl Brokers {
         &mut self,
         partition: &TopicPartition,
         batch: Bytes,
-    ) -> Result<Option<i64>, Failure> {
+    ) -> Result<Option<i64>, BackupError> {
         let request = ProduceRequest {
             acks: -1,
             timeout_ms: BROKER_TIMEOUT_MS,
@@ -352,7 +351,10 @@ impl Brokers {
                 ErrorCode::NONE => Ok(Some(answer.base_offset)),
                 ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
                 code => Err(Setback {
-                    message: errors::message(code, answer.error_message.as_ref()),
+                    error: BackupError::Refused {
+                        code,
+                        message: answer.error_message.clone(),
+                    },
                     ..code.into()
                 }),
             }

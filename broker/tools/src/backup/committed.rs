@@ -9,20 +9,14 @@ use std::path::PathBuf;
 
 use proto::records::{Batch, Compression, ControlType, Record, RecordsError};
 
+use super::error::BackupError;
 use super::manifest::Partition;
 use super::reader::Reader;
-use crate::errors::Failure;
 
 /// Bytes of a batch after decompression.
 const MAX_BATCH_BYTES: usize = 1 << 30;
 /// Bytes of a record or a header apart from its key and value.
 const RECORD_OVERHEAD_BYTES: usize = 32;
-
-impl From<RecordsError> for Failure {
-    fn from(error: RecordsError) -> Self {
-        Self(error.to_string())
-    }
-}
 
 /// Returns the records of a batch from `start` on. The first batch of a log may begin before its start offset.
 pub(super) fn records<'a>(
@@ -67,7 +61,11 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn scan(dir: PathBuf, partition: &Partition, start: i64) -> Result<Self, Failure> {
+    pub(super) fn scan(
+        dir: PathBuf,
+        partition: &Partition,
+        start: i64,
+    ) -> Result<Self, BackupError> {
         let mut survey = Self {
             dir: dir.clone(),
             partition: partition.clone(),
@@ -130,8 +128,8 @@ impl Survey {
     /// Makes the second pass: gives `visit` each record that is restored, until it breaks.
     pub(super) async fn for_each_record(
         &self,
-        mut visit: impl AsyncFnMut(&Record<'_>, Compression) -> Result<ControlFlow<()>, Failure>,
-    ) -> Result<(), Failure> {
+        mut visit: impl AsyncFnMut(&Record<'_>, Compression) -> Result<ControlFlow<()>, BackupError>,
+    ) -> Result<(), BackupError> {
         // producers within a transaction that is left out
         let mut aborting = HashSet::new();
         let mut scratch = Vec::new();

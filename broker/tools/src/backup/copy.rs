@@ -13,11 +13,11 @@ use proto::records::{Batch, Batches};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 use proto_runtime::process::progress::{self, Unit};
 
-use super::brokers::{Brokers, is_set_for_topic, no_whole_batch_error};
+use super::brokers::{Brokers, is_set_for_topic};
+use super::error::{BackupError, Consequence, Damage};
 use super::manifest::{Backup, Partition, State, Topic};
 use super::segments::{self, Writer};
 use super::{topic_list, verify};
-use crate::errors::Failure;
 use crate::shared::options::TopicFilter;
 
 const MAX_FETCH_BYTES: i32 = 4 << 20;
@@ -62,13 +62,10 @@ pub(super) async fn run(
     brokers: &mut Brokers,
     backup: &mut Backup,
     list: Option<&str>,
-) -> Result<i32, Failure> {
+) -> Result<i32, BackupError> {
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
-    let findings = verify::scan(backup, |_| true);
-    findings.refuse_damage(
-        "A damaged backup is not continued, and nothing was changed. Keep it, and name a new folder.",
-    )?;
+    let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
     let metadata = brokers.fetch_metadata(None).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
     backup.begin_run()?;
@@ -112,24 +109,21 @@ pub(super) async fn run(
         bytes: 0,
     };
     for part in &unmatched {
-        let failure = Failure(format!("no topic matches {part}"));
+        let failure = BackupError::NoMatch(part.clone());
         match topic_list::is_name(part) || topics.is_empty() {
             true => run.report_failure("--topic", &failure),
             false => eprintln!("--topic: {failure}"),
         }
     }
     if topics.is_empty() && filter.is_some() && unmatched.is_empty() {
-        run.report_failure("--topic", &Failure::new("no topic matches it"));
+        run.report_failure("--topic", &BackupError::NoTopics);
     }
     run.copy_all(&topics).await?;
     run.backup.end_run(run.failures == 0)?;
     let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
     if run.failures > 0 {
-        return Err(Failure(format!(
-            "The backup is incomplete: {} part(s) have failed, and keep the records that the backup had of them.",
-            run.failures
-        )));
+        return Err(BackupError::PartsFailed(run.failures));
     }
     Ok(0)
 }
@@ -142,12 +136,13 @@ fn id_of(topic: &MetadataResponseTopic) -> Option<String> {
     (!topic.topic_id.is_zero()).then(|| topic.topic_id.to_string())
 }
 
-fn check_cluster(backup: &mut Backup, id: Option<&str>) -> Result<(), Failure> {
+fn check_cluster(backup: &mut Backup, id: Option<&str>) -> Result<(), BackupError> {
     match (&backup.manifest.cluster_id, id) {
-        (Some(known), Some(id)) if known != id => Err(Failure(format!(
-            "{} is a backup of the cluster {known}, and this is the cluster {id}. Keep it, and name a new folder",
-            backup.dir().display()
-        ))),
+        (Some(known), Some(id)) if known != id => Err(BackupError::OtherCluster {
+            dir: backup.dir().to_owned(),
+            known: known.clone(),
+            found: id.to_owned(),
+        }),
         (None, Some(id)) => {
             backup.manifest.cluster_id = Some(id.to_owned());
             Ok(())
@@ -157,19 +152,19 @@ fn check_cluster(backup: &mut Backup, id: Option<&str>) -> Result<(), Failure> {
 }
 
 impl Run<'_> {
-    fn report_failure(&mut self, part: &str, failure: &Failure) {
+    fn report_failure(&mut self, part: &str, failure: &BackupError) {
         progress::suspend(|| eprintln!("{part}: {failure}"));
         self.failures += 1;
     }
 
     /// Reports the failure of a part of the backup. The other parts continue.
-    fn ok_or_report<T>(&mut self, part: &str, result: Result<T, Failure>) -> Option<T> {
+    fn ok_or_report<T>(&mut self, part: &str, result: Result<T, BackupError>) -> Option<T> {
         result
             .map_err(|failure| self.report_failure(part, &failure))
             .ok()
     }
 
-    async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), Failure> {
+    async fn copy_all(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
         let total = Some(topics.len() as u64);
         let step = progress::begin("Reading the offsets", total, Unit::Items("topics"));
         let mut offsets_topic = None;
@@ -204,7 +199,7 @@ impl Run<'_> {
         self.since_save.uptime_ms() >= SAVE_INTERVAL_MS
     }
 
-    fn save(&mut self) -> Result<(), Failure> {
+    fn save(&mut self) -> Result<(), BackupError> {
         self.backup.save()?;
         self.since_save = Clock::start();
         Ok(())
@@ -241,13 +236,13 @@ impl Run<'_> {
         }
     }
 
-    async fn inspect(&mut self, topic: &MetadataResponseTopic) -> Result<Source, Failure> {
+    async fn inspect(&mut self, topic: &MetadataResponseTopic) -> Result<Source, BackupError> {
         let name = name_of(topic);
         if !names::TopicPartition::new(name, 0).is_valid_folder_name() {
-            return Err(Failure::from_code(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
+            return Err(BackupError::Code(ErrorCode::INVALID_TOPIC_EXCEPTION));
         }
         if topic.partitions.is_empty() {
-            return Err(Failure::from_code(topic.error_code, None));
+            return Err(BackupError::Code(topic.error_code));
         }
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
@@ -292,13 +287,16 @@ impl Run<'_> {
         Ok(source)
     }
 
-    async fn offset_range(&mut self, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
+    async fn offset_range(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Result<Range<i64>, BackupError> {
         let start = self.brokers.fetch_offset(partition, EARLIEST).await?;
         Ok(start..self.brokers.fetch_offset(partition, LATEST).await?)
     }
 
     /// Returns the generation that `source` continues, or a new one.
-    async fn generation_of(&mut self, source: &mut Source) -> Result<Topic, Failure> {
+    async fn generation_of(&mut self, source: &mut Source) -> Result<Topic, BackupError> {
         let mut generation = 1;
         if let Some(known) = self.backup.newest_generation(&source.name).cloned() {
             generation = known.generation + 1;
@@ -351,7 +349,7 @@ impl Run<'_> {
         source: &Source,
         index: usize,
         known: &Partition,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, BackupError> {
         let Some(range) = &source.ranges[index] else {
             return Ok(true);
         };
@@ -366,8 +364,8 @@ impl Run<'_> {
         let Some(bytes) = fetched.await? else {
             return Ok(true);
         };
-        let batch = Batch::first(&bytes).map_err(|error| Failure(error.to_string()))?;
-        let header = batch.ok_or_else(no_whole_batch_error)?.header;
+        let batch = Batch::first(&bytes)?;
+        let header = batch.ok_or(BackupError::NoWholeBatch)?.header;
         Ok(match header.next_offset() == tail.next_offset {
             true if source.is_compacted => header.leader_epoch == tail.leader_epoch,
             true => header.crc == tail.crc,
@@ -375,7 +373,7 @@ impl Run<'_> {
         })
     }
 
-    async fn copy_topic(&mut self, mut source: Source) -> Result<(), Failure> {
+    async fn copy_topic(&mut self, mut source: Source) -> Result<(), BackupError> {
         let mut saved = self.generation_of(&mut source).await?;
         saved.id.clone_from(&source.id);
         let count = source.ranges.len();
@@ -458,12 +456,12 @@ impl Run<'_> {
         is_unchanged
     }
 
-    async fn check_unchanged(&mut self, source: &Source) -> Result<(), Failure> {
+    async fn check_unchanged(&mut self, source: &Source) -> Result<(), BackupError> {
         let metadata = self.brokers.fetch_metadata(Some(&source.name)).await?;
         let mut topics = metadata.topics.iter();
         match topics.any(|topic| !topic.partitions.is_empty() && id_of(topic) == source.id) {
             true => Ok(()),
-            false => Err(Failure::new("it was deleted during the backup")),
+            false => Err(BackupError::TopicDeleted),
         }
     }
 
@@ -479,7 +477,7 @@ impl Run<'_> {
         topic: &Topic,
         index: usize,
         mut range: Range<i64>,
-    ) -> Result<Partition, Failure> {
+    ) -> Result<Partition, BackupError> {
         let partition = source.partition(index);
         let dir = self.backup.partition_dir(topic, index);
         let mut writer = Writer::open(&dir, topic.partitions[index].clone(), topic.id.as_deref())?;
@@ -510,14 +508,14 @@ impl Run<'_> {
             let Some(bytes) = fetched.await? else {
                 range.start = self.brokers.fetch_offset(&partition, EARLIEST).await?;
                 if range.start <= position {
-                    return Err(Failure::from_code(ErrorCode::OFFSET_OUT_OF_RANGE, None));
+                    return Err(BackupError::Code(ErrorCode::OFFSET_OUT_OF_RANGE));
                 }
                 continue;
             };
             let records = append(&mut writer, &bytes, range.end)?;
             let offsets = writer.partition.end_offset - position;
             if offsets == 0 {
-                return Err(no_whole_batch_error());
+                return Err(BackupError::NoWholeBatch);
             }
             progress::advance(offsets as u64);
             has_fetched = true;
@@ -535,13 +533,16 @@ impl Run<'_> {
 }
 
 /// Appends the fetched batches below `end`. Returns the number of their records.
-fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, Failure> {
+fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, BackupError> {
     let mut records = 0;
     for batch in Batches::new(bytes) {
         let position = writer.partition.end_offset;
-        let damaged = |why: String| Failure(format!("the batch at offset {position}: {why}"));
-        let batch = batch.map_err(|why| damaged(why.to_string()))?;
-        batch.check_crc().map_err(|why| damaged(why.to_string()))?;
+        let damaged = |damage| BackupError::BadBatch {
+            offset: position,
+            damage,
+        };
+        let batch = batch.map_err(|why| damaged(why.into()))?;
+        batch.check_crc().map_err(|why| damaged(why.into()))?;
         let header = &batch.header;
         if header.next_offset() <= position {
             continue;
@@ -553,7 +554,7 @@ fn append(writer: &mut Writer<'_>, bytes: &[u8], end: i64) -> Result<i64, Failur
         }
         let tail = writer.partition.tail;
         if tail.is_some_and(|tail| header.offset < tail.next_offset) {
-            return Err(damaged("it overlaps the previous one".to_owned()));
+            return Err(damaged(Damage::Overlap));
         }
         writer.append(&batch)?;
         records += i64::from(header.count);

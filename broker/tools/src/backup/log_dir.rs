@@ -21,6 +21,7 @@ use proto_runtime::process::folders;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::Options;
+use super::error::{BackupError, Consequence};
 use super::manifest::{
     Backup, LOG_STARTS, Partition, State, Topic, error_at, lock, log_starts_text,
     make_new_files_private, write_synced,
@@ -28,21 +29,18 @@ use super::manifest::{
 use super::reader::Reader;
 use super::segments::{self, BUFFER_BYTES, counted_segments, segment_path};
 use super::verify;
-use crate::errors::Failure;
 
 const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
 
 /// Topics and partition indexes, by the name of their folder.
 type Chosen<'a> = BTreeMap<String, (&'a Topic, usize)>;
 
-pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i32, Failure> {
+pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i32, BackupError> {
     check_target(to)?;
     let is_restored = |topic: &Topic| {
         topic.state == State::Current || topic.state == State::Deleted && options.include_deleted
     };
-    verify::scan(backup, is_restored).refuse_damage(
-        "Nothing was changed. Use another copy of the backup, or restore its other topics with --restore.",
-    )?;
+    verify::scan(backup, is_restored).refuse_damage(Consequence::LogsNotRestored)?;
     let topics = || backup.manifest.topics.iter().filter(|one| is_restored(one));
     let chosen = choose_partitions(topics(), options.broker_id)?;
     let partitions = chosen.values().map(|(topic, at)| &topic.partitions[*at]);
@@ -71,17 +69,17 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         check_target(to)?;
         progress::set_advice(CONTINUE);
         let step = progress::begin("Restoring the logs", Some(bytes), Unit::Bytes);
-        execute(backup, &chosen, &log_starts, to)
-            .map_err(|why| Failure(format!("{why}\n{CONTINUE}")))?;
+        execute(backup, &chosen, &log_starts, to).map_err(|error| BackupError::Interrupted {
+            error: Box::new(error),
+            advice: CONTINUE.to_owned(),
+        })?;
         drop(step);
         println!("Restored {summary}.");
     } else {
         println!("Nothing was changed. Add --execute to restore.");
     }
     match backup.manifest.incomplete_reason() {
-        Some(why) => Err(Failure(format!(
-            "The backup is incomplete: {why}. The restore has only what the backup has."
-        ))),
+        Some(why) => Err(BackupError::RestoredIncomplete(why)),
         None => Ok(0),
     }
 }
@@ -89,7 +87,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
 fn choose_partitions<'a>(
     topics: impl Iterator<Item = &'a Topic>,
     broker_id: Option<i32>,
-) -> Result<Chosen<'a>, Failure> {
+) -> Result<Chosen<'a>, BackupError> {
     let mut chosen = Chosen::new();
     for topic in topics {
         for (index, partition) in topic.partitions.iter().enumerate() {
@@ -99,9 +97,7 @@ fn choose_partitions<'a>(
         }
     }
     match broker_id.filter(|_| chosen.is_empty()) {
-        Some(id) => Err(Failure(format!(
-            "No partition of the backup has a replica on the broker {id}"
-        ))),
+        Some(id) => Err(BackupError::NoReplicaOnBroker(id)),
         None => Ok(chosen),
     }
 }
@@ -126,9 +122,9 @@ fn entry_names(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Refuses a folder that has anything but an interrupted restore.
-fn check_target(to: &Path) -> Result<(), Failure> {
+fn check_target(to: &Path) -> Result<(), BackupError> {
     if to.to_string_lossy().contains(',') {
-        return Err(Failure::new("--restore-logs takes one folder of log.dirs"));
+        return Err(BackupError::SeveralLogDirs);
     }
     let mut names = match entry_names(to) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -139,11 +135,10 @@ fn check_target(to: &Path) -> Result<(), Failure> {
     }
     names.retain(|name| name != COPYING && name != "lost+found");
     match names.iter().min() {
-        Some(name) => Err(Failure(format!(
-            "{} is not empty: it has {name}. A restore overwrites nothing. Stop the broker, move the folder's content \
-             away and keep it, or name another folder",
-            to.display()
-        ))),
+        Some(name) => Err(BackupError::LogDirNotEmpty {
+            dir: to.to_owned(),
+            name: name.clone(),
+        }),
         None => Ok(()),
     }
 }
@@ -153,7 +148,7 @@ fn execute(
     chosen: &Chosen<'_>,
     log_starts: &str,
     to: &Path,
-) -> Result<(), Failure> {
+) -> Result<(), BackupError> {
     let (copying, copied) = (to.join(COPYING), to.join(COPIED));
     if copied.exists() {
         // The interrupted restore may have been that of another backup.

@@ -8,7 +8,6 @@
 )]
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -22,10 +21,10 @@ use proto::records::Batch;
 use proto_runtime::process::folders;
 use serde::{Deserialize, Serialize};
 
-use crate::errors::Failure;
+use super::error::{BackupError, Damage, IncompleteRun};
 
-const VERSION: u32 = 1;
-const MANIFEST: &str = "manifest.json";
+pub(super) const VERSION: u32 = 1;
+pub(super) const MANIFEST: &str = "manifest.json";
 const UNFINISHED_FILE: &str = "manifest.json.tmp";
 const LOGS: &str = "logs";
 const REPLACED: &str = "replaced";
@@ -59,13 +58,11 @@ impl Manifest {
     }
 
     /// Returns why the backup does not have all that its runs were to copy.
-    pub(super) fn incomplete_reason(&self) -> Option<String> {
+    pub(super) fn incomplete_reason(&self) -> Option<IncompleteRun> {
         let mut current = self.topics.iter().filter(|one| one.state == State::Current);
         match current.find(|topic| topic.failed_partitions() > 0) {
-            Some(topic) => Some(format!("its last run has not copied all of {}", topic.name)),
-            None => self
-                .is_incomplete
-                .then(|| "its last run has failed or was interrupted".to_owned()),
+            Some(topic) => Some(IncompleteRun::Topic(topic.name.clone())),
+            None => self.is_incomplete.then_some(IncompleteRun::Interrupted),
         }
     }
 
@@ -202,8 +199,18 @@ pub(super) struct Tail {
 }
 
 /// Names the file in an error.
-pub(super) fn error_at(path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    move |error| Failure(format!("{}: {error}", path.display()))
+pub(super) fn error_at(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
+    move |error| BackupError::File {
+        path: path.to_owned(),
+        error,
+    }
+}
+
+pub(super) fn damaged(path: &Path, damage: impl Into<Damage>) -> BackupError {
+    BackupError::Damaged {
+        path: path.to_owned(),
+        damage: damage.into(),
+    }
 }
 
 #[derive(Debug)]
@@ -214,12 +221,9 @@ pub(super) struct Backup {
 }
 
 impl Backup {
-    pub(super) fn open_to_read(dir: &Path) -> Result<Self, Failure> {
+    pub(super) fn open_to_read(dir: &Path) -> Result<Self, BackupError> {
         let lock = lock(dir, FlockArg::LockSharedNonblock)?;
-        let manifest = read(dir)?.ok_or_else(|| {
-            let dir = dir.display();
-            Failure(format!("{dir} is not a backup: it has no {MANIFEST}"))
-        })?;
+        let manifest = read(dir)?.ok_or_else(|| BackupError::NotABackup(dir.to_owned()))?;
         Ok(Self {
             dir: dir.to_owned(),
             manifest,
@@ -228,7 +232,7 @@ impl Backup {
     }
 
     /// Opens a backup, or an empty folder. Its files stay unchanged until [`Self::begin_run`].
-    pub(super) fn open_to_write(dir: &Path) -> Result<Self, Failure> {
+    pub(super) fn open_to_write(dir: &Path) -> Result<Self, BackupError> {
         make_new_files_private();
         fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
@@ -237,17 +241,11 @@ impl Backup {
             let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
             let is_foreign = |name: &str| !["lost+found", UNFINISHED_FILE].contains(&name);
             if entries.any(|entry| is_foreign(&entry.file_name().to_string_lossy())) {
-                return Err(Failure(format!(
-                    "{} has files, but no {MANIFEST}. Name a backup, or a new folder",
-                    dir.display()
-                )));
+                return Err(BackupError::ForeignFiles(dir.to_owned()));
             }
         }
         if dir.join(LOGS).join("meta.properties").exists() {
-            return Err(Failure(format!(
-                "A broker has used {} as its log directory. Name a new folder",
-                dir.join(LOGS).display()
-            )));
+            return Err(BackupError::UsedByBroker(dir.join(LOGS)));
         }
         Ok(Self {
             dir: dir.to_owned(),
@@ -263,13 +261,13 @@ impl Backup {
         })
     }
 
-    pub(super) fn begin_run(&mut self) -> Result<(), Failure> {
+    pub(super) fn begin_run(&mut self) -> Result<(), BackupError> {
         self.manifest.is_running = true;
         self.save()?;
         self.finish_moves()
     }
 
-    pub(super) fn end_run(&mut self, is_complete: bool) -> Result<(), Failure> {
+    pub(super) fn end_run(&mut self, is_complete: bool) -> Result<(), BackupError> {
         self.save()?;
         self.manifest.is_running = false;
         self.manifest.is_incomplete = !is_complete;
@@ -281,7 +279,7 @@ impl Backup {
     }
 
     /// Writes the manifest, and then the log start offsets for a broker that gets a plain copy of `logs`.
-    pub(super) fn save(&self) -> Result<(), Failure> {
+    pub(super) fn save(&self) -> Result<(), BackupError> {
         self.save_manifest()?;
         let logs = self.dir.join(LOGS);
         fs::create_dir_all(&logs).map_err(error_at(&logs))?;
@@ -289,7 +287,7 @@ impl Backup {
         self.replace(&path, &text).map_err(error_at(&path))
     }
 
-    fn save_manifest(&self) -> Result<(), Failure> {
+    fn save_manifest(&self) -> Result<(), BackupError> {
         let path = self.dir.join(MANIFEST);
         let text = self.manifest.to_text().map_err(error_at(&path))?;
         self.replace(&path, &text).map_err(error_at(&path))
@@ -328,7 +326,7 @@ impl Backup {
     }
 
     /// Moves the logs of a topic to `replaced`, which frees its name.
-    pub(super) fn retire_topic(&mut self, mut topic: Topic) -> Result<(), Failure> {
+    pub(super) fn retire_topic(&mut self, mut topic: Topic) -> Result<(), BackupError> {
         self.manifest.is_incomplete = true;
         topic.state = State::Moving;
         self.put_topic(topic);
@@ -336,7 +334,7 @@ impl Backup {
         self.finish_moves()
     }
 
-    fn finish_moves(&mut self) -> Result<(), Failure> {
+    fn finish_moves(&mut self) -> Result<(), BackupError> {
         let topics = self.manifest.topics.iter();
         let moving: Vec<Topic> = topics
             .filter(|topic| topic.state == State::Moving)
@@ -392,19 +390,16 @@ pub(super) fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-pub(super) fn lock(dir: &Path, kind: FlockArg) -> Result<Option<Flock<File>>, Failure> {
+pub(super) fn lock(dir: &Path, kind: FlockArg) -> Result<Option<Flock<File>>, BackupError> {
     match Flock::lock(File::open(dir).map_err(error_at(dir))?, kind) {
         Ok(lock) => Ok(Some(lock)),
-        Err((_, Errno::EWOULDBLOCK)) => Err(Failure(format!(
-            "{} is in use by another backup or restore",
-            dir.display()
-        ))),
+        Err((_, Errno::EWOULDBLOCK)) => Err(BackupError::Locked(dir.to_owned())),
         // A file system without locks.
         Err(_) => Ok(None),
     }
 }
 
-fn read(dir: &Path) -> Result<Option<Manifest>, Failure> {
+fn read(dir: &Path) -> Result<Option<Manifest>, BackupError> {
     #[derive(Deserialize)]
     struct Versioned {
         version: u32,
@@ -415,23 +410,22 @@ fn read(dir: &Path) -> Result<Option<Manifest>, Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(error_at(&path))?,
     };
-    let refused = |why: String| Failure(format!("{}: {why}", path.display()));
-    let damaged = |why: &dyn Display| Failure(format!("{} is damaged: {why}", path.display()));
     let text = proto::java::text::decode(&bytes);
-    let Versioned { version } = serde_json::from_str(&text).map_err(|why| damaged(&why))?;
+    let Versioned { version } = serde_json::from_str(&text).map_err(|why| damaged(&path, why))?;
     if version != VERSION {
-        return Err(refused(format!(
-            "it has version {version}, and this program reads version {VERSION}"
-        )));
+        return Err(BackupError::UnknownVersion { path, version });
     }
-    let manifest: Manifest = serde_json::from_str(&text).map_err(|why| damaged(&why))?;
+    let manifest: Manifest = serde_json::from_str(&text).map_err(|why| damaged(&path, why))?;
     let covered = text.rsplit_once(CHECKSUM_KEY).map(|(covered, _)| covered);
     if covered.map(|text| crc32c::crc32c(text.as_bytes())) != manifest.checksum {
-        return Err(damaged(&"its checksum differs"));
+        return Err(damaged(&path, Damage::ManifestChecksum));
     }
     let mut names = manifest.topics.iter().map(|topic| &topic.name);
     match names.find(|name| !TopicPartition::new(name, 0).is_valid_folder_name()) {
-        Some(name) => Err(refused(format!("{name:?} is not the name of a topic"))),
+        Some(name) => Err(BackupError::BadTopicName {
+            path,
+            name: name.clone(),
+        }),
         None => Ok(Some(manifest)),
     }
 }

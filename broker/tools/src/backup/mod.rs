@@ -3,6 +3,7 @@
 //!
 //! | file | what it is |
 //! | --- | --- |
+//! | `error` | all errors, with their texts |
 //! | `manifest` | the backup's folder and its `manifest.json` |
 //! | `segments` | the log of one partition in the backup |
 //! | `reader` | the batches of that log, checked against the manifest |
@@ -19,6 +20,7 @@
 mod brokers;
 mod committed;
 mod copy;
+mod error;
 mod log_dir;
 mod manifest;
 mod reader;
@@ -34,24 +36,26 @@ mod verify;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use broker_common::arguments::{own_command, parse_own};
 use broker_common::flags::{Table, flag, options, takes_value};
+use clap::Command;
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::process::{folders, progress};
 
-use crate::errors::Failure;
 use crate::shared::options::{
-    AdminClient, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, TopicFilter, run_tool,
+    AdminClient, BOOTSTRAP_SERVER, COMMAND_CONFIG, TopicFilter, on_standard_error,
 };
 use brokers::Brokers;
+use error::BackupError;
 use manifest::{Backup, State};
 
 const ABOUT: &str =
-    "Backs up the topics of a running cluster with their groups' offsets, and restores them.
-  kafka-backup.sh --bootstrap-server HOST:9092 --to DIR
-  kafka-backup.sh --from DIR --list
-  kafka-backup.sh --from DIR --verify
-  kafka-backup.sh --bootstrap-server HOST:9092 --from DIR --restore TOPIC [--as NAME] [--execute]
-  kafka-backup.sh --from DIR --restore-logs LOG_DIR [--broker-id ID] [--execute]";
+    "Backs up the topics of a running cluster with their groups' offsets, and restores them.";
+const USAGE: &str = "kafka-backup.sh --bootstrap-server HOST:9092 --to DIR
+       kafka-backup.sh --from DIR --list
+       kafka-backup.sh --from DIR --verify
+       kafka-backup.sh --bootstrap-server HOST:9092 --from DIR --restore TOPIC [--as NAME] [--execute]
+       kafka-backup.sh --from DIR --restore-logs LOG_DIR [--broker-id ID] [--execute]";
 
 const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 const CONNECTING: &[&str] = &["to", "restore"];
@@ -63,62 +67,69 @@ options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(CONNECTING),
         command_config: Option<String> = COMMAND_CONFIG,
-        timeout: Option<u64> = takes_value("ms", "Time to wait for a leader or coordinator (default: 60000)"),
-        to: Option<String> = takes_value("folder", "Add the new records to the backup in this folder"),
-        topic: Option<String> = takes_value("regex", "Back up only these topics").only_with(&["to"]),
-        from: Option<String> = takes_value("folder", "Backup to read").needed_with(READING),
+        timeout: Option<u64> = takes_value("MS", "Time to wait for a leader or coordinator (default: 60000)"),
+        to: Option<String> = takes_value("DIR", "Add the new records to the backup in this folder"),
+        topic: Option<String> = takes_value("REGEX", "Back up only these topics").only_with(&["to"]),
+        from: Option<String> = takes_value("DIR", "Backup to read").needed_with(READING),
         list: bool = flag("List the topics of the backup"),
         verify: bool = flag("Read the whole backup, and check that it is complete"),
-        restore: Option<String> = takes_value("topic", "Print the plan to restore this topic"),
-        new_name: Option<String> = takes_value("topic", "Restore under this name").named("as").only_with(RESTORE),
+        restore: Option<String> = takes_value("TOPIC", "Print the plan to restore this topic"),
+        new_name: Option<String> = takes_value("TOPIC", "Restore under this name").named("as").only_with(RESTORE),
         generation: Option<u32> = takes_value(
-            "number",
+            "NUMBER",
             "Generation to restore, for a topic that was deleted and created again",
         ).only_with(RESTORE),
         replication_factor: Option<i16> = takes_value(
-            "count",
+            "COUNT",
             "Replicas of the restored topic (default: as in the backup)",
         ).only_with(RESTORE),
         config: Vec<String> = takes_value(
-            "name=value",
-            "Configuration of the restored topic, in the place of the backup's",
+            "KEY=VALUE",
+            "Key of the restored topic that replaces the one in the backup",
         ).only_with(RESTORE),
         resume: bool = flag("Continue an interrupted restore of the topic").only_with(RESTORE),
         restore_logs: Option<String> = takes_value(
-            "folder",
+            "DIR",
             "Print the plan to restore all logs into this empty log directory of a stopped broker",
         ),
         broker_id: Option<i32> = takes_value(
-            "id",
+            "ID",
             "Restore only the partitions that have a replica on this broker",
         ).only_with(&["restore-logs"]),
-        include_deleted: bool = flag("Also restore what the brokers have deleted since the backup got it").only_with(RESTORING),
+        include_deleted: bool = flag(
+            "Also restore the records and topics that the brokers have deleted since they were backed up",
+        ).only_with(RESTORING),
         execute: bool = flag("Carry out the restore").only_with(RESTORING),
     }
 }
 
-pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::Own, ABOUT);
-    run_tool(parser, args, async |options: Options| {
-        execute(&options).await
-    })
-    .await
+pub(super) fn command(name: &'static str) -> Command {
+    own_command::<Options>(name)
+        .about(ABOUT)
+        .override_usage(USAGE)
 }
 
-async fn execute(options: &Options) -> Result<i32, Failure> {
+pub(super) async fn run(args: Vec<String>) -> i32 {
+    let options: Options = match parse_own(command("kafka-backup.sh"), args) {
+        Ok(options) => options,
+        Err(code) => return code,
+    };
+    let done = execute(&options).await;
+    done.unwrap_or_else(|error| on_standard_error(&error.to_string()))
+}
+
+async fn execute(options: &Options) -> Result<i32, BackupError> {
     let actions = ["to", "list", "verify", "restore", "restore-logs"].map(|name| (name, ()));
     let Some((action, ())) = options.action(&actions) else {
-        return Err(Failure::new(
-            "Name one of --to, --list, --verify, --restore and --restore-logs",
-        ));
+        return Err(BackupError::NoAction);
     };
-    if let Some(missing) = options.missing_with(action) {
-        return Err(Failure(format!("--{action} needs --{missing}")));
+    if let Some(option) = options.missing_with(action) {
+        return Err(BackupError::MissingOption { action, option });
     }
     // A command that needs no broker accepts the address that the other commands have.
     let unfit = options.unfit_with(action);
-    if let Some(unfit) = unfit.filter(|name| name != "bootstrap-server") {
-        return Err(Failure(format!("--{action} takes no --{unfit}")));
+    if let Some(option) = unfit.filter(|name| name != "bootstrap-server") {
+        return Err(BackupError::UnfitOption { action, option });
     }
     let to = parse_folder("--to", options.to.as_deref())?;
     let from = parse_folder("--from", options.from.as_deref())?;
@@ -127,7 +138,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         Some(_) => "The previous backup stays usable. Run the same command again to continue.",
         None => "This run has changed nothing. Run the same command again to start over.",
     };
-    progress::start(advice).map_err(|why| Failure(format!("Cannot listen for signals: {why}")))?;
+    progress::start(advice).map_err(BackupError::Signals)?;
     if let Some(to) = to {
         // A wrong pattern fails before the folder is created.
         options.topic.as_deref().map(TopicFilter::new).transpose()?;
@@ -149,12 +160,12 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     Ok(0)
 }
 
-fn parse_folder(option: &str, name: Option<&str>) -> Result<Option<PathBuf>, Failure> {
+fn parse_folder(option: &'static str, name: Option<&str>) -> Result<Option<PathBuf>, BackupError> {
     let parsed = name.map(|name| folders::parse_option(option, name));
-    parsed.transpose().map_err(Failure)
+    Ok(parsed.transpose()?)
 }
 
-async fn connect(options: &Options) -> Result<Brokers, Failure> {
+async fn connect(options: &Options) -> Result<Brokers, BackupError> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(DEFAULT_TIMEOUT_MS));
     let (servers, config) = (&options.bootstrap_server, &options.command_config);
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;

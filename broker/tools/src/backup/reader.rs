@@ -4,7 +4,6 @@
     reason = "reads the folder that the user names"
 )]
 
-use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Take};
 use std::path::Path;
@@ -12,13 +11,9 @@ use std::path::Path;
 use proto::records::{Batch, BatchHeader, HEADER_PREFIX_V2, NO_LEADER_EPOCH};
 use proto_runtime::process::progress;
 
-use super::manifest::{Partition, error_at};
+use super::error::{BackupError, Damage};
+use super::manifest::{Partition, damaged, error_at};
 use super::segments::{BUFFER_BYTES, counted_segments, segment_path};
-use crate::errors::Failure;
-
-fn damaged(path: &Path, why: impl Display) -> Failure {
-    Failure(format!("{} is damaged: {why}", path.display()))
-}
 
 /// Some damage shows only at the end, so a caller reads all batches before it relies on one.
 pub(super) struct Reader<'a> {
@@ -35,7 +30,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn open(dir: &'a Path, partition: &'a Partition) -> Result<Self, Failure> {
+    pub(super) fn open(dir: &'a Path, partition: &'a Partition) -> Result<Self, BackupError> {
         let mut segments = counted_segments(dir, partition).map_err(|why| match why.kind() {
             io::ErrorKind::PermissionDenied => error_at(dir)(why),
             _ => damaged(dir, why),
@@ -53,13 +48,16 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads all batches, and returns their checksum.
-    pub(super) fn verify(dir: &'a Path, partition: &'a Partition) -> Result<Option<u32>, Failure> {
+    pub(super) fn verify(
+        dir: &'a Path,
+        partition: &'a Partition,
+    ) -> Result<Option<u32>, BackupError> {
         let mut reader = Self::open(dir, partition)?;
         while reader.next_batch()?.is_some() {}
         Ok(reader.found.checksum)
     }
 
-    pub(super) fn next_batch(&mut self) -> Result<Option<Batch<'_>>, Failure> {
+    pub(super) fn next_batch(&mut self) -> Result<Option<Batch<'_>>, BackupError> {
         let filled = self.read_batch_bytes();
         let path = || segment_path(self.dir, self.segment);
         if !filled.map_err(|why| error_at(&path())(why))? {
@@ -69,12 +67,11 @@ impl<'a> Reader<'a> {
             };
         }
         let batch = Batch::first(&self.buffer).map_err(|why| damaged(&path(), why))?;
-        let batch = batch.ok_or_else(|| damaged(&path(), "a batch is cut off"))?;
+        let batch = batch.ok_or_else(|| damaged(&path(), Damage::CutOff))?;
         batch.check_crc().map_err(|why| damaged(&path(), why))?;
         if !self.is_in_sequence(&batch.header) {
             let (offset, epoch) = (batch.header.offset, batch.header.leader_epoch);
-            let why = format!("the offset {offset} with leader epoch {epoch} is out of sequence");
-            return Err(damaged(&path(), why));
+            return Err(damaged(&path(), Damage::OutOfSequence { offset, epoch }));
         }
         self.found.count(&batch, self.segment);
         progress::advance(batch.bytes.len() as u64);
@@ -101,16 +98,16 @@ impl<'a> Reader<'a> {
         is_name_right && is_epoch_right && header.next_offset() > expected.start_offset
     }
 
-    fn difference_at_end(&self) -> Option<&'static str> {
+    fn difference_at_end(&self) -> Option<Damage> {
         let (found, expected) = (&self.found, self.expected);
         if found.tail != expected.tail
             || found.end_offset > expected.end_offset
             || found.open_transactions != expected.open_transactions
         {
-            return Some("it does not end as manifest.json says");
+            return Some(Damage::WrongEnd);
         }
         let differs = expected.checksum.is_some() && expected.checksum != found.checksum;
-        differs.then_some("its checksum differs from that in manifest.json")
+        differs.then_some(Damage::LogChecksum)
     }
 
     /// Reads the bytes of the next batch. Returns false after the last one.

@@ -18,14 +18,11 @@ use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};
 use super::committed::{Survey, record_bytes};
+use super::error::{BackupError, IncompleteRun};
 use super::manifest::{Backup, Topic};
 use super::suspended::{self, Suspended};
 use super::{Options, connect, describe, resume};
-use crate::errors::Failure;
 use crate::shared::settings::parse_key_values;
-
-const OTHER_WRITER: &str = "another client has written to the partition, so the topic stays incomplete. Stop its producers, \
-                            and restore under another name with --as";
 
 struct Plan<'a> {
     topic: &'a Topic,
@@ -50,13 +47,15 @@ struct Begun {
     producer: Option<(i64, i16)>,
 }
 
-pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Result<i32, Failure> {
+pub(super) async fn run(
+    backup: &Backup,
+    name: &str,
+    options: &Options,
+) -> Result<i32, BackupError> {
     let topic = choose_topic(backup, name, options.generation)?;
     let name = options.new_name.as_deref().unwrap_or(name);
     if is_internal(name) {
-        return Err(Failure(format!(
-            "{name} belongs to the brokers. The offsets of groups are restored with their topics"
-        )));
+        return Err(BackupError::InternalTopic(name.to_owned()));
     }
     // A partition has further replicas while it is reassigned.
     let replicas = topic.partitions.iter().map(|one| one.replicas.len()).min();
@@ -107,9 +106,7 @@ pub(super) async fn run(backup: &Backup, name: &str, options: &Options) -> Resul
     // a failure of the groups' offsets, or of a topic's metadata, marks no partition
     let why = match topic.failed_partitions() {
         0 => backup.manifest.incomplete_reason(),
-        failed => Some(format!(
-            "its last run has not copied all of {failed} partition(s)"
-        )),
+        failed => Some(IncompleteRun::Partitions(failed)),
     };
     let Some(why) = why else { return Ok(code) };
     eprintln!("The backup is incomplete: {why}. {name} has only what the backup has.");
@@ -120,25 +117,23 @@ fn choose_topic<'a>(
     backup: &'a Backup,
     name: &str,
     generation: Option<u32>,
-) -> Result<&'a Topic, Failure> {
+) -> Result<&'a Topic, BackupError> {
     let topics = backup.manifest.topics.iter();
     let named: Vec<&Topic> = topics.filter(|topic| topic.name == name).collect();
     let chosen = match (&named[..], generation) {
         ([], _) => {
-            let dir = backup.dir().display();
-            return Err(Failure(format!(
-                "{dir} has no topic {name}. --list prints its topics"
-            )));
+            let dir = backup.dir().to_owned();
+            return Err(BackupError::UnknownTopic {
+                dir,
+                name: name.to_owned(),
+            });
         }
         ([only], None) => Some(only),
         _ => named.iter().find(|one| Some(one.generation) == generation),
     };
     chosen.copied().ok_or_else(|| {
         let lines: Vec<String> = named.iter().map(|topic| describe(topic)).collect();
-        Failure(format!(
-            "Choose one of these with --generation:\n{}",
-            lines.join("\n")
-        ))
+        BackupError::NoGeneration(lines)
     })
 }
 
@@ -155,7 +150,7 @@ impl Plan<'_> {
         brokers: &mut Brokers,
         configs: &BTreeMap<String, String>,
         validate_only: bool,
-    ) -> Result<CreatableTopicResult, Failure> {
+    ) -> Result<CreatableTopicResult, BackupError> {
         let config = |(name, value): (&String, &String)| CreatableTopicConfig {
             name: name.into(),
             value: Some(value.into()),
@@ -169,20 +164,14 @@ impl Plan<'_> {
             ..Default::default()
         };
         let result = brokers.create(topic, validate_only).await?;
-        let advice = match result.error_code {
-            ErrorCode::NONE => return Ok(result),
-            ErrorCode::TOPIC_ALREADY_EXISTS => {
-                " A restore writes only into a new topic: name one with --as. --resume continues an interrupted restore."
-            }
-            ErrorCode::INVALID_REPLICATION_FACTOR => " Set another with --replication-factor.",
-            _ => "",
-        };
-        let why = Failure::from_code(result.error_code, result.error_message.as_ref());
-        Err(Failure(format!(
-            "Cannot create {}: {}.{advice}",
-            self.name,
-            why.0.trim_end_matches('.')
-        )))
+        match result.error_code {
+            ErrorCode::NONE => Ok(result),
+            code => Err(BackupError::NotCreated {
+                name: self.name.clone(),
+                code,
+                message: result.error_message,
+            }),
+        }
     }
 
     /// Has the controller check the topic, and learns its effective configuration.
@@ -190,7 +179,7 @@ impl Plan<'_> {
         &mut self,
         brokers: &mut Brokers,
         effective: &mut BTreeMap<String, String>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BackupError> {
         let result = self.create(brokers, &self.configs, true).await?;
         for config in result.configs.unwrap_or_default() {
             if let Some(value) = config.value {
@@ -208,7 +197,7 @@ impl Plan<'_> {
         &mut self,
         brokers: &mut Brokers,
         effective: &mut BTreeMap<String, String>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BackupError> {
         // A request that names the topic makes old brokers create it.
         let topics = brokers.fetch_metadata(None).await?.topics;
         let Some(found) = topics
@@ -219,10 +208,11 @@ impl Plan<'_> {
         };
         let (partitions, expected) = (found.partitions.len(), self.topic.partitions.len());
         if partitions != expected {
-            return Err(Failure(format!(
-                "{} is not an interrupted restore from this backup: it has {partitions} partition(s), not {expected}",
-                self.name
-            )));
+            return Err(BackupError::PartitionCountDiffers {
+                name: self.name.clone(),
+                found: partitions,
+                expected,
+            });
         }
         let replicas = found.partitions.iter().map(|one| one.replica_nodes.len());
         self.replication_factor = i16::try_from(replicas.min().unwrap_or(1)).unwrap_or(i16::MAX);
@@ -275,7 +265,7 @@ impl Plan<'_> {
         }
     }
 
-    async fn execute(&self, brokers: &mut Brokers) -> Result<i32, Failure> {
+    async fn execute(&self, brokers: &mut Brokers) -> Result<i32, BackupError> {
         let producer = match self.begun.as_ref().and_then(|begun| begun.producer) {
             Some(producer) => producer,
             None => brokers.producer_id().await?,
@@ -290,9 +280,20 @@ impl Plan<'_> {
         let mut translated = Vec::new();
         for index in 0..self.surveys.len() {
             let produced = self.produce(brokers, producer, index).await;
-            translated.push(produced.map_err(|why| match why.0 == OTHER_WRITER {
-                true => Failure(format!("{name}-{index}: {why}")),
-                false => Failure(format!("{name}-{index}: {why}\n{advice}")),
+            translated.push(produced.map_err(|error| {
+                let is_resumable = !matches!(error, BackupError::OtherWriter);
+                let error = BackupError::InPartition {
+                    name: name.clone(),
+                    index,
+                    error: Box::new(error),
+                };
+                match is_resumable {
+                    true => BackupError::Interrupted {
+                        error: Box::new(error),
+                        advice: advice.clone(),
+                    },
+                    false => error,
+                }
             })?);
         }
         drop(step);
@@ -307,7 +308,7 @@ impl Plan<'_> {
     }
 
     /// Creates the topic with the suspended configs, or gives them to the topic of an interrupted restore.
-    async fn prepare_topic(&self, brokers: &mut Brokers) -> Result<(), Failure> {
+    async fn prepare_topic(&self, brokers: &mut Brokers) -> Result<(), BackupError> {
         let suspended = self.suspended.values.iter();
         let Some(begun) = &self.begun else {
             let mut configs = self.configs.clone();
@@ -319,7 +320,7 @@ impl Plan<'_> {
         brokers.alter_configs(&self.name, changes.collect()).await
     }
 
-    async fn set_own_configs(&self, brokers: &mut Brokers) -> Result<(), Failure> {
+    async fn set_own_configs(&self, brokers: &mut Brokers) -> Result<(), BackupError> {
         let mut keys: BTreeSet<&str> = self.suspended.values.keys().copied().collect();
         if let Some(begun) = &self.begun {
             for key in self
@@ -345,7 +346,7 @@ impl Plan<'_> {
         brokers: &mut Brokers,
         producer: (i64, i16),
         index: usize,
-    ) -> Result<BTreeMap<i64, i64>, Failure> {
+    ) -> Result<BTreeMap<i64, i64>, BackupError> {
         let groups = self.topic.groups.values();
         let committed = groups.filter_map(|offsets| offsets.get(&index));
         let mut committed: BTreeSet<i64> = committed.copied().collect();
@@ -376,7 +377,7 @@ impl Plan<'_> {
             .await?
             > end
         {
-            return Err(Failure::new(OTHER_WRITER));
+            return Err(BackupError::OtherWriter);
         }
         translated.extend(committed.into_iter().map(|offset| (offset, end)));
         Ok(translated)
@@ -432,7 +433,11 @@ struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    async fn push(&mut self, record: &Record<'_>, compression: Compression) -> Result<(), Failure> {
+    async fn push(
+        &mut self,
+        record: &Record<'_>,
+        compression: Compression,
+    ) -> Result<(), BackupError> {
         if self.next_offset < self.first_offset {
             self.next_offset += 1;
             return Ok(());
@@ -460,14 +465,14 @@ impl Sender<'_> {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Failure> {
+    async fn flush(&mut self) -> Result<(), BackupError> {
         let Some((builder, _)) = self.batch.take() else {
             return Ok(());
         };
         let expected = self.next_offset - i64::from(builder.count());
         let batch = builder.build()?.into();
         match self.brokers.produce(&self.partition, batch).await? {
-            Some(offset) if offset != expected => Err(Failure::new(OTHER_WRITER)),
+            Some(offset) if offset != expected => Err(BackupError::OtherWriter),
             _ => Ok(()),
         }
     }

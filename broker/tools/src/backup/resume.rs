@@ -7,9 +7,9 @@ use std::ops::ControlFlow;
 use proto::records::{Batches, Record};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
-use super::brokers::{Brokers, no_whole_batch_error};
+use super::brokers::Brokers;
 use super::committed::{Survey, records};
-use crate::errors::Failure;
+use super::error::{BackupError, Difference};
 
 const MAX_FETCH_BYTES: i32 = 1 << 20;
 
@@ -20,20 +20,18 @@ pub(super) async fn count_restored(
     partition: &TopicPartition,
     survey: &Survey,
     producer: &mut Option<(i64, i16)>,
-) -> Result<i64, Failure> {
-    let differs = |why: &str| {
-        Failure(format!(
-            "{}-{} is not an interrupted restore from this backup: {why}. Nothing was changed. Restore under another \
-             name with --as.",
-            partition.0, partition.1
-        ))
+) -> Result<i64, BackupError> {
+    let differs = |difference| BackupError::NotResumable {
+        name: partition.0.clone(),
+        index: partition.1,
+        difference,
     };
     let end = brokers.fetch_offset(partition, LATEST).await?;
     if end as u64 > survey.records {
-        return Err(differs("it has more records"));
+        return Err(differs(Difference::MoreRecords));
     }
     if brokers.fetch_offset(partition, EARLIEST).await? > 0 {
-        return Err(differs("its first records are deleted"));
+        return Err(differs(Difference::StartDeleted));
     }
     // offsets and digests of the fetched records. Compaction may have left gaps.
     let mut fetched = VecDeque::new();
@@ -52,7 +50,7 @@ pub(super) async fn count_restored(
                 if *producer.get_or_insert(writer) != writer
                     || header.base_sequence != sequence_of(header.offset)
                 {
-                    return Err(differs("another client has written to it"));
+                    return Err(differs(Difference::OtherWriter));
                 }
                 for found in records(&batch, start, &mut scratch)? {
                     let found = found?;
@@ -61,14 +59,12 @@ pub(super) async fn count_restored(
                 position = batch.header.next_offset();
             }
             if position <= start {
-                return Err(no_whole_batch_error());
+                return Err(BackupError::NoWholeBatch);
             }
         }
         if let Some((_, found)) = fetched.front().copied().filter(|(at, _)| *at == offset) {
             if found != digest(record) {
-                return Err(differs(&format!(
-                    "it has another record at offset {offset}"
-                )));
+                return Err(differs(Difference::Record(offset)));
             }
             fetched.pop_front();
         }

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use proto::records::{Batch, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
 use proto_runtime::process::folders;
 
+use super::error::BackupError;
 use super::manifest::{Partition, Tail, error_at, write_synced};
-use crate::errors::Failure;
 
 const MAX_SEGMENT_BYTES: u64 = 128 << 20;
 pub(super) const BUFFER_BYTES: usize = 1 << 18;
@@ -130,7 +130,7 @@ pub(super) fn reset(
     dir: &Path,
     partition: &Partition,
     topic_id: Option<&str>,
-) -> Result<(), Failure> {
+) -> Result<(), BackupError> {
     Writer::open(dir, partition.clone(), topic_id)?
         .finish()
         .map(drop)
@@ -150,7 +150,7 @@ impl<'a> Writer<'a> {
         dir: &'a Path,
         partition: Partition,
         topic_id: Option<&'a str>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, BackupError> {
         let mut writer = Self {
             dir,
             partition,
@@ -183,7 +183,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(super) fn append(&mut self, batch: &Batch<'_>) -> Result<(), Failure> {
+    pub(super) fn append(&mut self, batch: &Batch<'_>) -> Result<(), BackupError> {
         self.write(batch).map_err(error_at(self.dir))
     }
 
@@ -219,7 +219,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Continues at `offset`, as the leader has deleted the records before it.
-    pub(super) fn skip_to(&mut self, offset: i64) -> Result<(), Failure> {
+    pub(super) fn skip_to(&mut self, offset: i64) -> Result<(), BackupError> {
         // The markers of open transactions may be among those records. A later one must not commit them.
         for marker in abort_markers(&self.partition).map_err(error_at(self.dir))? {
             match Batch::first(&marker) {
@@ -242,7 +242,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Syncs, writes the derived files, and returns the entry for the manifest.
-    pub(super) fn finish(mut self) -> Result<Partition, Failure> {
+    pub(super) fn finish(mut self) -> Result<Partition, BackupError> {
         self.close().map_err(error_at(self.dir))?;
         Ok(self.partition)
     }

@@ -108,5 +108,8 @@ fn interrupted_first_run_is_incomplete() {
         .begin_run()
         .unwrap();
     let refused = verify::run(&mut Backup::open_to_read(dir.path()).unwrap()).unwrap_err();
-    assert!(refused.0.contains("incomplete"), "{refused}");
+    assert!(
+        matches!(refused, super::error::BackupError::Incomplete { .. }),
+        "{refused}"
+    );
 }

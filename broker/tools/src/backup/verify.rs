@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use proto_runtime::process::progress::{self, Unit};
 
+use super::error::{BackupError, Consequence};
 use super::manifest::{Backup, Topic, error_at};
 use super::reader::Reader;
 use super::segments::{PARTITION_METADATA, derived_files, has_content, has_uncounted_bytes};
-use crate::errors::Failure;
 
 #[derive(Debug, Default)]
 pub(super) struct Findings {
-    /// one message for each partition that cannot be restored
-    pub(super) damage: Vec<String>,
+    /// one error for each partition that cannot be restored
+    pub(super) damage: Vec<BackupError>,
     /// files that follow from the manifest and differ from it. Only a plain copy of `logs` needs them.
     pub(super) wrong_files: Vec<PathBuf>,
     /// topics and partitions, by index, whose folders have such files or bytes that the manifest does not count
@@ -21,13 +21,13 @@ pub(super) struct Findings {
 
 impl Findings {
     /// Fails with the damage and the consequence, if there is damage.
-    pub(super) fn refuse_damage(&self, consequence: &str) -> Result<(), Failure> {
+    pub(super) fn refuse_damage(self, consequence: Consequence) -> Result<Self, BackupError> {
         match self.damage.is_empty() {
-            true => Ok(()),
-            false => Err(Failure(format!(
-                "{}\n{consequence}",
-                self.damage.join("\n")
-            ))),
+            true => Ok(self),
+            false => Err(BackupError::DamagedPartitions {
+                errors: self.damage,
+                consequence,
+            }),
         }
     }
 }
@@ -45,7 +45,7 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
         for index in 0..backup.manifest.topics[at].partitions.len() {
             match scan_partition(backup, (at, index), &mut findings) {
                 Ok(checksum) => backup.manifest.topics[at].partitions[index].checksum = checksum,
-                Err(failure) => findings.damage.push(failure.0),
+                Err(error) => findings.damage.push(error),
             }
         }
     }
@@ -64,7 +64,7 @@ fn scan_partition(
     backup: &Backup,
     (at, index): (usize, usize),
     findings: &mut Findings,
-) -> Result<Option<u32>, Failure> {
+) -> Result<Option<u32>, BackupError> {
     let topic = &backup.manifest.topics[at];
     let (dir, partition) = (backup.partition_dir(topic, index), &topic.partitions[index]);
     let checksum = Reader::verify(&dir, partition)?;
@@ -75,10 +75,7 @@ fn scan_partition(
         .filter(|(path, bytes)| !has_content(path, bytes))
     {
         if !backup.manifest.has_checksums() && path.ends_with(PARTITION_METADATA) && path.exists() {
-            return Err(Failure(format!(
-                "{} or manifest.json is damaged: they have different topic ids",
-                path.display()
-            )));
+            return Err(BackupError::TopicIdsDiffer(path.clone()));
         }
         findings.wrong_files.push(path.clone());
         is_untidy = true;
@@ -90,24 +87,21 @@ fn scan_partition(
 }
 
 /// Carries out `--verify`. Returns the lines of its report.
-pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, Failure> {
+pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
     let findings = scan(backup, |_| true);
     let (manifest, dir) = (&backup.manifest, backup.dir().display());
-    findings.refuse_damage(&format!(
-        "{dir} cannot be restored whole. --restore still works for its other topics."
-    ))?;
+    let findings = findings.refuse_damage(Consequence::NotWhole(backup.dir().to_owned()))?;
     if let Some(path) = findings.wrong_files.first() {
-        return Err(Failure(format!(
-            "{} is damaged or missing ({} such file(s)). The records are whole: --restore and --restore-logs do not need \
-             that file, and the next backup writes it again.",
-            path.display(),
-            findings.wrong_files.len()
-        )));
+        return Err(BackupError::WrongDerivedFiles {
+            first: path.clone(),
+            count: findings.wrong_files.len(),
+        });
     }
-    if let Some(why) = manifest.incomplete_reason() {
-        return Err(Failure(format!(
-            "{dir} has no damage, but it is incomplete: {why}. Run the backup again."
-        )));
+    if let Some(reason) = manifest.incomplete_reason() {
+        return Err(BackupError::Incomplete {
+            dir: backup.dir().to_owned(),
+            reason,
+        });
     }
     let mut lines = Vec::new();
     if manifest.is_running || !findings.untidy.is_empty() {

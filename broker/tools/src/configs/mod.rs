@@ -6,7 +6,7 @@
 )]
 
 mod credentials;
-mod options;
+pub(super) mod options;
 mod quotas;
 pub(crate) mod resource;
 mod zk_quotas;

@@ -38,37 +38,42 @@ impl fmt::Display for Kind {
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        bootstrap_controller: Option<String> = takes_value("controller to connect to", "Only for clusters in KRaft mode"),
+        bootstrap_controller: Option<String> = takes_value(
+            "SERVERS",
+            "Controllers to connect to. Only clusters in KRaft mode have them",
+        ),
         zookeeper: Option<String> = ZOOKEEPER,
         command_config: Option<String> = COMMAND_CONFIG,
         alter: bool = flag("Change a configuration").only_with(&["alter"]),
-        describe: bool = flag("Show configurations").only_with(&["describe"]),
-        all: bool = flag("With --describe: the unchanged ones too"),
+        describe: bool = flag("Print configurations").only_with(&["describe"]),
+        all: bool = flag("With --describe, also print the keys that have their defaults"),
         entity_type: Vec<String> = takes_value(
-            "type",
-            "topics, brokers, broker-loggers, users, clients or ips; users and clients may stand together",
+            "TYPE",
+            "Type of the entity: topics, brokers, broker-loggers, users, clients or ips. users and clients may be \
+             combined",
         ),
-        entity_name: Vec<String> = takes_value("name", "Name of the topic, user, client or IP, or id of the broker"),
-        entity_default: bool = flag("What counts for all brokers, users, clients or IPs without one of their own")
-            .clears_option("entity-name"),
+        entity_name: Vec<String> = takes_value("NAME", "Name of the topic, user or client, IP address, or id of the broker"),
+        entity_default: bool = flag(
+            "Select the default for all brokers, users, clients or IP addresses that have no value of their own",
+        ).clears_option("entity-name"),
         add_config: Option<String> = takes_value(
-            "k1=v1,k2=[v1,v2,v2],k3=v3",
-            "Configurations to set; brackets around a value with commas",
+            "KEY=VALUE,...",
+            "Keys to set. Put brackets around a value with commas: k1=v1,k2=[v1,v2]",
         ).only_with(&["alter"]),
-        add_config_file: Option<String> = takes_value("file", "Property file with configurations to set")
+        add_config_file: Option<String> = takes_value("FILE", "Property file with the keys to set")
             .only_with(&["alter"]),
-        delete_config: Vec<String> = takes_value("k1,k2", "Configurations to go back to their defaults")
+        delete_config: Vec<String> = takes_value("KEY,...", "Keys to reset to their defaults")
             .only_with(&["alter"]),
-        topic: Option<String> = takes_value("topic", "A topic"),
-        client: Option<String> = takes_value("client id", "A client"),
-        user: Option<String> = takes_value("principal", "A user"),
-        broker: Option<String> = takes_value("broker id", "A broker"),
-        broker_logger: Option<String> = takes_value("broker id", "A broker, for the levels of its log"),
-        ip: Option<String> = takes_value("ip", "An IP address"),
-        client_defaults: bool = flag("All clients"),
-        user_defaults: bool = flag("All users"),
-        broker_defaults: bool = flag("All brokers"),
-        ip_defaults: bool = flag("All IP addresses"),
+        topic: Option<String> = takes_value("TOPIC", "Select this topic"),
+        client: Option<String> = takes_value("ID", "Select this client"),
+        user: Option<String> = takes_value("USER", "Select this user"),
+        broker: Option<String> = takes_value("ID", "Select this broker"),
+        broker_logger: Option<String> = takes_value("ID", "Select the log levels of this broker"),
+        ip: Option<String> = takes_value("ADDRESS", "Select this IP address"),
+        client_defaults: bool = flag("Select the default for all clients"),
+        user_defaults: bool = flag("Select the default for all users"),
+        broker_defaults: bool = flag("Select the default for all brokers"),
+        ip_defaults: bool = flag("Select the default for all IP addresses"),
         zk_tls_config_file: Option<String> = ZK_TLS_CONFIG_FILE,
     }
     ignored {

@@ -11,61 +11,43 @@ pub(super) const ABOUT: &str =
 
 options! {
     Options {
-        topic: Option<String> = takes_value("topic", "The topic to read"),
-        include: Option<String> = takes_value("Java regex", "Regular expression of the topics to read"),
-        whitelist: Option<String> = takes_value("Java regex", "The old name of --include"),
+        topic: Option<String> = takes_value("TOPIC", "Topic to read"),
+        include: Option<String> = takes_value("REGEX", "Regular expression of the topics to read"),
+        whitelist: Option<String> = takes_value("REGEX", "Former name of --include"),
         zookeeper: Option<String> = takes_value(
-            "urls",
-            "ZooKeeper to find brokers and keep offsets in, host:port[/chroot] (as up to 1.1)",
+            "SERVERS",
+            "ZooKeeper servers that list the brokers and keep the offsets, as in Kafka up to 1.1: host:port[/chroot]",
         ),
-        blacklist: Option<String> = takes_value(
-            "Java regex",
-            "With --zookeeper: regular expression of the topics to leave out",
-        ),
-        delete_consumer_offsets: bool = flag(
-            "With --zookeeper: delete what is known of the group before the start",
-        ),
+        blacklist: Option<String> = takes_value("REGEX", "With --zookeeper, regular expression of the topics to leave out"),
+        delete_consumer_offsets: bool = flag("With --zookeeper, delete the group's znodes before the start"),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        partition: Option<i32> = takes_value(
-            "partition",
-            "The partition to read, from its end unless --offset says otherwise",
-        ),
-        offset: Option<String> = takes_value(
-            "consume offset",
-            "The offset to begin at: a number, earliest or latest",
-        ),
-        from_beginning: bool = flag(
-            "Begin with the earliest message where the group has no offset yet",
-        ),
-        max_messages: Option<i64> = takes_value("num_messages", "Stop after so many messages"),
-        timeout_ms: Option<i64> = takes_value(
-            "timeout_ms",
-            "Stop when no message has come for so many milliseconds",
-        ),
-        skip_message_on_error: bool = flag(
-            "Pass over a message that can't be shown instead of stopping",
-        ),
-        group: Option<String> = takes_value("consumer group id", "The group to read as a member of"),
-        isolation_level: Option<String> = takes_value("String", "read_committed or read_uncommitted"),
-        consumer_property: Vec<String> = takes_value("consumer_prop", "key=value for the consumer"),
-        consumer_config: Option<String> = takes_value("config file", "Property file for the consumer")
+        partition: Option<i32> = takes_value("NUMBER", "Partition to read. Reading begins at its end, or at --offset"),
+        offset: Option<String> = takes_value("OFFSET", "Offset to begin at: a number, earliest or latest"),
+        from_beginning: bool = flag("Begin with the earliest message if the group has no offset yet"),
+        max_messages: Option<i64> = takes_value("COUNT", "Stop after this number of messages"),
+        timeout_ms: Option<i64> = takes_value("MS", "Stop when no message has arrived for this time"),
+        skip_message_on_error: bool = flag("Skip a message that cannot be formatted instead of stopping"),
+        group: Option<String> = takes_value("GROUP", "Consumer group to join"),
+        isolation_level: Option<String> = takes_value("LEVEL", "Isolation level: read_committed or read_uncommitted"),
+        consumer_property: Vec<String> = takes_value("KEY=VALUE", "Property of the consumer"),
+        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer")
             .named("consumer.config"),
         formatter: Option<String> = takes_value(
-            "class",
-            "DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter, ChecksumMessageFormatter; for \
-             Kafka's own topics org.apache.kafka.tools.consumer.OffsetsMessageFormatter, \
-             .GroupMetadataMessageFormatter and .TransactionLogMessageFormatter",
+            "CLASS",
+            "Formatter of the messages: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter or \
+             ChecksumMessageFormatter. For the internal topics, org.apache.kafka.tools.consumer has \
+             OffsetsMessageFormatter, GroupMetadataMessageFormatter and TransactionLogMessageFormatter",
         ),
         property: Vec<String> = takes_value(
-            "prop",
-            "key=value for the formatter: print.timestamp, print.key, print.offset, print.partition, print.headers, \
+            "KEY=VALUE",
+            "Property of the formatter: print.timestamp, print.key, print.offset, print.partition, print.headers, \
              print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer, \
-             value.deserializer, headers.deserializer",
+             value.deserializer or headers.deserializer",
         ),
-        formatter_config: Option<String> = takes_value("config file", "Property file for the formatter"),
-        key_deserializer: Option<String> = takes_value("deserializer for key", "Deserializer of keys"),
-        value_deserializer: Option<String> = takes_value("deserializer for values", "Deserializer of values"),
-        enable_systest_events: bool = flag("Say on standard output that the consumer has stopped"),
+        formatter_config: Option<String> = takes_value("FILE", "Property file for the formatter"),
+        key_deserializer: Option<String> = takes_value("CLASS", "Deserializer of keys"),
+        value_deserializer: Option<String> = takes_value("CLASS", "Deserializer of values"),
+        enable_systest_events: bool = flag("Print a line to standard output when the consumer has stopped"),
         csv_reporter_enabled: bool = flag(""),
         metrics_dir: Option<String> = takes_value("metrics directory", ""),
     }

@@ -26,25 +26,25 @@ const STRINGS: &str = "org.apache.kafka.tools.api.StringDecoder";
 options! {
     Options {
         files: Option<String> = takes_value(
-            "file1, file2, ...",
-            "The files: data (.log), indexes, producer snapshots, leader-epoch-checkpoint",
+            "FILES",
+            "Files to print, separated by commas: segments (.log), indexes, producer snapshots or leader-epoch-checkpoint",
         ).needed_with(ALWAYS),
-        deep_iteration: bool = flag("Show each record, and not each batch alone"),
-        print_data_log: bool = flag("Show keys and values too"),
-        skip_record_metadata: bool = flag("Of records show keys and values alone"),
-        max_bytes: Option<u64> = takes_value("size", "Read no more of a data file"),
+        deep_iteration: bool = flag("Print each record in addition to its batch"),
+        print_data_log: bool = flag("Also print keys and values"),
+        skip_record_metadata: bool = flag("Print only the key and value of a record"),
+        max_bytes: Option<u64> = takes_value("BYTES", "Read up to this number of bytes of a segment"),
         key_decoder_class: Option<String> = may_take(
-            "class",
+            "CLASS",
             STRINGS,
-            "What keys are: org.apache.kafka.tools.api.StringDecoder (the default), LongDecoder or IntegerDecoder",
+            "Decoder of keys: org.apache.kafka.tools.api.StringDecoder (the default), LongDecoder or IntegerDecoder",
         ),
-        value_decoder_class: Option<String> = may_take("class", STRINGS, "The same of values"),
-        offsets_decoder: bool = flag("Keys and values are those of __consumer_offsets"),
-        transaction_log_decoder: bool = flag("Keys and values are those of __transaction_state"),
+        value_decoder_class: Option<String> = may_take("CLASS", STRINGS, "Decoder of values, as for --key-decoder-class"),
+        offsets_decoder: bool = flag("Decode the records of __consumer_offsets"),
+        transaction_log_decoder: bool = flag("Decode the records of __transaction_state"),
         cluster_metadata_decoder: bool = flag(""),
         remote_log_metadata_decoder: bool = flag(""),
-        verify_index_only: bool = flag("Compare indexes with the data, and show no entry"),
-        index_sanity_check: bool = flag("Check indexes as a broker does at its start, and show no entry"),
+        verify_index_only: bool = flag("Compare indexes with their segments, and print no entries"),
+        index_sanity_check: bool = flag("Check indexes as a broker does at its start, and print no entries"),
     }
     ignored {
         // batches of any size are read

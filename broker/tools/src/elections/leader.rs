@@ -50,18 +50,18 @@ impl FromStr for ElectionType {
 options! {
     Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        admin_config: Option<String> = takes_value("config file", "Property file for the connection")
+        admin_config: Option<String> = takes_value("FILE", "Property file for the connection")
             .named("admin.config"),
         path_to_json_file: Option<String> = takes_value(
-            "Path to JSON file",
+            "FILE",
             "File with partitions: {\"partitions\":[{\"topic\":\"foo\",\"partition\":1}]}",
         ),
-        topic: Option<String> = takes_value("topic name", "The topic of one partition"),
-        partition: Option<i32> = takes_value("partition id", "The partition of --topic"),
-        all_topic_partitions: bool = flag("All partitions that need another leader"),
+        topic: Option<String> = takes_value("TOPIC", "Topic of the partition to elect a leader for"),
+        partition: Option<i32> = takes_value("NUMBER", "Partition of --topic"),
+        all_topic_partitions: bool = flag("Elect leaders for all partitions that need another one"),
         election_type: Option<ElectionType> = takes_value(
-            "election type",
-            "preferred: the first of the assigned replicas; unclean: any live one where there is no leader",
+            "TYPE",
+            "preferred elects the first assigned replica. unclean elects any live replica if there is no leader",
         ),
     }
 }

@@ -34,12 +34,12 @@ options! {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         zookeeper: Option<String> = ZOOKEEPER,
         admin_config: Option<String> = takes_value(
-            "config file",
+            "FILE",
             "Property file for the connection to --bootstrap-server",
         ).named("admin.config"),
         path_to_json_file: Option<String> = takes_value(
-            "list of partitions for which preferred replica leader election needs to be triggered",
-            "File with partitions: {\"partitions\":[{\"topic\":\"foo\",\"partition\":1}]}; without it all are meant",
+            "FILE",
+            "File with partitions: {\"partitions\":[{\"topic\":\"foo\",\"partition\":1}]} (default: all partitions)",
         ),
     }
 }

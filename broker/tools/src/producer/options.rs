@@ -11,51 +11,42 @@ use crate::shared::settings::Settings;
 
 options! {
     Options {
-        topic: Option<String> = takes_value("topic", "The topic to produce to"),
+        topic: Option<String> = takes_value("TOPIC", "Topic to produce to"),
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
-        broker_list: Option<String> = takes_value("broker-list", "The old name of --bootstrap-server"),
+        broker_list: Option<String> = takes_value("SERVERS", "Former name of --bootstrap-server"),
         sync: bool = flag("Wait for the answer to each message before the next is sent"),
         compression_codec: Option<String> = may_take(
-            "codec",
+            "CODEC",
             "gzip",
-            "none, gzip, snappy, lz4 or zstd; gzip when no value follows",
+            "Compression: none, gzip, snappy, lz4 or zstd. Without a value it is gzip",
         ),
-        batch_size: Option<u64> = takes_value("size", "Bytes in a batch"),
-        max_partition_memory_bytes: Option<u64> = takes_value(
-            "memory in bytes per partition",
-            "Bytes in a batch; stands over --batch-size",
-        ),
-        message_send_max_retries: Option<u32> = takes_value("Integer", "How often a batch is sent again"),
-        retry_backoff_ms: Option<u64> = takes_value("Long", "Milliseconds before a batch is sent again"),
-        request_required_acks: Option<String> = takes_value("request required acks", "0, 1, -1 or all"),
-        request_timeout_ms: Option<u64> = takes_value(
-            "request timeout ms",
-            "Milliseconds that a broker may take to answer",
-        ),
-        max_block_ms: Option<u64> = takes_value("ms", "Milliseconds to wait for the topic's metadata")
+        batch_size: Option<u64> = takes_value("BYTES", "Size of a batch"),
+        max_partition_memory_bytes: Option<u64> = takes_value("BYTES", "Size of a batch. Overrides --batch-size"),
+        message_send_max_retries: Option<u32> = takes_value("COUNT", "Number of retries for a batch"),
+        retry_backoff_ms: Option<u64> = takes_value("MS", "Time before a retry"),
+        request_required_acks: Option<String> = takes_value("ACKS", "Acknowledgements to wait for: 0, 1, -1 or all"),
+        request_timeout_ms: Option<u64> = takes_value("MS", "Time that a broker may take to answer"),
+        max_block_ms: Option<u64> = takes_value("MS", "Time to wait for the topic's metadata")
             .or_named("metadata-fetch-timeout-ms"),
-        max_memory_bytes: Option<u64> = takes_value(
-            "total memory in bytes",
-            "Bytes that may wait to be sent",
-        ),
+        max_memory_bytes: Option<u64> = takes_value("BYTES", "Memory for messages that wait to be sent"),
         property: Vec<String> = takes_value(
-            "prop",
-            "key=value for the reader of lines: parse.key, key.separator, parse.headers, headers.delimiter, \
-             headers.separator, headers.key.separator, ignore.error, null.marker",
+            "KEY=VALUE",
+            "Property of the line reader: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, \
+             headers.key.separator, ignore.error or null.marker",
         ),
-        reader_config: Option<String> = takes_value("config file", "Property file for the reader of lines"),
+        reader_config: Option<String> = takes_value("FILE", "Property file for the line reader"),
         line_reader: Option<String> = takes_value(
-            "reader_class",
-            "The class that reads lines; only Kafka's own LineMessageReader",
+            "CLASS",
+            "Class that reads the lines. Only Kafka's LineMessageReader is supported",
         ),
-        producer_property: Vec<String> = takes_value("producer_prop", "key=value for the producer"),
-        producer_config: Option<String> = takes_value("config file", "Property file for the producer")
+        producer_property: Vec<String> = takes_value("KEY=VALUE", "Property of the producer"),
+        producer_config: Option<String> = takes_value("FILE", "Property file for the producer")
             .named("producer.config"),
         value_serializer: Option<String> = takes_value("encoder_class", ""),
         key_serializer: Option<String> = takes_value("encoder_class", ""),
     }
     ignored {
-        "timeout" = takes_value("timeout_ms", "Milliseconds that a message waits for others at most"),
+        "timeout" = takes_value("MS", "Accepted for old scripts, and has no effect"),
         // metadata is asked for again when it turns out to be old
         "metadata-expiry-ms" = takes_value("ms", ""),
         "socket-buffer-size" = takes_value("size", ""),

@@ -11,42 +11,36 @@ options! {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         command_config: Option<String> = COMMAND_CONFIG,
         zookeeper: Option<String> = ZOOKEEPER.only_with(&["generate", "execute", "verify"]),
-        generate: bool = flag("Propose where the partitions of some topics could go; changes nothing"),
+        generate: bool = flag("Propose an assignment for the partitions of some topics, and change nothing"),
         execute: bool = flag("Begin the reassignment of --reassignment-json-file"),
-        verify: bool = flag(
-            "Tell how far the reassignment of --reassignment-json-file is; once it is done its throttles go",
-        ),
-        cancel: bool = flag("Stop a reassignment: partitions go back to where they were"),
-        list: bool = flag("List the reassignments that are under way"),
+        verify: bool = flag("Print the progress of --reassignment-json-file, and remove its throttles once it is complete"),
+        cancel: bool = flag("Stop a reassignment. The partitions return to their previous replicas"),
+        list: bool = flag("List the active reassignments"),
         reassignment_json_file: Option<String> = takes_value(
-            "manual assignment json file path",
-            "File with partitions and their new replicas, and folders if these are to change: \
-             {\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"replicas\":[1,2],\
-             \"log_dirs\":[\"any\",\"/data/2\"]}],\"version\":1}",
+            "FILE",
+            "File with partitions, their new replicas, and optional log directories: \
+             {\"partitions\":[{\"topic\":\"foo\",\"partition\":1,\"replicas\":[1,2],\"log_dirs\":[\"any\",\"/data/2\"]}],\"version\":1}",
         ).needed_with(&["execute", "verify", "cancel"]),
         topics_to_move_json_file: Option<String> = takes_value(
-            "topics to reassign json file path",
+            "FILE",
             "File with topics for --generate: {\"topics\":[{\"topic\":\"foo\"},{\"topic\":\"foo1\"}],\"version\":1}",
         ).needed_with(&["generate"]),
-        broker_list: Option<String> = takes_value("brokerlist", "Brokers for --generate: 0,1,2")
+        broker_list: Option<String> = takes_value("IDS", "Ids of the brokers for --generate, separated by commas")
             .needed_with(&["generate"]),
         disable_rack_aware: bool = flag("Assign replicas without regard to racks")
             .only_with(&["generate"]),
-        throttle: Option<i64> = takes_value(
-            "throttle",
-            "Bytes a second that the reassignment may take between brokers",
-        ).only_with(&["execute"]),
+        throttle: Option<i64> = takes_value("RATE", "Bytes per second for moves between brokers").only_with(&["execute"]),
         replica_alter_log_dirs_throttle: Option<i64> = takes_value(
-            "replicaAlterLogDirsThrottle",
-            "Bytes a second that moves between a broker's log directories may take",
+            "RATE",
+            "Bytes per second for moves between the log directories of a broker",
         ).only_with(&["execute"]),
         timeout: Option<i64> = takes_value(
-            "timeout",
-            "Milliseconds that moves between log directories may take to begin",
+            "MS",
+            "Time to wait until moves between log directories begin",
         ).only_with(&["execute", "cancel"]),
-        additional: bool = flag("Begin it beside reassignments that are under way, or change their throttle")
+        additional: bool = flag("Add to the active reassignments, or change their throttle")
             .only_with(&["execute"]),
-        preserve_throttles: bool = flag("Leave throttles as they are").only_with(&["verify", "cancel"]),
+        preserve_throttles: bool = flag("Keep the throttles").only_with(&["verify", "cancel"]),
     }
 }
 

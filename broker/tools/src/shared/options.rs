@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use broker_common::arguments::asks_for_help;
 use broker_common::flags::{Flag, Table, takes_value, usage};
 use proto::java::text::trim;
 use proto::kafka::Str;
@@ -19,21 +20,18 @@ use crate::errors::Failure;
 
 /// Rows that most tools have.
 pub(crate) const BOOTSTRAP_SERVER: Flag = takes_value(
-    "server to connect to",
-    "Brokers to connect to, host:port, separated by commas",
+    "SERVERS",
+    "Brokers to connect to: host:port, separated by commas",
 );
-pub(crate) const COMMAND_CONFIG: Flag = takes_value(
-    "command config property file",
-    "Property file for the connection",
-);
+pub(crate) const COMMAND_CONFIG: Flag = takes_value("FILE", "Property file for the connection");
 pub(crate) const ZOOKEEPER: Flag = takes_value(
-    "urls",
-    "ZooKeeper to connect to, host:port[/chroot], separated by commas (as up to 2.8)",
+    "SERVERS",
+    "ZooKeeper servers to connect to, as in Kafka up to 2.8: host:port[/chroot], separated by commas",
 );
 
 pub(crate) const ZK_TLS_CONFIG_FILE: Flag = takes_value(
-    "ZooKeeper TLS configuration",
-    "Property file with the broker's keys for TLS to ZooKeeper: zookeeper.ssl.truststore.location, ...",
+    "FILE",
+    "Property file with the broker's keys for TLS to ZooKeeper, such as zookeeper.ssl.truststore.location",
 );
 
 /// The action of tools without a choice of actions in their [`Table`]: rows that are always needed.
@@ -45,8 +43,6 @@ pub enum Parser {
     JoptSimple,
     /// help is no mistake there, and what belongs to no option is one
     Argparse4j,
-    /// for a tool that Apache does not have: as `Argparse4j`, and a mistake points to `--help`
-    Own,
 }
 
 /// A tool that does one thing: parses the arguments, and gives the exit code. Failures go to standard error.
@@ -63,7 +59,6 @@ pub async fn run_tool<T: Table>(
     let parsed = match parser {
         Parser::JoptSimple => parse(&tool, args),
         Parser::Argparse4j => parse_strictly(&tool, args),
-        Parser::Own => parse_strictly(&tool, args).inspect_err(point_to_help),
     };
     let options: T = match parsed {
         Ok(options) => options,
@@ -72,7 +67,7 @@ pub async fn run_tool<T: Table>(
     if let Some(missing) = options.missing_with(ALWAYS[0]) {
         return on_standard_error(&match parser {
             Parser::JoptSimple => format!("Missing required argument \"[{missing}]\""),
-            Parser::Argparse4j | Parser::Own => format!("argument --{missing} is required"),
+            Parser::Argparse4j => format!("argument --{missing} is required"),
         });
     }
     match work(options).await {
@@ -82,8 +77,7 @@ pub async fn run_tool<T: Table>(
 }
 
 fn parse_strictly<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
-    let asks_for_help = |arg: &String| ["-h", "--help"].contains(&arg.as_str());
-    if args.is_empty() || args.iter().any(asks_for_help) {
+    if args.is_empty() || asks_for_help(&args) {
         println!("{}\n{}", tool.about, usage(&T::flags()));
         return Err(0);
     }

@@ -15,50 +15,53 @@ options! {
         delete: bool = flag("Delete topics"),
         alter: bool = flag("Change the number of partitions or the configuration"),
         describe: bool = flag("Describe topics"),
-        topic: Option<String> = takes_value("topic", "The topic; a regular expression except with --create"),
-        topic_id: Option<String> = takes_value("topic-id", "Describe the topic with this id"),
+        topic: Option<String> = takes_value(
+            "TOPIC",
+            "Name of the topic to create. For the other actions it is a regular expression",
+        ),
+        topic_id: Option<String> = takes_value("ID", "Describe the topic with this id"),
         config: Vec<String> = takes_value(
-            "name=value",
-            "A configuration of the topic; may be given several times",
+            "KEY=VALUE",
+            "Key to set for the topic. May be repeated",
         ).only_with(&["alter", "create"]),
         delete_config: Vec<String> = takes_value(
-            "name",
-            "A configuration to go back to its default (only with --zookeeper)",
+            "KEY",
+            "With --zookeeper, key to reset to its default",
         ).or_named("deleteConfig").only_with(&["alter"]),
-        partitions: Option<i32> = takes_value("# of partitions", "Number of partitions")
+        partitions: Option<i32> = takes_value("COUNT", "Number of partitions")
             .only_with(&["alter", "create"]),
         replication_factor: Option<i32> = takes_value(
-            "replication factor",
+            "COUNT",
             "Number of replicas of each partition",
         ).only_with(&["create"]),
         replica_assignment: Option<String> = takes_value(
-            "assignment",
-            "Brokers of each partition: b1:b2,b1:b3,...",
+            "ASSIGNMENT",
+            "Broker ids of each partition, such as 1:2,1:3,2:3",
         ).only_with(&["alter", "create"]),
         under_replicated_partitions: bool = flag("Describe only partitions with replicas out of sync")
             .only_with(&["describe"]),
         unavailable_partitions: bool = flag("Describe only partitions without a live leader")
             .only_with(&["describe"]),
         under_min_isr_partitions: bool = flag(
-            "Describe only partitions with fewer replicas in sync than configured",
+            "Describe only partitions with fewer replicas in sync than min.insync.replicas",
         ).only_with(&["describe"]),
         at_min_isr_partitions: bool = flag(
-            "Describe only partitions with just as many replicas in sync as configured",
+            "Describe only partitions with exactly min.insync.replicas replicas in sync",
         ).only_with(&["describe"]),
         topics_with_overrides: bool = flag("Describe only topics that have configurations of their own")
             .only_with(&["describe"]),
-        if_exists: bool = flag("No error when the topic does not exist")
+        if_exists: bool = flag("Report no error if the topic does not exist")
             .only_with(&["alter", "delete", "describe"]),
-        if_not_exists: bool = flag("No error when the topic exists already").only_with(&["create"]),
+        if_not_exists: bool = flag("Report no error if the topic exists").only_with(&["create"]),
         disable_rack_aware: bool = flag("Assign replicas without regard to racks"),
-        exclude_internal: bool = flag("Leave out Kafka's own topics").only_with(&["list", "describe"]),
+        exclude_internal: bool = flag("Leave out internal topics").only_with(&["list", "describe"]),
         partition_size_limit_per_response: Option<i32> = takes_value(
-            "count",
-            "Partitions in one answer to describe",
+            "COUNT",
+            "Accepted for Apache's scripts, and has no effect",
         ),
     }
     ignored {
-        "force" = flag("Accepted for old scripts: nothing asks"),
+        "force" = flag("Accepted for old scripts, and has no effect"),
     }
 }
 

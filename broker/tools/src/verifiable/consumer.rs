@@ -23,19 +23,28 @@ const RANGE: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
 
 options! {
     Options {
-        topic: Option<String> = takes_value("TOPIC", "The topic to read").needed_with(ALWAYS),
-        group_id: Option<String> = takes_value("GROUP_ID", "The group to read as a member of").needed_with(ALWAYS),
-        bootstrap_server: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "Brokers to connect to"),
-        broker_list: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "The old name of --bootstrap-server"),
-        group_instance_id: Option<String> = takes_value("GROUP_INSTANCE_ID", "A name that lasts, of this member"),
-        max_messages: Option<i64> = takes_value("MAX-MESSAGES", "How many to read; -1: until a signal comes (-1)"),
-        session_timeout: Option<u64> = takes_value("TIMEOUT_MS", "The session's timeout in milliseconds (30000)"),
+        topic: Option<String> = takes_value("TOPIC", "Topic to read").needed_with(ALWAYS),
+        group_id: Option<String> = takes_value("GROUP", "Consumer group to join").needed_with(ALWAYS),
+        bootstrap_server: Option<String> = takes_value("SERVERS", "Brokers to connect to: host:port, separated by commas"),
+        broker_list: Option<String> = takes_value("SERVERS", "Former name of --bootstrap-server"),
+        group_instance_id: Option<String> = takes_value("ID", "Static id of this member"),
+        max_messages: Option<i64> = takes_value(
+            "COUNT",
+            "Number of messages to read. The default of -1 reads until a signal arrives",
+        ),
+        session_timeout: Option<u64> = takes_value("MS", "Session timeout (default: 30000)"),
         verbose: bool = flag("Print each record"),
-        enable_autocommit: bool = flag("Commit by the clock, and not what each answer brought"),
-        reset_policy: Option<String> = takes_value("RESET_POLICY", "Where to begin without an offset: earliest, latest or none (earliest)"),
-        assignment_strategy: Option<String> = takes_value("ASSIGNMENT_STRATEGY", "Only RangeAssignor"),
-        group_protocol: Option<String> = takes_value("GROUP_PROTOCOL", "Only classic"),
-        consumer_config: Option<String> = takes_value("CONFIG_FILE", "Property file for the consumer").named("consumer.config"),
+        enable_autocommit: bool = flag("Commit at intervals instead of after each fetch"),
+        reset_policy: Option<String> = takes_value(
+            "POLICY",
+            "Start of a group without an offset: earliest (the default), latest or none",
+        ),
+        assignment_strategy: Option<String> = takes_value(
+            "CLASS",
+            "Assignor of the partitions. Only RangeAssignor is supported",
+        ),
+        group_protocol: Option<String> = takes_value("PROTOCOL", "Protocol of the group. Only classic is supported"),
+        consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer").named("consumer.config"),
     }
     ignored {
         // of the other group protocol

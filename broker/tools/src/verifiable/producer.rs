@@ -20,19 +20,22 @@ const ABOUT: &str = "This tool produces increasing integers to the specified top
 
 options! {
     Options {
-        topic: Option<String> = takes_value("TOPIC", "The topic to produce to").needed_with(ALWAYS),
-        bootstrap_server: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "Brokers to connect to"),
-        broker_list: Option<String> = takes_value("HOST1:PORT1[,HOST2:PORT2[...]]", "The old name of --bootstrap-server"),
-        max_messages: Option<i64> = takes_value("MAX-MESSAGES", "How many to send; -1: until a signal comes (-1)"),
-        throughput: Option<i64> = takes_value("THROUGHPUT", "So many a second; -1: as many as there can be (-1)"),
-        acks: Option<i16> = takes_value("ACKS", "0, 1 or -1 (-1)"),
-        producer_config: Option<String> = takes_value("CONFIG_FILE", "Property file for the producer").named("producer.config"),
-        message_create_time: Option<i64> = takes_value(
-            "CREATETIME",
-            "The first record's time in milliseconds; those of others follow as they are sent",
+        topic: Option<String> = takes_value("TOPIC", "Topic to produce to").needed_with(ALWAYS),
+        bootstrap_server: Option<String> = takes_value("SERVERS", "Brokers to connect to: host:port, separated by commas"),
+        broker_list: Option<String> = takes_value("SERVERS", "Former name of --bootstrap-server"),
+        max_messages: Option<i64> = takes_value(
+            "COUNT",
+            "Number of messages to send. The default of -1 sends until a signal arrives",
         ),
-        value_prefix: Option<i32> = takes_value("VALUE-PREFIX", "A number to stand before each value, with a dot between them"),
-        repeating_keys: Option<u64> = takes_value("REPEATING-KEYS", "Keys are numbers from 0 on that start again there"),
+        throughput: Option<i64> = takes_value("RATE", "Messages per second. The default of -1 sets no limit"),
+        acks: Option<i16> = takes_value("ACKS", "Acknowledgements to wait for: 0, 1 or -1 (the default)"),
+        producer_config: Option<String> = takes_value("FILE", "Property file for the producer").named("producer.config"),
+        message_create_time: Option<i64> = takes_value(
+            "MS",
+            "Timestamp of the first record. Later records add the time since then",
+        ),
+        value_prefix: Option<i32> = takes_value("NUMBER", "Number to put before each value, separated by a dot"),
+        repeating_keys: Option<u64> = takes_value("COUNT", "Use the numbers from 0 to COUNT - 1 as keys, in a cycle"),
     }
 }
 

@@ -33,20 +33,20 @@ const WITH_STATE: i16 = 15;
 options! {
     Options {
         broker_list: Option<String> = takes_value(
-            "hostname:port,...,hostname:port",
-            "Brokers to connect to",
+            "SERVERS",
+            "Brokers to connect to: host:port, separated by commas",
         ).needed_with(ALWAYS),
-        fetch_size: Option<i32> = takes_value("bytes", "Bytes that a request fetches of a partition (1048576)"),
-        max_wait_ms: Option<i32> = takes_value("ms", "Longest wait of a request (1000)"),
+        fetch_size: Option<i32> = takes_value("BYTES", "Bytes to fetch from a partition in one request (default: 1048576)"),
+        max_wait_ms: Option<i32> = takes_value("MS", "Time that a fetch waits for records (default: 1000)"),
         topics_include: Option<String> = takes_value(
-            "Java regex (String)",
-            "Regular expression of the topics to compare; all without it",
+            "REGEX",
+            "Regular expression of the topics to compare (default: all)",
         ).or_named("topic-white-list"),
         time: Option<i64> = takes_value(
-            "timestamp/-1(latest)/-2(earliest)",
-            "Where to begin: a time in milliseconds, -1 for the end, -2 for the start (-1)",
+            "TIME",
+            "Start of the comparison: a timestamp in milliseconds, -1 for the end (the default), or -2 for the beginning",
         ),
-        report_interval_ms: Option<u64> = takes_value("ms", "Time between two reports (30000)"),
+        report_interval_ms: Option<u64> = takes_value("MS", "Time between two reports (default: 30000)"),
     }
 }
 

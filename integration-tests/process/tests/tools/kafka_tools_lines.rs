@@ -142,6 +142,7 @@ fn shown(tool: &str, text: &str) -> Vec<String> {
     let traced = text.contains("\tat ");
     // usage texts begin like this, Java's and ours, and end what is compared
     let text = text.split("Option  ").next().unwrap_or_default();
+    let text = text.split("Options:\n").next().unwrap_or_default();
     let text = text.split("Usage: ").next().unwrap_or_default();
     let mut found = Vec::new();
     for line in text.lines().filter(|line| !is_noise(line)) {

@@ -35,23 +35,42 @@ pub fn is_tmpfs(folder: &Path) -> bool {
     found.is_some_and(|found| found.filesystem_type() == TMPFS_MAGIC)
 }
 
+/// Reason to refuse the folder of an option.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FolderError {
+    #[error("{option} needs the name of a folder")]
+    Empty { option: &'static str },
+    #[error(
+        "{option} {name}: the shell did not expand the {sign}. Write the full path, {LITERAL_NAME_ADVICE}"
+    )]
+    Unexpanded {
+        option: &'static str,
+        name: String,
+        sign: char,
+    },
+    #[error(
+        "{option} {name}: this is not the name of a folder. Write the full path, {LITERAL_NAME_ADVICE}"
+    )]
+    LeadingHyphen { option: &'static str, name: String },
+    #[error(
+        "{option} {name}: this is not a folder of this machine. Name a local or mounted folder, {LITERAL_NAME_ADVICE}"
+    )]
+    Remote { option: &'static str, name: String },
+}
+
+const LITERAL_NAME_ADVICE: &str = "or begin with ./ for a folder that has this very name";
+
 /// Returns the folder that the user gave to `option`. Refuses a name that is legal, but means something else to its user:
 /// a folder of another machine, or a word that the shell did not expand.
-pub fn parse_option(option: &str, name: &str) -> Result<PathBuf, String> {
-    let why = match name.chars().next() {
-        None => return Err(format!("{option} needs the name of a folder")),
-        Some(sign @ ('~' | '$')) => {
-            format!("the shell did not expand the {sign}. Write the full path")
-        }
-        Some('-') => "this is not the name of a folder. Write the full path".to_owned(),
-        Some(_) if is_remote(name) => {
-            "this is not a folder of this machine. Name a local or mounted folder".to_owned()
-        }
-        Some(_) => return Ok(PathBuf::from(name)),
-    };
-    Err(format!(
-        "{option} {name}: {why}, or begin with ./ for a folder that has this very name"
-    ))
+pub fn parse_option(option: &'static str, name: &str) -> Result<PathBuf, FolderError> {
+    let name = name.to_owned();
+    match name.chars().next() {
+        None => Err(FolderError::Empty { option }),
+        Some(sign @ ('~' | '$')) => Err(FolderError::Unexpanded { option, name, sign }),
+        Some('-') => Err(FolderError::LeadingHyphen { option, name }),
+        Some(_) if is_remote(&name) => Err(FolderError::Remote { option, name }),
+        Some(_) => Ok(PathBuf::from(name)),
+    }
 }
 
 /// Whether a name has the form of a URL, of a network share, or of `HOST:PATH`.
@@ -92,7 +111,7 @@ mod tests {
             r"\\nas\share",
             r"C:\backup",
         ] {
-            let refused = parse_option("--to", name).unwrap_err();
+            let refused = parse_option("--to", name).unwrap_err().to_string();
             assert!(refused.starts_with(&format!("--to {name}")), "{refused}");
         }
     }

@@ -8,6 +8,7 @@
     reason = "the program: reads its environment, talks to the console"
 )]
 
+mod arguments;
 mod open_ports;
 
 use std::io::{Read, Write};
@@ -31,9 +32,9 @@ use zk_server::net::secure::{self, Secure};
 use zk_server::threads::deferred_flush;
 use zk_server::threads::start::{self, Origin, StartError};
 
-const USAGE: &str =
-    "Usage: zk-server [-Dname=value ...] [--check] configfile | port datadir [ticktime] [maxcnxns]";
-/// As which Java's server runs.
+use arguments::{Action, USAGE};
+
+/// Main class that `jps` shows.
 const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
 /// Exit codes of Java's `ExitCode`.
@@ -87,34 +88,36 @@ fn server_main() -> ExitCode {
     if let Some((value, _)) = flags.get(proto_runtime::net::listen::IPV4_PROPERTY) {
         proto_runtime::net::listen::apply_ipv4_property(value);
     }
-    match arguments.first().map(String::as_str) {
-        Some("--version") => {
+    let Some((action, values)) = arguments::parse(&arguments) else {
+        let option = arguments.first().map_or("", String::as_str);
+        print_error(&format_args!("unknown option {option}\n{USAGE}"));
+        return ExitCode::from(INVALID);
+    };
+    match action {
+        Action::Version => {
             proto_runtime::process::console::exit_on_broken_pipe();
             // Scripts read the output.
             print_error(&environment::own_version());
             println!("Apache ZooKeeper, version {}", environment::version_line());
             ExitCode::SUCCESS
         }
-        Some("--four-letter-word") => {
+        Action::FourLetterWord => {
             proto_runtime::process::console::exit_on_broken_pipe();
-            run_four_letter_word(&arguments[1..])
+            run_four_letter_word(&values)
         }
-        Some("--secure-four-letter-word") => {
+        Action::SecureFourLetterWord => {
             proto_runtime::process::console::exit_on_broken_pipe();
-            run_secure_four_letter_word(&arguments[1..], flags)
+            run_secure_four_letter_word(&values, flags)
         }
-        Some("-h" | "--help") => {
-            println!("{USAGE}");
+        Action::Help => {
+            proto_runtime::process::console::exit_on_broken_pipe();
+            print!("{}", arguments::help());
             ExitCode::SUCCESS
         }
-        Some("--check") => check(&arguments[1..], flags),
-        Some("--why") => zk_server::tools::why::main(&arguments[1..]),
-        Some("--value") => print_value(&arguments[1..]),
-        Some(option) if option.starts_with(['-', '\u{2013}', '\u{2014}']) => {
-            print_error(&format_args!("unknown option {option}\n{USAGE}"));
-            ExitCode::from(INVALID)
-        }
-        _ => serve(&arguments, flags),
+        Action::Check => check(&values, flags),
+        Action::Why => zk_server::tools::why::main(&values),
+        Action::Value => print_value(&values),
+        Action::Serve => serve(&values, flags),
     }
 }
 

@@ -4,6 +4,7 @@
 //! | file | what it is |
 //! | --- | --- |
 //! | `arguments` | the command line |
+//! | `error` | the errors of a run |
 //! | `moment` | times as people type them |
 //! | `show` | get, ls, diff, history, export |
 //! | `restore` | the connection and the messages of a subtree's restore |
@@ -12,6 +13,7 @@
 //! | `kafka` | the znodes that Kafka's brokers own, and their notifications |
 
 mod arguments;
+mod error;
 mod execute;
 pub mod files;
 mod kafka;
@@ -29,44 +31,50 @@ use nix::sys::stat::{Mode, umask};
 use proto_runtime::process::progress;
 
 use crate::config;
+use crate::net::environment::own_version;
 use crate::store::StoreConfig;
 use crate::store::facade::VERSION_DIR;
 use crate::tools::backup::files::{
-    BackupError, DataDirRestore, Folders, Moment, Past, Scope, Verified, back_up, check_source,
-    format_time, verify,
+    DataDirRestore, Folders, Moment, Past, Scope, Verified, back_up, check_source, format_time,
+    verify,
 };
-use crate::tools::cli::fail::Failure;
-use arguments::{Action, Options, USAGE};
+use arguments::{Action, Options, UsageError};
+use error::{DATA_DIR_ADVICE, ToolError};
+
+pub use arguments::command;
 
 const INVALID_INVOCATION: u8 = 2;
-
-impl From<BackupError> for Failure {
-    fn from(error: BackupError) -> Self {
-        Self::new(error.to_string())
-    }
-}
 
 pub fn run(args: &[String]) -> ExitCode {
     let (action, options) = match arguments::parse(args, &Zoned::now()) {
         Ok(parsed) => parsed,
-        Err(why) => {
-            err!("{why}\nzkBackup.sh --help lists the options.");
+        Err(UsageError::Clap(error)) => {
+            // The reader may be gone.
+            let _ = error.print();
+            return ExitCode::from(if error.use_stderr() {
+                INVALID_INVOCATION
+            } else {
+                0
+            });
+        }
+        Err(error) => {
+            err!("{error}\nzkBackup.sh --help lists the options.");
             return ExitCode::from(INVALID_INVOCATION);
         }
     };
     match execute(action, &options) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            err!("{}", failure.message);
-            ExitCode::from(u8::try_from(failure.code).unwrap_or(1))
+        Err(error) => {
+            err!("{error}");
+            ExitCode::from(error.exit_code())
         }
     }
 }
 
-fn execute(action: Action, options: &Options) -> Result<(), Failure> {
+fn execute(action: Action, options: &Options) -> Result<(), ToolError> {
     let advice = match &action {
-        Action::Help => {
-            out!("{USAGE}");
+        Action::Version => {
+            out!("{}", own_version());
             return Ok(());
         }
         Action::BackUp { .. } => {
@@ -74,13 +82,13 @@ fn execute(action: Action, options: &Options) -> Result<(), Failure> {
         }
         _ => "Nothing was changed. Run the same command to begin again.",
     };
-    progress::start(advice).map_err(|error| Failure::new(format!("no signal handler: {error}")))?;
+    progress::start(advice).map_err(ToolError::Signals)?;
     let source = source_folders(options)?;
     if options.from.is_some() && !matches!(action, Action::Verify | Action::RestoreDataDir) {
         print_notes(&check_source(&source)?);
     }
     match action {
-        Action::Help => Ok(()),
+        Action::Version => Ok(()),
         Action::BackUp { to, keep } => copy(&source, &to, keep),
         Action::Show(view, path) => {
             let mut out = io::BufWriter::new(io::stdout().lock());
@@ -102,20 +110,19 @@ fn print_notes(notes: &[String]) {
 }
 
 /// Reads a key of the server's `zoo.cfg`.
-fn configured_value(options: &Options, key: &str) -> Result<Option<String>, Failure> {
+fn configured_value(options: &Options, key: &str) -> Result<Option<String>, ToolError> {
     let Some(file) = &options.zoo_cfg else {
         return Ok(None);
     };
     let value = config::read_value(Path::new(file), key);
-    let value = value.map_err(|error| Failure::new(error.to_string()))?;
+    let value = value.map_err(ToolError::Config)?;
     Ok(value.filter(|value| !value.is_empty()))
 }
 
 /// Reads the data folders from `zoo.cfg`. `advice` follows the error for a missing `dataDir`.
-fn configured_folders(options: &Options, advice: &str) -> Result<StoreConfig, Failure> {
+fn configured_folders(options: &Options, advice: &'static str) -> Result<StoreConfig, ToolError> {
     let data_dir = configured_value(options, "dataDir")?;
-    let data_dir =
-        data_dir.ok_or_else(|| Failure::new(format!("zoo.cfg has no dataDir. {advice}")))?;
+    let data_dir = data_dir.ok_or(ToolError::NoDataDir { advice })?;
     let mut config = StoreConfig::new(Path::new(&data_dir));
     if let Some(log_dir) = configured_value(options, "dataLogDir")? {
         config.log_dir = log_dir.into();
@@ -123,7 +130,7 @@ fn configured_folders(options: &Options, advice: &str) -> Result<StoreConfig, Fa
     Ok(config)
 }
 
-fn source_folders(options: &Options) -> Result<Folders, Failure> {
+fn source_folders(options: &Options) -> Result<Folders, ToolError> {
     if let Some(dir) = &options.from {
         return Ok(Folders::new(dir, dir));
     }
@@ -137,18 +144,18 @@ fn load_existing(
     at: Option<Moment>,
     root: &str,
     levels: usize,
-) -> Result<Past, Failure> {
+) -> Result<Past, ToolError> {
     let past = Past::load(folders, at.unwrap_or(Moment::End), Scope { root, levels })?;
     if past.get(root).is_none() {
-        return Err(Failure::new(format!(
-            "{root} does not exist at {}. The command \"history {root}\" lists its changes, and --at chooses the moment",
-            past.describe()
-        )));
+        return Err(ToolError::NoZnode {
+            root: root.to_owned(),
+            moment: past.describe(),
+        });
     }
     Ok(past)
 }
 
-fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), Failure> {
+fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), ToolError> {
     // The files have the data of all znodes, whatever their ACLs are.
     umask(Mode::S_IRWXG | Mode::S_IRWXO);
     let to = match to.ends_with(VERSION_DIR) {
@@ -170,7 +177,7 @@ fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), Failure>
     Ok(())
 }
 
-fn verify_and_report(backup: &Folders) -> Result<Verified, Failure> {
+fn verify_and_report(backup: &Folders) -> Result<Verified, ToolError> {
     let verified = verify(backup)?;
     print_notes(&verified.notes);
     out!(
@@ -183,7 +190,7 @@ fn verify_and_report(backup: &Folders) -> Result<Verified, Failure> {
     Ok(verified)
 }
 
-fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), Failure> {
+fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError> {
     let config = configured_folders(options, "Name the server's configuration with --config DIR")?;
     let verified = verify_and_report(backup)?;
     if let Some(time_ms) = verified.end_time_ms {
@@ -203,12 +210,8 @@ fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), Failure> 
         out!("Nothing was changed. Add --execute to copy {files} file(s).");
         return Ok(());
     }
-    let advice =
-        "The data folders are incomplete. Run the same command again before you start the server.";
-    progress::set_advice(advice);
-    restore
-        .execute()
-        .map_err(|error| Failure::new(format!("{error}. {advice}")))?;
+    progress::set_advice(DATA_DIR_ADVICE);
+    restore.execute().map_err(ToolError::DataDirIncomplete)?;
     out!(
         "Restored {files} file(s). The server starts with zxid {:#x}.",
         verified.end.0

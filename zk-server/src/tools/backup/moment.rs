@@ -7,8 +7,28 @@ use jiff::{Span, Timestamp, Zoned};
 use crate::ids::Zxid;
 use crate::tools::backup::files::Moment;
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum MomentError {
+    #[error(
+        "\"{0}\" is not a time. Write \"10 min ago\", \"14:30\", \"yesterday 14:30\", \"2026-12-24 14:30:05\", \
+         \"14:30 UTC\", a zxid such as 0x1a, or \"before 0x1a\""
+    )]
+    Syntax(String),
+    #[error("\"{text}\" is in the future: it is {now} now")]
+    Future { text: String, now: String },
+    #[error(
+        "\"{text}\" {why} then. Write \"{before}\" for the clock before the change, or \"{after}\" for the clock after it"
+    )]
+    Ambiguous {
+        text: String,
+        why: &'static str,
+        before: String,
+        after: String,
+    },
+}
+
 /// Parses a moment. Times without a zone are in that of `now`.
-pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, String> {
+pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, MomentError> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let typed = words.join(" ").to_lowercase();
     let zxid = |text: &str| {
@@ -30,23 +50,20 @@ pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, String> {
         None => return Err(syntax_error(text)),
     };
     if time > now.timestamp() {
-        return Err(format!(
-            "\"{text}\" is in the future: it is {} now",
-            now.strftime("%Y-%m-%d %H:%M:%S %Z")
-        ));
+        return Err(MomentError::Future {
+            text: text.to_owned(),
+            now: now.strftime("%Y-%m-%d %H:%M:%S %Z").to_string(),
+        });
     }
     Ok(Moment::Time(time.as_millisecond()))
 }
 
-fn syntax_error(text: &str) -> String {
-    format!(
-        "\"{text}\" is not a time. Write \"10 min ago\", \"14:30\", \"yesterday 14:30\", \"2026-12-24 14:30:05\", \
-         \"14:30 UTC\", a zxid such as 0x1a, or \"before 0x1a\""
-    )
+fn syntax_error(text: &str) -> MomentError {
+    MomentError::Syntax(text.to_owned())
 }
 
 /// Refuses a local time that a change of the clocks repeats or skips.
-fn resolve_local(text: &str, civil: DateTime, zone: &TimeZone) -> Result<Timestamp, String> {
+fn resolve_local(text: &str, civil: DateTime, zone: &TimeZone) -> Result<Timestamp, MomentError> {
     let (why, before, after) = match zone.to_ambiguous_timestamp(civil).offset() {
         AmbiguousOffset::Unambiguous { offset } => {
             return offset.to_timestamp(civil).map_err(|_| syntax_error(text));
@@ -61,13 +78,14 @@ fn resolve_local(text: &str, civil: DateTime, zone: &TimeZone) -> Result<Timesta
     let with_offset = |offset| {
         let zoned = civil.to_zoned(TimeZone::fixed(offset));
         let zoned = zoned.map_err(|_| syntax_error(text))?;
-        Ok::<_, String>(zoned.strftime("%Y-%m-%d %H:%M:%S%.f%:z").to_string())
+        Ok::<_, MomentError>(zoned.strftime("%Y-%m-%d %H:%M:%S%.f%:z").to_string())
     };
-    Err(format!(
-        "\"{text}\" {why} then. Write \"{}\" for the clock before the change, or \"{}\" for the clock after it",
-        with_offset(before)?,
-        with_offset(after)?
-    ))
+    Err(MomentError::Ambiguous {
+        text: text.to_owned(),
+        why,
+        before: with_offset(before)?,
+        after: with_offset(after)?,
+    })
 }
 
 enum Typed {
@@ -158,12 +176,15 @@ mod tests {
         assert_eq!(parse("0x1A", &now), Ok(Moment::Zxid(Zxid(26))));
         assert_eq!(parse("before 0x1a", &now), Ok(Moment::Zxid(Zxid(25))));
         for typed in ["", "10", "1030", "10 min", "2026-02-30", "25:00", "0x-1"] {
-            let error = parse(typed, &now).unwrap_err();
+            let error = parse(typed, &now).unwrap_err().to_string();
             assert!(error.contains("is not a time"), "{typed}: {error}");
         }
-        assert!(parse("15:00", &now).unwrap_err().contains("in the future"));
+        assert!(matches!(
+            parse("15:00", &now),
+            Err(MomentError::Future { .. })
+        ));
         for typed in ["10:00 CET", "2026-12-20 10:00[Asia/Tokyo]"] {
-            assert!(parse(typed, &now).unwrap_err().contains("is not a time"));
+            assert_eq!(parse(typed, &now), Err(syntax_error(typed)));
         }
     }
 
@@ -172,7 +193,7 @@ mod tests {
         let instant = |text: &str| text.parse::<Timestamp>().unwrap();
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let now = instant("2026-10-25T12:00:00Z").to_zoned(zone);
-        let error = parse("2:30", &now).unwrap_err();
+        let error = parse("2:30", &now).unwrap_err().to_string();
         assert!(error.contains("occurs twice"), "{error}");
         let offered = error.split('"').skip(3).step_by(2);
         let offered: Vec<Moment> = offered.map(|text| parse(text, &now).unwrap()).collect();
@@ -181,7 +202,7 @@ mod tests {
             offered,
             meant.map(|text| Moment::Time(instant(text).as_millisecond()))
         );
-        let error = parse("2026-03-29 02:30", &now).unwrap_err();
+        let error = parse("2026-03-29 02:30", &now).unwrap_err().to_string();
         assert!(error.contains("never occurs"), "{error}");
     }
 }

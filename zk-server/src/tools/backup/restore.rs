@@ -2,15 +2,15 @@
 //!
 //! It deletes nothing. A restore that was interrupted continues when it is run again.
 
-use proto::zk::ErrorCode;
 use proto::zk::client::ConnectString;
-use proto_client::zk_client::{ClientConfig, Error, ZkClient};
+use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_runtime::process::progress;
 
 use super::arguments::Options;
 use super::configured_value;
+use super::error::ToolError;
 use super::execute::execute;
-use super::plan::{COUNTER_CHILD, Plan};
+use super::plan::Plan;
 use crate::tools::backup::files::{Counters, Folders, Moment, Past, is_within};
 use crate::tools::cli::arguments::Arguments;
 use crate::tools::cli::fail::Failure;
@@ -23,11 +23,9 @@ pub(super) fn run(
     past: &Past,
     root: &str,
     options: &Options,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     if is_within(root, "/zookeeper") {
-        return Err(Failure::new(
-            "/zookeeper belongs to the servers, and is not restored",
-        ));
+        return Err(ToolError::ServerZnodes);
     }
     let config = connection_config(options)?;
     let logins = read_logins(options)?;
@@ -41,16 +39,17 @@ pub(super) fn run(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(format!("no runtime: {error}")))?;
+        .map_err(ToolError::Runtime)?;
     runtime.block_on(async {
         let (server, timeout) = (config.connect.clone(), config.session_timeout);
-        let connected = ZkClient::connect(config);
-        let (zk, _events) = connected.map_err(|error| Failure::new(error.to_string()))?;
+        let (zk, _events) = ZkClient::connect(config)?;
         if let Err(error) = zk.wait_connected(timeout).await {
-            let why = zk.reach().describe_failures();
-            return Err(Failure::new(format!(
-                "No session with {server}: {error}. {why}"
-            )));
+            let attempts = zk.reach().describe_failures();
+            return Err(ToolError::NoSession {
+                server,
+                error,
+                attempts,
+            });
         }
         for (scheme, secret) in &logins {
             zk.add_auth(scheme, Some(secret.as_bytes())).await;
@@ -63,7 +62,7 @@ pub(super) fn run(
 }
 
 /// Collects the settings as `zkCli.sh` does, with the server of `zoo.cfg` as the default.
-fn connection_config(options: &Options) -> Result<ClientConfig, Failure> {
+fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
     let value = |key| configured_value(options, key).ok().flatten();
     let mut args = Vec::new();
     if let Some(port) = value("clientPort") {
@@ -76,31 +75,38 @@ fn connection_config(options: &Options) -> Result<ClientConfig, Failure> {
         });
     }
     args.extend_from_slice(&options.connection);
-    let config = client_config(&Arguments::parse(&args).map_err(Failure::new)?)?;
+    let arguments = Arguments::parse(&args).map_err(Failure::new);
+    let config = arguments
+        .and_then(|it| client_config(&it))
+        .map_err(ToolError::Settings)?;
     let parsed = ConnectString::parse(&config.connect);
     if parsed.is_ok_and(|parsed| !matches!(parsed.chroot.as_str(), "" | "/")) {
-        return Err(Failure::new(
-            "The files have whole paths: write the chroot into the path of --restore, not into --server",
-        ));
+        return Err(ToolError::Chroot);
     }
     Ok(config)
 }
 
 /// Reads the schemes and secrets of `--auth-file`.
-fn read_logins(options: &Options) -> Result<Vec<(String, String)>, Failure> {
+fn read_logins(options: &Options) -> Result<Vec<(String, String)>, ToolError> {
     let Some(file) = &options.auth_file else {
         return Ok(Vec::new());
     };
-    let bytes = std::fs::read(file).map_err(|error| Failure::new(format!("{file}: {error}")))?;
+    let bytes = std::fs::read(file).map_err(|error| ToolError::AuthFile {
+        file: file.clone(),
+        error,
+    })?;
     let mut logins = Vec::new();
     for (number, line) in (1..).zip(proto::java::text::decode(&bytes).lines()) {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let (scheme, secret) = line.split_once([' ', '\t']).ok_or_else(|| {
-            Failure::new(format!("{file}, line {number}: write digest USER:PASSWORD"))
-        })?;
+        let (scheme, secret) = line
+            .split_once([' ', '\t'])
+            .ok_or_else(|| ToolError::BadLogin {
+                file: file.clone(),
+                line: number,
+            })?;
         logins.push((scheme.to_owned(), secret.trim_start().to_owned()));
     }
     Ok(logins)
@@ -112,14 +118,15 @@ async fn restore(
     counters: Option<&Counters<'_>>,
     root: &str,
     options: &Options,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let planned = Plan::compare(zk, past, counters, root).await;
-    let plan = planned.map_err(|error| explain_error(error, "Nothing was changed."))?;
+    let plan = planned.map_err(|error| ToolError::Request {
+        error,
+        state: "Nothing was changed.".to_owned(),
+    })?;
     plan.print();
     if plan.is_root_refused {
-        return Err(Failure::new(format!(
-            "{root} belongs to Kafka's brokers, and is not restored. Nothing was changed."
-        )));
+        return Err(ToolError::BrokerZnodes(root.to_owned()));
     }
     let steps = plan.steps();
     if steps == 0 {
@@ -135,26 +142,13 @@ async fn restore(
         };
         progress::set_advice(&advice);
         let executed = execute(zk, past, &plan).await;
-        executed.map_err(|error| explain_error(error, &advice))?;
+        executed.map_err(|error| ToolError::Request {
+            error,
+            state: advice,
+        })?;
         out!("Restored {root} in {steps} step(s).");
     } else {
         out!("Nothing was changed. Add --execute to carry out these {steps} step(s).");
     }
     Ok(())
-}
-
-fn explain_error(error: Error, state: &str) -> Failure {
-    let is_counter =
-        matches!(&error, Error::Keeper { path: Some(path), .. } if path.ends_with(COUNTER_CHILD));
-    let advice = match error.code() {
-        Some(ErrorCode::NoAuth) if is_counter => {
-            " Raising a counter needs the rights c and d. Log in with --auth-file, or add --skip-counters."
-        }
-        Some(ErrorCode::NoAuth) => {
-            " Log in with --auth-file or --client-configuration as a user that the ACLs allow."
-        }
-        Some(ErrorCode::Unimplemented) => " TTL znodes need extendedTypesEnabled=true.",
-        _ => "",
-    };
-    Failure::new(format!("{}.{advice} {state}", Failure::from(error).message))
 }

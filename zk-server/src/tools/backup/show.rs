@@ -8,13 +8,13 @@ use proto::escape;
 use serde_json::{Value, json};
 
 use super::arguments::View;
+use super::error::ToolError;
 use super::load_existing;
 use crate::auth::acl::format_permissions;
 use crate::ids::Zxid;
 use crate::tools::backup::files::{
     Folders, Moment, Past, Scope, Transactions, Znode, format_time, is_within, operations,
 };
-use crate::tools::cli::fail::Failure;
 use crate::tree::ephemeral::{EphemeralType, ttl_of};
 use crate::tree::txn::{Body, Kind};
 
@@ -27,8 +27,8 @@ pub(super) fn print(
     view: View,
     root: &str,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
-    let load = |levels| -> Result<Past, Failure> {
+) -> Result<(), ToolError> {
+    let load = |levels| -> Result<Past, ToolError> {
         let past = load_existing(folders, at, root, levels)?;
         err!("At {}:", past.describe());
         Ok(past)
@@ -53,9 +53,7 @@ pub(super) fn print(
         View::History => print_history(folders, at, root, out)?,
     };
     match written.and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure::new(format!("cannot write the output: {error}")))
-        }
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(ToolError::Output(error)),
         _ => Ok(()),
     }
 }
@@ -140,7 +138,7 @@ fn print_history(
     since: Option<Moment>,
     root: &str,
     out: &mut dyn Write,
-) -> Result<io::Result<()>, Failure> {
+) -> Result<io::Result<()>, ToolError> {
     let after = match since {
         Some(moment) => moment.last_logged(folders)?,
         None => Zxid(-1),

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::store::purge::LEAST_RETAINED;
 use crate::store::{RealDisk, Store, StoreConfig};
+use crate::tools::options::answer_version;
 use crate::tools::txnlog::txn_text::medium_date;
 
 const USAGE: &str = "\
@@ -23,6 +24,9 @@ PurgeTxnLog dataLogDir [snapDir] -n count
 pub fn main() -> ExitCode {
     proto_runtime::process::console::exit_on_broken_pipe();
     let args = proto_runtime::process::console::arguments();
+    if answer_version(&args) {
+        return ExitCode::SUCCESS;
+    }
     let (config, retain) = match read(&args) {
         Ok(asked) => asked,
         Err(message) => {
@@ -48,7 +52,10 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// The folders and how many snapshots to keep. The error is Java's message, empty for none.
+/// Returns the folders and the number of snapshots to keep. The error is Java's message, which may be empty.
+///
+/// Arguments are read by position, not by clap: the script puts the folders first, and a word after `-n count` must not
+/// become a folder to delete in.
 fn read(args: &[String]) -> Result<(StoreConfig, usize), String> {
     let (log_dir, snap_dir, flag, count) = match args {
         [dir, flag, count] => (dir, dir, flag, count),

@@ -8,7 +8,8 @@
 //! | `input` | lines from a terminal, with editing and completion, or from a pipe |
 //! | `history_expansion` | `!!` and its kin |
 //! | `words` | a line into words |
-//! | `options` | the options of a command, as Apache Commons CLI reads them |
+//! | `commons_cli` | the options of a command, as Apache Commons CLI reads them |
+//! | `options` | their errors and usage texts |
 //! | `table` | every command: name, usage, options |
 //! | `nodes`, `access`, `watching`, `quota`, `ensemble` | what the commands do |
 //! | `tree` | walks over a subtree |
@@ -17,6 +18,7 @@
 
 mod access;
 pub(super) mod arguments;
+mod commons_cli;
 mod ensemble;
 pub(super) mod fail;
 mod history_expansion;

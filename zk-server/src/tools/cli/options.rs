@@ -4,9 +4,9 @@
 use std::fmt::Write;
 use std::str::FromStr;
 
+use super::commons_cli::{self, ParseError};
+pub(super) use super::commons_cli::{Group, Opt, Parsed, flag, value};
 use super::fail::Failure;
-use crate::tools::options::{self, ParseError};
-pub(super) use crate::tools::options::{Group, Opt, Parsed, flag, value};
 
 impl Parsed {
     /// The number that an option gives.
@@ -21,7 +21,7 @@ impl Parsed {
 
 /// Parses `words`, the command's name first. The error is the text that Java prints.
 pub(super) fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Parsed, String> {
-    options::parse(known, group, words).map_err(|ParseError { class, message }| {
+    commons_cli::parse(known, group, words).map_err(|ParseError { class, message }| {
         format!("org.apache.commons.cli.{class}Exception: {message}")
     })
 }

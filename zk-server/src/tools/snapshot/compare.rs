@@ -3,25 +3,47 @@
 use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
 
+use clap::{Arg, ArgAction, Command, ValueHint};
+
 use super::tree::Tree;
-use crate::tools::options::{self, Group};
+use crate::tools::options::{self, OptionError, first_value, flag, value};
 
-pub const HELP: &str = "\
-usage: java -cp <classPath> org.apache.zookeeper.server.SnapshotComparer
- -b,--bytes <BYTETHRESHOLD>   (Required) The node data delta size threshold, in bytes, for printing the node.
- -d,--debug                   Use debug output.
- -i,--interactive             Enter interactive mode.
- -l,--left <LEFT>             (Required) The left snapshot file.
- -n,--nodes <NODETHRESHOLD>   (Required) The descendant node delta size threshold, in nodes, for printing the node.
- -r,--right <RIGHT>           (Required) The right snapshot file.";
+pub(super) const USAGE: &str = "java -cp <classPath> org.apache.zookeeper.server.SnapshotComparer";
 
-/// In the order in which Java misses them.
-const REQUIRED: [(&str, &str); 4] = [
-    ("l", "left"),
-    ("r", "right"),
-    ("b", "bytes"),
-    ("n", "nodes"),
-];
+/// Required options, in the order of Java's message.
+const REQUIRED: [&str; 4] = ["left", "right", "bytes", "nodes"];
+
+pub fn command(name: &'static str) -> Command {
+    let file = |arg: Arg| arg.value_hint(ValueHint::FilePath);
+    options::command(name).args([
+        value(
+            'b',
+            "bytes",
+            "BYTETHRESHOLD",
+            "(Required) The node data delta size threshold, in bytes, for printing the node.",
+        ),
+        flag(Some('d'), "debug", "Use debug output."),
+        flag(Some('i'), "interactive", "Enter interactive mode."),
+        file(value(
+            'l',
+            "left",
+            "LEFT",
+            "(Required) The left snapshot file.",
+        )),
+        value(
+            'n',
+            "nodes",
+            "NODETHRESHOLD",
+            "(Required) The descendant node delta size threshold, in nodes, for printing the node.",
+        ),
+        file(value(
+            'r',
+            "right",
+            "RIGHT",
+            "(Required) The right snapshot file.",
+        )),
+    ])
+}
 
 /// Options of a comparison.
 #[derive(Debug)]
@@ -35,38 +57,26 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    pub fn parse(args: &[String]) -> Result<Self, String> {
-        let mut known = Vec::from(REQUIRED.map(|(name, long)| options::long(name, long, true)));
-        known.push(options::long("d", "debug", false));
-        known.push(options::long("i", "interactive", false));
-        let parsed = options::parse(&known, Group::Free, args).map_err(|error| error.message)?;
-        let missing: Vec<_> = REQUIRED
-            .iter()
-            .filter(|(_, long)| !parsed.has(long))
-            .map(|(short, _)| *short)
-            .collect();
-        if !missing.is_empty() {
-            let plural = if missing.len() == 1 { "" } else { "s" };
-            return Err(format!(
-                "Missing required option{plural}: {}",
-                missing.join(", ")
-            ));
+    pub(super) fn parse(command: Command, args: &[String]) -> Result<Self, OptionError> {
+        let mut command = command.arg(Arg::new("ignored").action(ArgAction::Append));
+        let parsed = options::parse(&mut command, args)?;
+        let missing = REQUIRED.iter().filter(|long| !parsed.contains_id(long));
+        let letters: Vec<_> = missing.map(|long| long[..1].to_owned()).collect();
+        if !letters.is_empty() {
+            return Err(OptionError::MissingOptions(letters));
         }
-        let text = |long| parsed.value(long).unwrap_or_default().to_owned();
+        let text = |long| first_value(&parsed, long).unwrap_or_default().to_owned();
         let number = |long| {
-            let text = text(long);
-            let number: Result<i32, _> = text.parse();
-            number
-                .map(i64::from)
-                .map_err(|_| format!("For input string: \"{text}\""))
+            let number = text(long).parse::<i32>().map(i64::from);
+            number.map_err(|_| OptionError::NotANumber(text(long)))
         };
         Ok(Self {
             left: text("left"),
             right: text("right"),
             bytes: number("bytes")?,
             nodes: number("nodes")?,
-            debug: parsed.has("debug"),
-            interactive: parsed.has("interactive"),
+            debug: parsed.get_flag("debug"),
+            interactive: parsed.get_flag("interactive"),
         })
     }
 }

@@ -18,7 +18,10 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use clap::{Arg, Command, ValueHint, value_parser};
+
 use crate::store::RealDisk;
+use crate::tools::options::{self, first_value, flag, format_help};
 use crate::tools::snapshot::compare::Comparison;
 use crate::tools::snapshot::snapshot_text::{print_details, print_json, print_summary};
 use crate::tools::snapshot::tree::Tree;
@@ -56,15 +59,52 @@ impl From<io::Error> for Failure {
     }
 }
 
+type Tool = fn(&[String]) -> Result<(), Failure>;
+
+fn file_argument() -> Arg {
+    let file = Arg::new("FILE").help("Snapshot to read").required(true);
+    file.value_hint(ValueHint::FilePath)
+}
+
+/// Returns the command line of `zkSnapShotToolkit.sh`. Users type `--json` with one hyphen.
+pub fn format_command(name: &'static str) -> Command {
+    options::command(name).args([
+        flag(Some('d'), "data", "Also print the data of each znode").long(None),
+        flag(None, "json", "Print the znodes as JSON"),
+        file_argument(),
+    ])
+}
+
+pub fn summary_command(name: &'static str) -> Command {
+    let required = |id, help| {
+        Arg::new(id)
+            .help(help)
+            .required(true)
+            .value_hint(ValueHint::Other)
+    };
+    let depth = required(
+        "DEPTH",
+        "Number of levels to print, or 0 for all. The sums always include all levels",
+    );
+    options::command(name).args([
+        file_argument(),
+        required("NODE", "Path of the znode to begin with"),
+        depth.value_parser(value_parser!(i32)),
+    ])
+}
+
 pub fn main() -> ExitCode {
     proto_runtime::process::console::exit_on_broken_pipe();
     let args = proto_runtime::process::console::arguments();
-    let result = match args.first().map(String::as_str) {
-        Some("recursive-summary") => run_summary(&args[1..]),
-        Some("comparer") => run_compare(&args[1..]),
-        _ => run_format(&args),
+    let (run, args): (Tool, _) = match args.first().map(String::as_str) {
+        Some("recursive-summary") => (run_summary, &args[1..]),
+        Some("comparer") => (run_compare, &args[1..]),
+        _ => (run_format, &args[..]),
     };
-    match result {
+    if options::answer_version(args) {
+        return ExitCode::SUCCESS;
+    }
+    match run(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure(code, message)) => {
             if !message.is_empty() {
@@ -76,26 +116,23 @@ pub fn main() -> ExitCode {
 }
 
 fn run_format(args: &[String]) -> Result<(), Failure> {
-    let (mut data, mut as_json, mut used) = (false, false, 0);
-    let mut file = None;
     if let ["-h" | "-help" | "--help"] = args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         println!("{USAGE}");
         return Ok(());
     }
-    for arg in args {
-        used += 1;
-        match arg.as_str() {
-            "-d" => data = true,
-            "-json" => as_json = true,
-            _ => {
-                file = Some(arg);
-                break;
-            }
-        }
-    }
-    let Some(file) = file.filter(|_| used == args.len()) else {
-        return Err(Failure(2, USAGE.to_owned()));
-    };
+    // For Java the first other argument is the file, also if it begins with a hyphen.
+    let respelled = args.iter().map_while(|arg| match arg.as_str() {
+        "-d" => Some("-d"),
+        "-json" => Some("--json"),
+        _ => None,
+    });
+    let mut respelled: Vec<&str> = respelled.collect();
+    let rest = args[respelled.len()..].iter().map(String::as_str);
+    respelled.extend(std::iter::once("--").chain(rest));
+    let parsed = format_command("zk-snapshot").try_get_matches_from(respelled);
+    let parsed = parsed.map_err(|_| Failure(2, USAGE.to_owned()))?;
+    let (data, as_json) = (parsed.get_flag("data"), parsed.get_flag("json"));
+    let file = first_value(&parsed, "FILE").unwrap_or_default();
     check_file(file)?;
     if data && as_json {
         return Err(Failure(
@@ -138,11 +175,11 @@ fn load(file: &str) -> Result<(Tree, crate::ids::Zxid), Failure> {
 }
 
 fn run_summary(args: &[String]) -> Result<(), Failure> {
-    let usage = || Failure(2, SUMMARY_USAGE.to_owned());
-    let [file, start, depth] = args else {
-        return Err(usage());
-    };
-    let depth = depth.parse().map_err(|_| usage())?;
+    let args = std::iter::once("--").chain(args.iter().map(String::as_str));
+    let parsed = summary_command("zk-snapshot").try_get_matches_from(args);
+    let parsed = parsed.map_err(|_| Failure(2, SUMMARY_USAGE.to_owned()))?;
+    let [file, start] = ["FILE", "NODE"].map(|id| first_value(&parsed, id).unwrap_or_default());
+    let depth = parsed.get_one("DEPTH").copied().unwrap_or_default();
     let (tree, _) = load(file)?;
     let index = tree
         .find(start)
@@ -153,11 +190,13 @@ fn run_summary(args: &[String]) -> Result<(), Failure> {
 }
 
 fn run_compare(args: &[String]) -> Result<(), Failure> {
-    let asked = match Comparison::parse(args) {
+    let command = compare::command("zk-snapshot");
+    let help = format_help(compare::USAGE, &command);
+    let asked = match Comparison::parse(command, args) {
         Ok(asked) => asked,
         Err(message) => {
             eprintln!("{message}");
-            println!("{}", compare::HELP);
+            println!("{help}");
             return Err(Failure(2, String::new()));
         }
     };

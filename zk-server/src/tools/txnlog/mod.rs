@@ -15,59 +15,59 @@ use std::io::{self, BufReader, BufWriter, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 use proto::java::properties::decode_long;
 
 use crate::store::{FolderLock, RealDisk, StoreError, cut};
-use crate::tools::options::{Group, Opt, ParseError, Parsed, long, parse};
+use crate::tools::options::{self, first_value, flag, format_help, value};
 use crate::tools::txnlog::records::{Repair, ToolError, chop, dump};
 
-const OPTIONS: &[Opt] = &[
-    long("c", "chop", false),
-    long("cut", "cut", false),
-    long("d", "dump", false),
-    long("h", "help", false),
-    long("r", "recover", false),
-    long("v", "verbose", false),
-    long("y", "yes", false),
-    long("z", "zxid", true),
-];
+const USAGE: &str = "TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)";
 
-const HELP: &str = "\
-usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
- -c,--chop         Chop mode. Chop txn file to a zxid.
-    --cut          Cut mode. Give up the first damaged entry and all that follow it, in later log files too; keeps copies.
- -d,--dump         Dump mode. Dump all entries of the log file with printing the content of a nodepath (default)
- -h,--help         Print help message
- -r,--recover      Recovery mode. Re-calculate CRC for broken entries.
- -v,--verbose      Be verbose in recovery mode: print all entries, not just fixed ones.
- -y,--yes          Non-interactive mode: repair all CRC errors without asking
- -z,--zxid <arg>   Used with chop. Zxid to which to chop.";
+pub fn command(name: &'static str) -> Command {
+    let file = Arg::new("FILE")
+        .help("Transaction log")
+        .action(ArgAction::Append);
+    options::command(name).args([
+        flag(Some('c'), "chop", "Chop mode. Chop txn file to a zxid."),
+        flag(None, "cut", "Cut mode. Give up the first damaged entry and all that follow it, in later log files too; keeps copies."),
+        flag(Some('d'), "dump", "Dump mode. Dump all entries of the log file with printing the content of a nodepath (default)"),
+        flag(Some('h'), "help", "Print help message"),
+        flag(Some('r'), "recover", "Recovery mode. Re-calculate CRC for broken entries."),
+        flag(Some('v'), "verbose", "Be verbose in recovery mode: print all entries, not just fixed ones."),
+        flag(Some('y'), "yes", "Non-interactive mode: repair all CRC errors without asking"),
+        value('z', "zxid", "arg", "Used with chop. Zxid to which to chop."),
+        file.value_hint(ValueHint::FilePath),
+    ])
+}
 
 pub fn main() -> ExitCode {
     proto_runtime::process::console::exit_on_broken_pipe();
-    let parsed = match parse(
-        OPTIONS,
-        Group::Free,
-        &proto_runtime::process::console::arguments(),
-    ) {
+    let args = proto_runtime::process::console::arguments();
+    if options::answer_version(&args) {
+        return ExitCode::SUCCESS;
+    }
+    let mut command = command("zk-txnlog");
+    let help = format_help(USAGE, &command);
+    let parsed = match options::parse(&mut command, &args) {
         Ok(parsed) => parsed,
-        Err(ParseError { message, .. }) => {
-            eprintln!("{message}\n");
-            println!("{HELP}");
+        Err(error) => {
+            eprintln!("{error}\n");
+            println!("{help}");
             return ExitCode::from(1);
         }
     };
-    if parsed.has("help") {
-        println!("{HELP}");
+    if parsed.get_flag("help") {
+        println!("{help}");
         return ExitCode::SUCCESS;
     }
-    let Some(file) = parsed.args.first() else {
-        println!("{HELP}");
+    let Some(file) = first_value(&parsed, "FILE") else {
+        println!("{help}");
         return ExitCode::from(1);
     };
-    let result = match parsed.value("zxid").filter(|_| parsed.has("chop")) {
+    let result = match first_value(&parsed, "zxid").filter(|_| parsed.get_flag("chop")) {
         Some(zxid) => run_chop(file, zxid),
-        None if parsed.has("cut") => run_cut(file),
+        None if parsed.get_flag("cut") => run_cut(file),
         None => run_dump(file, &parsed),
     };
     match result {
@@ -102,10 +102,10 @@ fn name(file: &str) -> &str {
         .unwrap_or(file)
 }
 
-fn run_dump(file: &str, parsed: &Parsed) -> Result<(), ToolError> {
+fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
     let from = open(file)?;
     let mut out = BufWriter::new(io::stdout().lock());
-    if !parsed.has("recover") {
+    if !parsed.get_flag("recover") {
         let result = dump(name(file), from, None, &mut out);
         out.flush()?;
         return result.map(|_| ());
@@ -124,8 +124,8 @@ fn run_dump(file: &str, parsed: &Parsed) -> Result<(), ToolError> {
     let mut to = BufWriter::new(to);
     let repair = Repair {
         to: &mut to,
-        force: parsed.has("yes"),
-        verbose: parsed.has("verbose"),
+        force: parsed.get_flag("yes"),
+        verbose: parsed.get_flag("verbose"),
         answers: &mut io::stdin().lock(),
     };
     let result = dump(name(file), from, Some(repair), &mut out);

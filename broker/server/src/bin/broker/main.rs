@@ -2,20 +2,17 @@
 //! Everything else is in the library.
 #![allow(clippy::disallowed_methods, reason = "sets the process up")]
 
-mod arguments;
-
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use broker::start;
+use broker::start::arguments::{USAGE, parse};
 use broker_common::arguments::own_version;
 use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_runtime::process::{java_options, jps};
-
-use arguments::{USAGE, parse};
 
 fn main() -> ExitCode {
     proto_security::kerberos::use_config_from_env(&java_options::kafka_variables());

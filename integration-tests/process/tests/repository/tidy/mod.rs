@@ -72,7 +72,12 @@ const CRATES: [(&str, &[&str]); 14] = [
     ("integration-tests/bench", &["integration-tests/harness"]),
     (
         "integration-tests/process",
-        &["integration-tests/bench", "zk-server", "broker/server"],
+        &[
+            "integration-tests/bench",
+            "zk-server",
+            "broker/server",
+            "broker/tools",
+        ],
     ),
 ];
 

@@ -33,7 +33,7 @@ const MAX_LOG_BYTES: usize = 64 << 20;
 /// sample configuration.
 const MAX_PROPOSAL_AGE_MS: i64 = 10_000;
 /// The file that marks a backup of `kafka-backup.sh`.
-const KAFKA_MANIFEST: &str = "manifest.json";
+pub(super) const KAFKA_MANIFEST: &str = "manifest.json";
 
 /// Result of one run.
 #[derive(Debug, Default)]
@@ -122,12 +122,11 @@ pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copi
     }
     let mut gaps = transactions.gaps().iter();
     if let Some((last, next)) = gaps.find(|(_, next)| next.0 - 1 > newest.0) {
-        return Err(BackupError::Refused(format!(
-            "The transactions between {:#x} and {:#x} are missing in {}. Back up another member",
-            last.0,
-            next.0,
-            source.log_dir.display()
-        )));
+        return Err(BackupError::GapInSource {
+            dir: source.log_dir.clone(),
+            last: *last,
+            next: *next,
+        });
     }
     let logs = logs.finish()?;
     drop(step);
@@ -156,19 +155,15 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock),
     let real = |path: &Path| path.canonicalize().map_err(StoreError::io("find", path));
     let sources = [real(&source.snapshot_dir)?, real(&source.log_dir)?];
     if dir.join(KAFKA_MANIFEST).exists() && !inner.exists() {
-        return Err(BackupError::Refused(format!(
-            "{} has a {KAFKA_MANIFEST}, as a backup of kafka-backup.sh does. Name another folder for the znodes",
-            dir.display()
-        )));
+        return Err(BackupError::KafkaBackup(dir.to_owned()));
     }
     fs::create_dir_all(&inner).map_err(StoreError::io("create", &inner))?;
     sync_dir(dir)?;
-    let refused = |why: &str| BackupError::Refused(format!("{} {why}", inner.display()));
     if sources.contains(&real(&inner)?) {
-        return Err(refused("is the folder to back up. Name another one"));
+        return Err(BackupError::TargetIsSource(inner));
     }
     let lock = FolderLock::acquire_folder(&inner).map_err(|error| match error {
-        StoreError::InUse { .. } => refused("is in use by a server or by another backup"),
+        StoreError::InUse { .. } => BackupError::Locked(inner.clone()),
         other => other.into(),
     })?;
     let backup = Folders::new(&inner, &inner);
@@ -289,19 +284,15 @@ fn base_snapshot(
 }
 
 fn no_snapshot_error(source: &Folders) -> BackupError {
-    let dir = source.snapshot_dir.display();
-    BackupError::Refused(format!("{dir} has no snapshot that this user can load"))
+    BackupError::NoLoadableSnapshot(source.snapshot_dir.clone())
 }
 
 fn other_history_error(source: &Folders, backup: &Folders, end: Zxid) -> BackupError {
-    BackupError::Refused(format!(
-        "The backup in {} ends with the transaction {:#x}, which {} does not have: that server is behind, has lost \
-         data, was restored from an older copy, or belongs to another ensemble. The backup is unchanged. Keep it, and name a \
-         new folder",
-        backup.log_dir.display(),
-        end.0,
-        source.log_dir.display()
-    ))
+    BackupError::OtherHistory {
+        backup: backup.log_dir.clone(),
+        server: source.log_dir.clone(),
+        end,
+    }
 }
 
 /// Copies a snapshot to its staging path, and returns its final path. The inner error says why it is not whole.

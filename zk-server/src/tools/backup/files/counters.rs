@@ -9,7 +9,7 @@ use proto::zk::path::parent;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::transactions::{Transactions, operations};
-use super::{BackupError, Folders, Past};
+use super::{BackupError, Folders, Past, SnapshotError};
 use crate::image::{ImageNode, ImageSink, ZxidDigest};
 use crate::store::real::RealDisk;
 use crate::store::snapshot;
@@ -49,8 +49,10 @@ impl<'a> Counters<'a> {
         // A snapshot to which the log does not lead has the counters of the missing transactions.
         for file in unlogged {
             let loaded = snapshot::load(&RealDisk, &file.path, self);
-            loaded
-                .map_err(|why| BackupError::Refused(format!("{}: {why}", file.path.display())))?;
+            loaded.map_err(|why| SnapshotError::Unreadable {
+                path: file.path.clone(),
+                why,
+            })?;
         }
         Ok(())
     }

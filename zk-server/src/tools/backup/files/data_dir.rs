@@ -62,21 +62,16 @@ impl<'a> DataDirRestore<'a> {
         dirs.dedup();
         for dir in dirs.into_iter().filter(|dir| dir.exists()) {
             if dir.canonicalize().ok() == self.backup.log_dir.canonicalize().ok() {
-                return Err(BackupError::Refused(format!(
-                    "{} is the backup itself. Give the server a data folder of its own",
-                    dir.display()
-                )));
+                return Err(BackupError::DataDirIsBackup(dir.clone()));
             }
             let entries = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
             for entry in entries.iter().filter(|it| !it.name.starts_with(WRITING)) {
                 let path = dir.join(&entry.name);
                 if !copies.contains(&path) || !self.is_copy(&path)? {
-                    return Err(BackupError::Refused(format!(
-                        "{} has other data, such as {}. Nothing was changed. To replace that data, stop the server, move the \
-                         folder away, and keep it",
-                        dir.display(),
-                        entry.name
-                    )));
+                    return Err(BackupError::DataDirNotEmpty {
+                        dir: dir.clone(),
+                        name: entry.name.clone(),
+                    });
                 }
             }
         }

@@ -11,7 +11,7 @@ use std::path::Path;
 use proto_runtime::process::progress::{self, Unit};
 use serde::{Deserialize, Serialize};
 
-use super::{BackupError, damaged_error, file_name, staging_path, sync_dir};
+use super::{BackupDamage, BackupError, damaged_error, file_name, staging_path, sync_dir};
 use crate::store::disk::{DirEntry, Disk, read_small};
 use crate::store::epochs::Epoch;
 use crate::store::error::StoreError;
@@ -21,7 +21,7 @@ use crate::store::real::RealDisk;
 pub(super) const MANIFEST: &str = "backup.json";
 /// Database id, which servers ignore, in the header of a backup's logs. It reveals that a manifest is missing.
 pub(super) const LOG_MARK: [u8; 8] = *b"zkBackup";
-const VERSION: u32 = 1;
+pub(super) const VERSION: u32 = 1;
 const MAX_MANIFEST_BYTES: u64 = 256 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,18 +69,19 @@ impl Manifest {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(StoreError::io("read", &path))?,
         };
-        let damaged = |why: &str| damaged_error(dir, &format!("{MANIFEST} {why}"));
         let manifest: Self = serde_json::from_slice(&bytes)
-            .map_err(|error| damaged(&format!("cannot be parsed ({error})")))?;
+            .map_err(|error| damaged_error(dir, BackupDamage::UnparsableManifest(error)))?;
         if manifest.version != VERSION {
-            return Err(BackupError::Refused(format!(
-                "{} has version {}, and this program reads version {VERSION}. The file is damaged, or a newer release wrote it",
-                path.display(),
-                manifest.version
-            )));
+            return Err(BackupError::UnknownVersion {
+                path,
+                version: manifest.version,
+            });
         }
         if manifest.crc32 != manifest.compute_crc32() {
-            return Err(damaged("has a wrong checksum"));
+            return Err(damaged_error(
+                dir,
+                BackupDamage::WrongChecksum(MANIFEST.to_owned()),
+            ));
         }
         Ok(Some(manifest))
     }

@@ -2,6 +2,7 @@
 //!
 //! | module | what it is |
 //! | --- | --- |
+//! | `error` | the errors of all these modules |
 //! | `transactions` | the records of logs that may still grow |
 //! | `copy` | an incremental backup |
 //! | `manifest` | the sizes and checksums of a backup's files |
@@ -13,6 +14,7 @@
 mod copy;
 mod counters;
 mod data_dir;
+mod error;
 mod manifest;
 mod past;
 mod transactions;
@@ -33,19 +35,12 @@ use crate::store::real::RealDisk;
 pub use copy::{Copied, back_up};
 pub use counters::Counters;
 pub use data_dir::DataDirRestore;
-pub use past::{Moment, Past, Scope, Znode, format_time, is_within};
+pub use error::{BackupDamage, BackupError, SnapshotError};
+pub use past::{Moment, Past, Point, Scope, Znode, format_time, is_within};
 pub use transactions::{Transactions, operations};
 pub use verify::{Verified, check_source, verify};
 
 const COPY_CHUNK_BYTES: u64 = 4 << 20;
-
-#[derive(Debug, thiserror::Error)]
-pub enum BackupError {
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error("{0}")]
-    Refused(String),
-}
 
 /// The `version-2` folders of a server or of a backup.
 #[derive(Debug, Clone)]
@@ -87,11 +82,11 @@ fn list(dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreError> {
     Ok(names::sorted_by_zxid(dir, &entries, prefix))
 }
 
-fn damaged_error(dir: &Path, why: &str) -> BackupError {
-    BackupError::Refused(format!(
-        "The backup in {} is damaged: {why}. Use another copy of it, and write new backups to a new folder",
-        dir.display()
-    ))
+fn damaged_error(dir: &Path, damage: BackupDamage) -> BackupError {
+    BackupError::Damaged {
+        dir: dir.to_owned(),
+        damage,
+    }
 }
 
 fn file_name(path: &Path) -> String {

@@ -14,7 +14,7 @@ use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::transactions::{Transactions, find_boundary, operations, unreadable_error};
-use super::{BackupError, Folders};
+use super::{BackupError, Folders, SnapshotError};
 use crate::ids::Zxid;
 use crate::image::{ImageNode, ImageSink, ZxidDigest};
 use crate::store::names::Named;
@@ -110,7 +110,7 @@ pub struct Znode<'a> {
 
 /// A transaction or a snapshot, with its time.
 #[derive(Debug, Clone, Copy)]
-struct Point {
+pub struct Point {
     zxid: Zxid,
     time_ms: i64,
 }
@@ -130,7 +130,7 @@ impl Point {
         }
     }
 
-    fn describe(self) -> String {
+    pub(super) fn describe(self) -> String {
         format!("{:#x} ({})", self.zxid.0, format_time(self.time_ms))
     }
 }
@@ -147,18 +147,16 @@ impl Past {
     pub fn load(folders: &Folders, moment: Moment, scope: Scope<'_>) -> Result<Self, BackupError> {
         let snapshots = folders.snapshots()?;
         let Some(oldest) = snapshots.first() else {
-            let dir = folders.snapshot_dir.display();
-            return Err(BackupError::Refused(format!("{dir} has no snapshot")));
+            return Err(BackupError::NoSnapshot(folders.snapshot_dir.clone()));
         };
         let point = locate_moment(folders, &snapshots, moment)?.filter(|at| at.zxid >= oldest.zxid);
         let Some(point) = point else {
-            return Err(BackupError::Refused(format!(
-                "The files in {} do not reach back that far. They begin with {}",
-                folders.snapshot_dir.display(),
-                Point::from_snapshot(oldest).describe()
-            )));
+            return Err(BackupError::BeforeFiles {
+                dir: folders.snapshot_dir.clone(),
+                first: Point::from_snapshot(oldest),
+            });
         };
-        let mut reasons = String::new();
+        let mut errors = Vec::new();
         for file in snapshots.iter().rev().filter(|f| f.zxid <= point.zxid) {
             match load_snapshot(file, point.zxid, scope) {
                 Ok(mut database) => {
@@ -170,13 +168,10 @@ impl Past {
                         database,
                     });
                 }
-                Err(why) => reasons.push_str(&format!(". {}: {why}", file.path.display())),
+                Err(error) => errors.push(error),
             }
         }
-        let point = point.describe();
-        Err(BackupError::Refused(format!(
-            "No snapshot leads to {point}{reasons}"
-        )))
+        Err(BackupError::NoSnapshotBefore { point, errors })
     }
 
     /// Names the last transaction and its time.
@@ -261,16 +256,8 @@ fn locate_moment(
         next.zxid.0 == last.zxid.0 + 1 || begins_epoch
     };
     match (skipped.or(next.filter(|next| !is_adjacent(next))), moment) {
-        (Some(resumed), _) => Err(BackupError::Refused(format!(
-            "The files do not have the transactions between {} and {}. Name one of these zxids, or use the files of \
-             another member",
-            last.describe(),
-            resumed.describe()
-        ))),
-        (None, Moment::Zxid(_)) if next.is_none() => Err(BackupError::Refused(format!(
-            "The files end before that zxid, with {}",
-            last.describe()
-        ))),
+        (Some(next), _) => Err(BackupError::InGap { last, next }),
+        (None, Moment::Zxid(_)) if next.is_none() => Err(BackupError::AfterFiles(last)),
         (None, _) => Ok(Some(last)),
     }
 }
@@ -308,16 +295,22 @@ impl ImageSink for ScopedSink<'_> {
 }
 
 /// Loads a snapshot, unless it has changes after `until`: those of Apache's servers are fuzzy.
-fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database, String> {
+fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database, SnapshotError> {
     let mut sink = ScopedSink {
         database: Database::for_snapshot(TYPES, false),
         scope,
         newest: 0,
     };
     let _step = progress::begin("Reading a snapshot", None, Unit::Items("znodes"));
-    snapshot::load(&RealDisk, &file.path, &mut sink)?;
+    let path = file.path.clone();
+    if let Err(why) = snapshot::load(&RealDisk, &path, &mut sink) {
+        return Err(SnapshotError::Unreadable { path, why });
+    }
     if sink.newest > until.0 {
-        return Err(format!("it has changes up to {:#x}", sink.newest));
+        return Err(SnapshotError::TooNew {
+            path,
+            newest: Zxid(sink.newest),
+        });
     }
     sink.database.finish_load(file.zxid);
     Ok(sink.database)
@@ -335,12 +328,9 @@ fn replay(
     let _step = progress::begin("Reading logs", None, Unit::Items("transactions"));
     while last < until {
         progress::advance(1);
-        let missing = || {
-            BackupError::Refused(format!(
-                "The transactions after {:#x} are missing in {}",
-                last.0,
-                folders.log_dir.display()
-            ))
+        let missing = || BackupError::MissingTransactions {
+            dir: folders.log_dir.clone(),
+            last,
         };
         let entry = transactions.next_record()?.ok_or_else(missing)?;
         let zxid = entry.zxid();

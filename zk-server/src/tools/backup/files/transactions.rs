@@ -47,13 +47,11 @@ impl Transactions {
 }
 
 fn damaged_log_error(file: &Named, damage: Damage, last_good: Zxid) -> BackupError {
-    BackupError::Refused(format!(
-        "{} is damaged at offset {}: {}. The last good transaction is {:#x}. Use the files of another member",
-        file.path.display(),
-        damage.offset,
-        damage.why,
-        last_good.0
-    ))
+    BackupError::DamagedLog {
+        path: file.path.clone(),
+        damage,
+        last_good,
+    }
 }
 
 /// Whether the damaged record was being written when it was read, or when the server ended.
@@ -155,6 +153,8 @@ pub fn operations<'a>(entry: &Entry<'a>) -> Result<Vec<Body<'a>>, BackupError> {
 }
 
 pub(super) fn unreadable_error(entry: &Entry<'_>, why: &TxnError) -> BackupError {
-    let zxid = entry.header.zxid;
-    BackupError::Refused(format!("The transaction {zxid:#x} cannot be read: {why}"))
+    BackupError::UnreadableTransaction {
+        zxid: entry.zxid(),
+        error: why.clone(),
+    }
 }

@@ -13,7 +13,7 @@ use proto_runtime::process::progress::{self, Unit};
 
 use super::manifest::{Checksum, LOG_MARK, MANIFEST, Manifest, data_files};
 use super::transactions::{is_unfinished, operations};
-use super::{BackupError, Folders, damaged_error, file_name};
+use super::{BackupDamage, BackupError, Folders, damaged_error, file_name};
 use crate::ids::Zxid;
 use crate::store::epochs::{self, Epoch};
 use crate::store::error::StoreError;
@@ -69,15 +69,11 @@ fn check_finished(backup: &Folders, depth: Depth) -> Result<Verified, BackupErro
     let dir = &backup.log_dir;
     let manifest = find_manifest(backup)?;
     if manifest.as_ref().is_some_and(|it| it.files.is_empty()) {
-        return Err(BackupError::Refused(format!(
-            "The backup in {} is incomplete: its first run has not finished. Run it again",
-            dir.display()
-        )));
+        return Err(BackupError::Incomplete(dir.clone()));
     }
     let mut verified = check(backup, manifest.as_ref(), depth)?;
     if verified.snapshots == 0 {
-        let why = format!("{} has no snapshot", dir.display());
-        return Err(BackupError::Refused(why));
+        return Err(BackupError::NoSnapshot(dir.clone()));
     }
     let is_unlisted = |it: &Manifest| verified.names.len() > it.files.len();
     let cause = match &manifest {
@@ -106,8 +102,8 @@ pub(super) fn find_manifest(backup: &Folders) -> Result<Option<Manifest>, Backup
     let is_marked = reader.file_header()?.1.to_be_bytes() == LOG_MARK;
     match manifest {
         None if is_marked => {
-            let why = format!("{MANIFEST} is missing");
-            Err(damaged_error(&backup.log_dir, &why))
+            let why = BackupDamage::MissingFile(MANIFEST.to_owned());
+            Err(damaged_error(&backup.log_dir, why))
         }
         Some(manifest) if !is_marked && !manifest.is_listed(&newest.path) => Ok(None),
         manifest => Ok(manifest),
@@ -161,7 +157,7 @@ pub(super) fn check(
     let is_parsed = |file: &&Named| depth == Depth::Content || !is_listed(file);
     let (files, snapshots, logs) = (data_files(dir)?, backup.snapshots()?, backup.logs()?);
     if snapshots.is_empty() && !logs.is_empty() {
-        return Err(damaged_error(dir, "it has logs, but no snapshot"));
+        return Err(damaged_error(dir, BackupDamage::NoSnapshot));
     }
     let mut verified = Verified {
         snapshots: snapshots.len(),
@@ -172,9 +168,9 @@ pub(super) fn check(
     };
     for epoch in [Epoch::Current, Epoch::Accepted] {
         if let Err(error) = epochs::read(&RealDisk, dir, epoch) {
-            let why = format!("{} is not a number", epoch.file_name());
+            let why = BackupDamage::BadEpoch(epoch.file_name());
             return Err(match error {
-                StoreError::BadEpoch { .. } => damaged_error(dir, &why),
+                StoreError::BadEpoch { .. } => damaged_error(dir, why),
                 other => other.into(),
             });
         }
@@ -184,8 +180,15 @@ pub(super) fn check(
     let total = parsed.map(|file| file.len).sum();
     let _step = progress::begin("Verifying the content", Some(total), Unit::Bytes);
     for file in snapshots.iter().filter(is_parsed) {
-        snapshot::verify(&RealDisk, &file.path)
-            .map_err(|why| damaged_error(dir, &format!("{}: {why}", file_name(&file.path))))?;
+        snapshot::verify(&RealDisk, &file.path).map_err(|why| {
+            damaged_error(
+                dir,
+                BackupDamage::Snapshot {
+                    name: file_name(&file.path),
+                    why,
+                },
+            )
+        })?;
         progress::advance(file.len);
     }
     let mut last = snapshots.first().map_or(Zxid(0), |file| file.zxid);
@@ -205,12 +208,13 @@ pub(super) fn check(
             let zxid = entry.zxid();
             verified.end_time_ms = Some(entry.header.time);
             if std::mem::replace(&mut is_last_known, true) && is_gap(last, zxid) {
-                let gap = format!("transactions between {:#x} and {:#x}", last.0, zxid.0);
                 if !is_listed(file) && !has_base(&snapshots, last, zxid) {
-                    return Err(damaged_error(dir, &format!("the {gap} are missing")));
+                    return Err(damaged_error(dir, BackupDamage::Gap { last, next: zxid }));
                 }
-                let note =
-                    format!("The backup does not have the {gap}. It continues from a snapshot");
+                let note = format!(
+                    "The backup does not have the transactions between {:#x} and {:#x}. It continues from a snapshot",
+                    last.0, zxid.0
+                );
                 verified.notes.push(note);
             }
             last = last.max(zxid);
@@ -227,17 +231,26 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
     for (name, listed) in &manifest.files {
         let path = dir.join(name);
         if !path.try_exists().map_err(StoreError::io("find", &path))? {
-            return Err(damaged_error(dir, &format!("{name} is missing")));
+            return Err(damaged_error(dir, BackupDamage::MissingFile(name.clone())));
         }
         let found = Checksum::compute(&path, 0)?;
-        let (has, had) = (found.bytes, listed.bytes);
-        let why = match has.cmp(&had) {
-            std::cmp::Ordering::Less => format!("{name} is truncated to {has} of {had} bytes"),
-            std::cmp::Ordering::Greater => format!("{name} has {has} bytes instead of {had}"),
-            _ if found != *listed => format!("{name} has a wrong checksum"),
+        let is_same = found == *listed;
+        let (name, found, listed) = (name.clone(), found.bytes, listed.bytes);
+        let why = match found.cmp(&listed) {
+            std::cmp::Ordering::Less => BackupDamage::Truncated {
+                name,
+                found,
+                listed,
+            },
+            std::cmp::Ordering::Greater => BackupDamage::Extended {
+                name,
+                found,
+                listed,
+            },
+            _ if !is_same => BackupDamage::WrongChecksum(name),
             _ => continue,
         };
-        return Err(damaged_error(dir, &why));
+        return Err(damaged_error(dir, why));
     }
     Ok(())
 }
@@ -260,9 +273,9 @@ fn read_log(
     dir: &Path,
     visit: &mut dyn FnMut(&Entry<'_>) -> Result<(), BackupError>,
 ) -> Result<u64, BackupError> {
-    let damaged = |Damage { offset, why }| {
+    let damaged = |damage| {
         let name = file_name(&file.path);
-        damaged_error(dir, &format!("{name}, offset {offset}: {why}"))
+        damaged_error(dir, BackupDamage::Log { name, damage })
     };
     let mut reader = LogReader::open(&RealDisk, &file.path)?.map_err(damaged)?;
     let (mut count, mut last) = (0, Zxid(file.zxid.0 - 1));

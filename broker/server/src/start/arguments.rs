@@ -1,9 +1,10 @@
 //! The command line of the broker itself: `server.properties [--override property=value]*` (Java: `Kafka.getPropsFromArgs`).
 
 use broker_common::arguments::{Tool, check_extra_words, on_standard_error, parse_with_words};
-use broker_common::flags::{flag, options, takes_value};
+use broker_common::flags::{Table, flag, options, takes_value};
+use clap::{Arg, Command, ValueHint};
 
-pub(crate) const USAGE: &str =
+pub const USAGE: &str =
     "kafka-server-start.sh [-daemon | --check] server.properties [--override property=value]*";
 
 const TOOL: Tool = Tool {
@@ -15,26 +16,34 @@ const TOOL: Tool = Tool {
 options! {
     Options {
         overrides: Vec<String> = takes_value(
-            "property=value",
-            "Optional property that should override values set in server.properties file",
+            "KEY=VALUE",
+            "Property that replaces the one in server.properties. May be repeated",
         ).named("override"),
-        check: bool = flag("Read the file as a start does, print what counts and every warning, and start nothing"),
+        check: bool = flag("Read the file as a start does, print the effective settings and all warnings, and start nothing"),
     }
 }
 
 /// Arguments of the broker's start.
 #[derive(Debug)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// server.properties
-    pub(crate) file: Option<String>,
-    /// the properties that stand over it
-    pub(crate) overrides: Vec<String>,
-    /// it is read only
-    pub(crate) check: bool,
+    pub file: Option<String>,
+    /// properties that replace those of the file
+    pub overrides: Vec<String>,
+    /// whether the file is only checked
+    pub check: bool,
+}
+
+/// Returns the definition for the manual page and the completions of the script `name`.
+pub fn command(name: &'static str) -> Command {
+    let file = Arg::new("server.properties").help("Configuration of the broker");
+    Options::command(name)
+        .override_usage(USAGE)
+        .arg(file.value_hint(ValueHint::FilePath))
 }
 
 /// Mistakes are printed as Java prints them; `Err` is the exit code.
-pub(crate) fn parse(args: Vec<String>) -> Result<Arguments, i32> {
+pub fn parse(args: Vec<String>) -> Result<Arguments, i32> {
     let (options, mut words) = parse_with_words::<Options>(&TOOL, args.clone())?;
     let file = (!words.is_empty()).then(|| words.remove(0));
     check_extra_words(&words, &args)?;

@@ -1,0 +1,252 @@
+//! Errors of `kafka-backup`. Each text says what happened, and what the operator can do.
+
+use std::io;
+use std::path::PathBuf;
+
+use proto::kafka::{ErrorCode, Str};
+use proto::records::RecordsError;
+use proto_client::kafka_client::CallError;
+use proto_runtime::process::folders::FolderError;
+
+use super::manifest::{MANIFEST, VERSION};
+use crate::errors::{self, Failure};
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BackupError {
+    // The command line.
+    #[error("Name one of --to, --list, --verify, --restore and --restore-logs")]
+    NoAction,
+    #[error("--{action} needs --{option}")]
+    MissingOption {
+        action: &'static str,
+        option: String,
+    },
+    #[error("--{action} takes no --{option}")]
+    UnfitOption {
+        action: &'static str,
+        option: String,
+    },
+    #[error(transparent)]
+    Folder(#[from] FolderError),
+    #[error("Cannot listen for signals: {0}")]
+    Signals(io::Error),
+
+    // The cluster.
+    /// Error of the code that all tools share: client settings, topic patterns and configs.
+    #[error("{0}")]
+    Tool(Failure),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("{}", errors::message(*.code, .message.as_ref()))]
+    Refused {
+        code: ErrorCode,
+        message: Option<Str>,
+    },
+    #[error("{}", Failure::from_code(*.0, None))]
+    Code(ErrorCode),
+    #[error("the leader sent no whole batch")]
+    NoWholeBatch,
+    #[error(transparent)]
+    Records(#[from] RecordsError),
+
+    // The backup's folder.
+    #[error("{}: {error}", .path.display())]
+    File { path: PathBuf, error: io::Error },
+    #[error("{} is not a backup: it has no {MANIFEST}", .0.display())]
+    NotABackup(PathBuf),
+    #[error("{} has files, but no {MANIFEST}. Name a backup, or a new folder", .0.display())]
+    ForeignFiles(PathBuf),
+    #[error("A broker has used {} as its log directory. Name a new folder", .0.display())]
+    UsedByBroker(PathBuf),
+    #[error("{} is in use by another backup or restore", .0.display())]
+    Locked(PathBuf),
+    #[error("{}: it has version {version}, and this program reads version {VERSION}", .path.display())]
+    UnknownVersion { path: PathBuf, version: u32 },
+    #[error("{}: {name:?} is not the name of a topic", .path.display())]
+    BadTopicName { path: PathBuf, name: String },
+    #[error("{} is damaged: {damage}", .path.display())]
+    Damaged { path: PathBuf, damage: Damage },
+    #[error("{} or manifest.json is damaged: they have different topic ids", .0.display())]
+    TopicIdsDiffer(PathBuf),
+    #[error("{}\n{consequence}", join_lines(.errors))]
+    DamagedPartitions {
+        errors: Vec<Self>,
+        consequence: Consequence,
+    },
+    #[error(
+        "{} is damaged or missing ({count} such file(s)). The records are whole: --restore and --restore-logs do not need \
+         that file, and the next backup writes it again.",
+        .first.display()
+    )]
+    WrongDerivedFiles { first: PathBuf, count: usize },
+    #[error("{} has no damage, but it is incomplete: {reason}. Run the backup again.", .dir.display())]
+    Incomplete { dir: PathBuf, reason: IncompleteRun },
+
+    // A run of the backup.
+    #[error(
+        "{} is a backup of the cluster {known}, and this is the cluster {found}. Keep it, and name a new folder",
+        .dir.display()
+    )]
+    OtherCluster {
+        dir: PathBuf,
+        known: String,
+        found: String,
+    },
+    #[error("no topic matches {0}")]
+    NoMatch(String),
+    #[error("no topic matches it")]
+    NoTopics,
+    #[error("it was deleted during the backup")]
+    TopicDeleted,
+    #[error("the batch at offset {offset}: {damage}")]
+    BadBatch { offset: i64, damage: Damage },
+    #[error(
+        "The backup is incomplete: {0} part(s) have failed, and keep the records that the backup had of them."
+    )]
+    PartsFailed(usize),
+
+    // The restore of a topic.
+    #[error("{0} belongs to the brokers. The offsets of groups are restored with their topics")]
+    InternalTopic(String),
+    #[error("{} has no topic {name}. --list prints its topics", .dir.display())]
+    UnknownTopic { dir: PathBuf, name: String },
+    /// Descriptions of the generations to choose from.
+    #[error("Choose one of these with --generation:\n{}", join_lines(.0))]
+    NoGeneration(Vec<String>),
+    #[error("Cannot create {name}: {}", explain_creation(*.code, .message.as_ref()))]
+    NotCreated {
+        name: Str,
+        code: ErrorCode,
+        message: Option<Str>,
+    },
+    #[error(
+        "{name} is not an interrupted restore from this backup: it has {found} partition(s), not {expected}"
+    )]
+    PartitionCountDiffers {
+        name: Str,
+        found: usize,
+        expected: usize,
+    },
+    #[error(
+        "{name}-{index} is not an interrupted restore from this backup: {difference}. Nothing was changed. Restore under \
+         another name with --as."
+    )]
+    NotResumable {
+        name: Str,
+        index: i32,
+        difference: Difference,
+    },
+    #[error(
+        "another client has written to the partition, so the topic stays incomplete. Stop its producers, and restore under \
+         another name with --as"
+    )]
+    OtherWriter,
+    #[error("{name}-{index}: {error}")]
+    InPartition {
+        name: Str,
+        index: usize,
+        error: Box<Self>,
+    },
+    /// Failure of a restore that can be continued.
+    #[error("{error}\n{advice}")]
+    Interrupted { error: Box<Self>, advice: String },
+
+    // The restore of a log directory.
+    #[error("--restore-logs takes one folder of log.dirs")]
+    SeveralLogDirs,
+    #[error(
+        "{} is not empty: it has {name}. A restore overwrites nothing. Stop the broker, move the folder's content away and \
+         keep it, or name another folder",
+        .dir.display()
+    )]
+    LogDirNotEmpty { dir: PathBuf, name: String },
+    #[error("No partition of the backup has a replica on the broker {0}")]
+    NoReplicaOnBroker(i32),
+    #[error("The backup is incomplete: {0}. The restore has only what the backup has.")]
+    RestoredIncomplete(IncompleteRun),
+}
+
+impl From<Failure> for BackupError {
+    fn from(failure: Failure) -> Self {
+        Self::Tool(failure)
+    }
+}
+
+/// Damage of a file or of a fetched batch.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Damage {
+    #[error(transparent)]
+    Segments(#[from] io::Error),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Records(#[from] RecordsError),
+    #[error("a batch is cut off")]
+    CutOff,
+    #[error("the offset {offset} with leader epoch {epoch} is out of sequence")]
+    OutOfSequence { offset: i64, epoch: i32 },
+    #[error("it overlaps the previous one")]
+    Overlap,
+    #[error("it does not end as manifest.json says")]
+    WrongEnd,
+    #[error("its checksum differs from that in manifest.json")]
+    LogChecksum,
+    #[error("its checksum differs")]
+    ManifestChecksum,
+}
+
+/// Effect of damaged partitions on the action that found them.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Consequence {
+    #[error(
+        "A damaged backup is not continued, and nothing was changed. Keep it, and name a new folder."
+    )]
+    NotContinued,
+    #[error("{} cannot be restored whole. --restore still works for its other topics.", .0.display())]
+    NotWhole(PathBuf),
+    #[error(
+        "Nothing was changed. Use another copy of the backup, or restore its other topics with --restore."
+    )]
+    LogsNotRestored,
+}
+
+/// Reason why a backup does not have all that its runs were to copy.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum IncompleteRun {
+    #[error("its last run has not copied all of {0}")]
+    Topic(String),
+    #[error("its last run has not copied all of {0} partition(s)")]
+    Partitions(usize),
+    #[error("its last run has failed or was interrupted")]
+    Interrupted,
+}
+
+/// Difference between a partition and the beginning of its restore.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Difference {
+    #[error("it has more records")]
+    MoreRecords,
+    #[error("its first records are deleted")]
+    StartDeleted,
+    #[error("another client has written to it")]
+    OtherWriter,
+    #[error("it has another record at offset {0}")]
+    Record(i64),
+}
+
+fn join_lines(items: &[impl ToString]) -> String {
+    let lines: Vec<String> = items.iter().map(ToString::to_string).collect();
+    lines.join("\n")
+}
+
+fn explain_creation(code: ErrorCode, message: Option<&Str>) -> String {
+    let advice = match code {
+        ErrorCode::TOPIC_ALREADY_EXISTS => {
+            " A restore writes only into a new topic: name one with --as. --resume continues an interrupted restore."
+        }
+        ErrorCode::INVALID_REPLICATION_FACTOR => " Set another with --replication-factor.",
+        _ => "",
+    };
+    let why = Failure::from_code(code, message).0;
+    format!("{}.{advice}", why.trim_end_matches('.'))
+}

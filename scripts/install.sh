@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # Lays both services out as their users know them:
-#   PREFIX/zookeeper/{bin,conf,lib,logs}   PREFIX/kafka/{bin,config,libs,logs}
+#   PREFIX/zookeeper/{bin,conf,lib,logs,share}   PREFIX/kafka/{bin,config,libs,logs,share}
 # Kafka's scripts stand under both of their names, with and without .sh, and PREFIX/kafka/etc/kafka is its config
 # folder, so that instructions for Confluent's layout work as well. Configuration that is already there is kept.
 set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-usage: install.sh [--prefix DIR] [--binaries DIR] [--systemd DIR]
+usage: install.sh [--prefix DIR] [--binaries DIR] [--systemd DIR] [--links DIR]
   --prefix DIR    where zookeeper/ and kafka/ go (default: /opt)
   --binaries DIR  where the built programs are (default: target/release of this checkout, built when missing)
   --systemd DIR   also write zookeeper.service and kafka.service into DIR (/etc/systemd/system, say)
+  --links DIR     link the manual pages and completions into DIR (default: /usr/local/share, if root installs in /opt)
 TEXT
 }
 
@@ -18,11 +19,13 @@ source_dir=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 prefix=/opt
 binaries=
 units=
+links=
 while [ $# -gt 0 ]; do
   case $1 in
     --prefix) prefix=${2:-} ;;
     --binaries) binaries=${2:-} ;;
     --systemd) units=${2:-} ;;
+    --links) links=${2:-} ;;
     -h | --help) usage; exit 0 ;;
     *) echo "install.sh: unknown option $1" >&2; usage >&2; exit 2 ;;
   esac
@@ -42,7 +45,9 @@ for folder in "$prefix"/{zookeeper,kafka}; do
   [ ! -e "$folder" ] || must_write "$folder" --prefix
 done
 [ -z "$units" ] || must_write "$units" --systemd
+[ -z "$links" ] || must_write "$links" --links
 prefix=$(cd "$prefix" && pwd)
+if [ -z "$links" ] && [ "$prefix" = /opt ] && [ "$EUID" = 0 ] && [ -w /usr/local/share ]; then links=/usr/local/share; fi
 # A package is put together in a folder whose name its units lose again.
 if [ -n "$units" ] && [ -z "${STAGED:-}" ]; then
   case $prefix in
@@ -123,6 +128,32 @@ for file in "$source_dir"/conf/monitoring/*; do
   keep "$file" "$kafka/config/monitoring/$(basename "$file")"
 done
 [ -e "$kafka/etc/kafka" ] || ln -s ../config "$kafka/etc/kafka"
+
+# Installs the manual page and the completions of each script in bin. A name without .sh gets links.
+share() { # folder of a service
+  local man=$1/share/man/man1 bash=$1/share/bash-completion/completions zsh=$1/share/zsh/site-functions page name file target
+  mkdir -p "$man" "$bash" "$zsh"
+  for page in "$scripts"/share/*.1; do
+    name=${page##*/}
+    name=${name%.1}
+    [ -e "$1/bin/$name" ] || continue
+    install -m 644 "$page" "$man/"
+    install -m 644 "${page%.1}.bash" "$bash/$name"
+    install -m 644 "${page%.1}.zsh" "$zsh/_$name"
+    [ -L "$1/bin/${name%.sh}" ] || continue
+    ln -sf "$name.1" "$man/${name%.sh}.1"
+    ln -sf "$name" "$bash/${name%.sh}"
+  done
+  [ -n "$links" ] || return 0
+  mkdir -p "$links"/{man/man1,bash-completion/completions,zsh/site-functions}
+  for file in "$man"/* "$bash"/* "$zsh"/*; do
+    target=$links/${file#"$1/share/"}
+    # A regular file belongs to other software.
+    if [ -L "$target" ] || [ ! -e "$target" ]; then ln -sfn "$file" "$target"; fi
+  done
+}
+share "$zookeeper"
+share "$kafka"
 
 if [ -n "$units" ]; then
   for unit in zookeeper kafka; do

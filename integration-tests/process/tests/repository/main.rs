@@ -2,4 +2,5 @@
 
 mod child_processes;
 mod docs;
+mod share;
 mod tidy;

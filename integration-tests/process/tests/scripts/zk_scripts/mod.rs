@@ -8,6 +8,7 @@
 )]
 
 mod installed;
+mod share;
 mod systemd;
 
 use std::fs;
@@ -610,7 +611,7 @@ fn every_script_says_how_it_is_used() {
             help.arg("--help");
             let finished = run(help, b"");
             let text = format!("{}{}", finished.stdout, finished.stderr).to_lowercase();
-            let told = ["usage", "option ", "-server host:port"];
+            let told = ["usage", "options:", "-server host:port"];
             assert!(
                 told.iter().any(|told| text.contains(told)),
                 "{script}: {text}"

@@ -1,0 +1,52 @@
+#compdef kafka-backup.sh kafka-backup
+
+autoload -U is-at-least
+
+_kafka-backup.sh() {
+    typeset -A opt_args
+    typeset -a _arguments_options
+    local ret=1
+
+    if is-at-least 5.2; then
+        _arguments_options=(-s -S -C)
+    else
+        _arguments_options=(-s -C)
+    fi
+
+    local context curcontext="$curcontext" state line
+    _arguments "${_arguments_options[@]}" : \
+'*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
+'*--command-config=[Property file for the connection]:FILE:_files' \
+'*--timeout=[Time to wait for a leader or coordinator (default\: 60000)]:MS:' \
+'*--to=[Add the new records to the backup in this folder]:DIR:_files -/' \
+'*--topic=[Back up only these topics]:REGEX:' \
+'*--from=[Backup to read]:DIR:_files -/' \
+'*--restore=[Print the plan to restore this topic]:TOPIC:' \
+'*--as=[Restore under this name]:TOPIC:' \
+'*--generation=[Generation to restore, for a topic that was deleted and created again]:NUMBER:' \
+'*--replication-factor=[Replicas of the restored topic (default\: as in the backup)]:COUNT:' \
+'*--config=[Key of the restored topic that replaces the one in the backup]:KEY=VALUE:' \
+'*--restore-logs=[Print the plan to restore all logs into this empty log directory of a stopped broker]:DIR:_files -/' \
+'*--broker-id=[Restore only the partitions that have a replica on this broker]:ID:' \
+'*--list[List the topics of the backup]' \
+'*--verify[Read the whole backup, and check that it is complete]' \
+'*--resume[Continue an interrupted restore of the topic]' \
+'*--include-deleted[Also restore the records and topics that the brokers have deleted since they were backed up]' \
+'*--execute[Carry out the restore]' \
+'--version[Print the version]' \
+'-h[Print help]' \
+'--help[Print help]' \
+&& ret=0
+}
+
+(( $+functions[_kafka-backup.sh_commands] )) ||
+_kafka-backup.sh_commands() {
+    local commands; commands=()
+    _describe -t commands 'kafka-backup.sh commands' commands "$@"
+}
+
+if [ "$funcstack[1]" = "_kafka-backup.sh" ]; then
+    _kafka-backup.sh "$@"
+else
+    compdef _kafka-backup.sh kafka-backup.sh kafka-backup
+fi

@@ -1,0 +1,43 @@
+#compdef kafka-doctor.sh kafka-doctor
+
+autoload -U is-at-least
+
+_kafka-doctor.sh() {
+    typeset -A opt_args
+    typeset -a _arguments_options
+    local ret=1
+
+    if is-at-least 5.2; then
+        _arguments_options=(-s -S -C)
+    else
+        _arguments_options=(-s -C)
+    fi
+
+    local context curcontext="$curcontext" state line
+    _arguments "${_arguments_options[@]}" : \
+'*--config=[zoo.cfg and server.properties of this machine'\''s servers, or their folders; without it those of the installation]:file:' \
+'*--files=[Compares these files alone (zoo.cfg, server.properties, myid of several machines). Asks no server]:file:' \
+'*--ssh=[Looks at these machines, separated by commas\: each has the same installation, and takes ssh without a password]:hosts:' \
+'*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
+'*--command-config=[Property file for the connection]:FILE:_files' \
+'*--restart=[Checks only whether this broker can stop now without stopping a partition]:broker id:' \
+'*--bundle=[Also writes a .tar.gz with findings, configuration and the ends of this machine'\''s logs, without passwords]:file:' \
+'*--wait[With --restart\: waits until the broker can stop]' \
+'*--json[One JSON object instead of text]' \
+'*--facts[Prints what this machine has, as --ssh asks for it, and judges nothing]' \
+'*--help[Print usage information]' \
+'--version[Print the version]' \
+&& ret=0
+}
+
+(( $+functions[_kafka-doctor.sh_commands] )) ||
+_kafka-doctor.sh_commands() {
+    local commands; commands=()
+    _describe -t commands 'kafka-doctor.sh commands' commands "$@"
+}
+
+if [ "$funcstack[1]" = "_kafka-doctor.sh" ]; then
+    _kafka-doctor.sh "$@"
+else
+    compdef _kafka-doctor.sh kafka-doctor.sh kafka-doctor
+fi

@@ -1,0 +1,38 @@
+#compdef kafka-e2e-latency.sh kafka-e2e-latency
+
+autoload -U is-at-least
+
+_kafka-e2e-latency.sh() {
+    typeset -A opt_args
+    typeset -a _arguments_options
+    local ret=1
+
+    if is-at-least 5.2; then
+        _arguments_options=(-s -S -C)
+    else
+        _arguments_options=(-s -C)
+    fi
+
+    local context curcontext="$curcontext" state line
+    _arguments "${_arguments_options[@]}" : \
+'--version[Print the version]' \
+':broker_list -- Brokers to connect to\: host\:port, separated by commas:' \
+':topic -- Topic to send the messages through:' \
+':num_messages -- Number of messages to send:' \
+':producer_acks -- Acknowledgements to wait for\: 1 or all:' \
+':message_size_bytes -- Size of a message:' \
+'::properties_file -- Property file for the producer and the consumer:_files' \
+&& ret=0
+}
+
+(( $+functions[_kafka-e2e-latency.sh_commands] )) ||
+_kafka-e2e-latency.sh_commands() {
+    local commands; commands=()
+    _describe -t commands 'kafka-e2e-latency.sh commands' commands "$@"
+}
+
+if [ "$funcstack[1]" = "_kafka-e2e-latency.sh" ]; then
+    _kafka-e2e-latency.sh "$@"
+else
+    compdef _kafka-e2e-latency.sh kafka-e2e-latency.sh kafka-e2e-latency
+fi

@@ -6,3 +6,4 @@ pub mod logging;
 pub mod metrics;
 pub mod net;
 pub mod process;
+pub mod version;

@@ -2,4 +2,5 @@
 
 mod docs;
 mod runner;
+mod share;
 mod tidy;

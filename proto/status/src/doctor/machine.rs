@@ -49,7 +49,7 @@ pub(super) async fn inspect(
     let root = Path::new("/");
     let mut machine = Machine {
         name: proto_runtime::net::names::host_name(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: proto_runtime::version::line().to_owned(),
         installed_ms_ago: installed_ms_ago().unwrap_or(0),
         disk_errors: disk_errors(root),
         oom_kills: oom_kills(root),

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-pub use proto_runtime::process::clock::now_ms;
-
 #[derive(Debug, Clone)]
 pub struct Clock(Source);
 

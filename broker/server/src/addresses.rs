@@ -10,7 +10,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
 use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
@@ -20,6 +19,7 @@ use proto_client::kafka_client::{Connection, Options, Security};
 use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
 use proto_client::zk_client::ZkClient;
 use proto_runtime::net::names;
+use proto_runtime::process::clock::now_ms;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::warn;

@@ -5,10 +5,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::flags::{flag, may_take, options, takes_value};
 use proto_client::kafka_client::consumer::{Consumer, Reset, Subscription};
 use proto_client::kafka_client::fetcher::Delivered;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::signals::Interrupt;
 
 use super::producer_perf::print_metrics;

@@ -6,7 +6,6 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use broker_common::arguments::print_version;
-use broker_common::clock::now_ms;
 use bytes::Bytes;
 use clap::{Arg, Command, ValueHint};
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -16,6 +15,7 @@ use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher};
 use proto_client::kafka_client::offsets::{LATEST, list_offsets};
 use proto_client::kafka_client::producer::{Producer, ProducerRecord};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
+use proto_runtime::process::clock::now_ms;
 use tokio::time::timeout;
 
 use crate::errors::Failure;

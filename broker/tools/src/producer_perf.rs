@@ -6,10 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use broker_common::flags::{flag, options, takes_value, takes_values};
 use bytes::Bytes;
 use proto_client::kafka_client::producer::{Acked, ProducerRecord};
+use proto_runtime::process::clock::now_ms;
 
 use crate::errors::Failure;
 use crate::shared::options::{ALWAYS, Parser, run_tool};

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_common::arguments::asks_for_help;
-use broker_common::clock::now_ms;
 use broker_common::flags::{Table, options, takes_value, usage};
 use broker_common::names::TopicPartition;
 use clap::{Arg, Command};
@@ -22,6 +21,7 @@ use proto::kafka::messages::write_txn_markers::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::{CallError, Cluster};
+use proto_runtime::process::clock::now_ms;
 
 use super::errors;
 use crate::errors::Failure;

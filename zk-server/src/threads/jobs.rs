@@ -271,7 +271,8 @@ fn note_snapshot(written: &Written, begun: Instant, jobs: &Jobs) {
     {
         let mut metrics = jobs.queue.metrics();
         metrics.snapshot_ms.record(millis(begun.elapsed()));
-        metrics.last_snapshot = Some((written.zxid, proto_runtime::process::clock::now_ms() / 1000));
+        metrics.last_snapshot =
+            Some((written.zxid, proto_runtime::process::clock::now_ms() / 1000));
     }
     tracing::info!(
         "Snapshot {} taken in {} ms",

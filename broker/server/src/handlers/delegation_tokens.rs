@@ -1,7 +1,6 @@
 //! Requests that create, renew, expire and describe delegation tokens. Mirrors KafkaApis.handleCreateTokenRequest and its
 //! neighbours.
 
-use broker_common::clock::now_ms;
 use broker_common::security::{DelegationToken, Operation, Principal, ResourceType, TokenChange};
 use proto::kafka::messages::create_delegation_token::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse,
@@ -18,6 +17,7 @@ use proto::kafka::messages::renew_delegation_token::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::process::clock::now_ms;
 use tracing::{info, warn};
 
 use super::topics::{TimeLeft, zk_refusal};

@@ -1,12 +1,12 @@
 //! The server's side of each SASL mechanism, with the users that this broker knows. Mirrors Kafka's `SaslServer` classes and
 //! their callback handlers.
 
-use broker_common::clock::now_ms;
 use broker_common::config::SaslSettings;
 use broker_common::security::Principal;
 use proto::sasl::oauthbearer::Bearer;
 use proto::sasl::scram::{self, ClientFirst, ScramCredential, ScramServer};
 use proto::sasl::{Mechanism, SaslError, TokenRefusal, nonce, plain};
+use proto_runtime::process::clock::now_ms;
 use proto_security::kerberos::{KerberosError, ServerExchange, ServerStep};
 use proto_security::oauth::Rejection;
 

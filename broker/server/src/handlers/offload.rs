@@ -3,11 +3,11 @@
 
 use std::time::Instant;
 
-use broker_common::clock::now_ms;
 use broker_common::ids::LeaderEpoch;
 use broker_storage::log::{self, LogConfig, LogError};
 use broker_storage::shard::{AppendItem, Checked, OffsetsFound};
 use proto::records::{BatchHeader, Origin};
+use proto_runtime::process::clock::now_ms;
 
 use crate::service::Broker;
 

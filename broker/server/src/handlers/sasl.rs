@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::config::SaslSettings;
 use broker_common::security::Principal;
 use bytes::Bytes;
@@ -16,6 +15,7 @@ use proto::kafka::messages::sasl_authenticate::{
 use proto::kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use proto::kafka::{ApiKey, ErrorCode, Message, Request, Str, frame};
 use proto::sasl::{Mechanism, SaslError};
+use proto_runtime::process::clock::now_ms;
 use proto_security::SharedError;
 
 use super::login_error::{LoginError, quote_for_log};

@@ -177,7 +177,7 @@ pub(super) async fn purge(client: &ZkClient, folder: &str, names: &[String]) -> 
     for name in names {
         let path = format!("{folder}/{name}");
         match access::retry(|| client.exists(&path, false)).await? {
-            Some(stat) if broker_common::clock::now_ms() - stat.ctime <= KEEP_MS => break,
+            Some(stat) if proto_runtime::process::clock::now_ms() - stat.ctime <= KEEP_MS => break,
             // Any broker may be the one that removes it.
             Some(_) => drop(client.delete(&path, -1).await),
             None => {}

@@ -11,7 +11,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use broker_common::config::KafkaConfig;
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::security::TOKEN_CHANGES;
@@ -19,6 +18,7 @@ use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{access, paths};
 use broker_storage::shard::{BootNotes, IdNotes};
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Interval;
 use tracing::{error, info, warn};

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::security::{TOKEN_CHANGES, TOKENS};
 use broker_common::zk::access;
 use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::process::clock::now_ms;
 use tracing::{error, info, warn};
 
 use super::configs::purge;

@@ -13,7 +13,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::config::KafkaConfig;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -24,6 +23,7 @@ use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use proto::kafka::{ErrorCode, Uuid};
 use proto_client::kafka_client::{CallError, Connection, Options};
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};

@@ -1,9 +1,9 @@
 //! Answers questions to a running broker: its history, then the present state and the broker that knows more.
 
-use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto_runtime::format::text;
+use proto_runtime::process::clock::now_ms;
 use proto_status::history::{self, Answer, Question};
 
 use super::Broker;

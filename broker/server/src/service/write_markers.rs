@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use broker_storage::shard::{AppendCondition, AppendItem, Appended, Submitted};
@@ -15,6 +14,7 @@ use proto::kafka::messages::write_txn_markers::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{EndTxnMarker, Origin, control_batch};
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::Broker;

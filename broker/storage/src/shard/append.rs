@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use proto::records::Origin;
+use proto_runtime::process::clock::now_ms;
 use tokio::time::Instant;
 
 use super::command::{AppendItem, AppendReply, Appended};

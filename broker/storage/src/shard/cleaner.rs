@@ -11,9 +11,9 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use broker_common::config::KafkaConfig;
 use broker_common::names::TopicPartition;
+use proto_runtime::process::clock::now_ms;
 
 use super::command::Command;
 use super::shards::Shards;

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use proto_runtime::process::clock::now_ms;
 
 use super::boot;
 use super::command::{Command, LogCheckpoint};

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 
-use broker_common::clock::{Clock, now_ms};
+use broker_common::clock::Clock;
 use broker_common::ids::BrokerEpoch;
 use broker_common::names::TopicPartition;
 use proto_runtime::metrics::Latency;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::{oneshot, watch};
 

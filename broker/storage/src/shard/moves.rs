@@ -13,9 +13,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::command::{Command, ReadItem, Tries};

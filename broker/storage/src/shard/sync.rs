@@ -3,9 +3,9 @@
 //! high watermark back. While a partition is synced its next appends gather, and the next sync serves them all. Java has
 //! `flush.messages=1`, which syncs each append by itself.
 
-use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use proto_runtime::join_bounded::join_bounded;
+use proto_runtime::process::clock::now_ms;
 
 use super::partition::{Partition, Role};
 use super::shards::{ShardGone, Shards};

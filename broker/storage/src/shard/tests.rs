@@ -574,7 +574,8 @@ fn files_of_deleted_segments_go_in_the_background() {
             let work = |h: &mut Partition| {
                 let end = h.log.high_watermark();
                 h.log.advance_log_start(end)?;
-                h.log.delete_old_segments(broker_common::clock::now_ms())
+                h.log
+                    .delete_old_segments(proto_runtime::process::clock::now_ms())
             };
             assert_eq!(shards.run_on(tp(0), work).await.unwrap().unwrap(), 1);
         });

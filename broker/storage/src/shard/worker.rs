@@ -8,10 +8,10 @@ use std::pin::Pin;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::task::Waker;
 
-use broker_common::clock::now_ms;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto_runtime::metrics::Latency;
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 

@@ -5,12 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use broker_common::clock::{Clock, now_ms};
+use broker_common::clock::Clock;
 use broker_common::names::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{Batch, Batches};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use broker_common::clock::now_ms;
 use broker_common::names::is_internal;
 use proto::escape;
 use proto::kafka::messages::create_topics::{
@@ -14,6 +13,7 @@ use proto::kafka::messages::create_topics::{
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{BatchBuilder, BatchOptions, Compression, Record};
 use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, is_set_for_topic};

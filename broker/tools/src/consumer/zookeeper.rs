@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use proto::kafka::Str;
 use proto::zk::client::SessionState;
 use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, Trouble};
@@ -16,6 +15,7 @@ use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list
 use proto_client::kafka_client::reports::{REPORT_AFTER, Reported};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
 use proto_client::zk_client::ZkEvents;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 

@@ -10,9 +10,9 @@ mod reader;
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, IsTerminal, Write};
 
-use broker_common::clock::now_ms;
 use bytes::{Bytes, BytesMut};
 use proto_client::kafka_client::producer::{Producer, ProducerRecord, Undelivered};
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::console::Piped;
 use tokio::sync::mpsc;
 

@@ -7,7 +7,6 @@
 
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use proto::kafka::Str;
 use proto::records::Compression;
 use proto_client::kafka_client::cluster::parse_addresses;
@@ -17,6 +16,7 @@ use proto_client::kafka_client::producer::{
 use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::transactions::TransactionOptions;
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
+use proto_runtime::process::clock::now_ms;
 use tokio::sync::mpsc;
 
 use super::settings::Settings;

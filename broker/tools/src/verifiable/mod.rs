@@ -4,7 +4,7 @@
 pub(super) mod consumer;
 pub(super) mod producer;
 
-use broker_common::clock::now_ms;
+use proto_runtime::process::clock::now_ms;
 
 /// Prints an event. `fields`, which are JSON already, follow time and name in their order.
 fn print_event(name: &str, fields: &[(&str, String)]) {

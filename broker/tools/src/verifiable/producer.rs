@@ -1,9 +1,9 @@
 //! `kafka-verifiable-producer`: sends numbers, and prints which arrived.
 
-use broker_common::clock::now_ms;
 use broker_common::flags::{options, takes_value};
 use bytes::Bytes;
 use proto_client::kafka_client::producer::ProducerRecord;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::signals::Interrupt;
 use serde_json::json;
 

@@ -109,7 +109,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 }
 
 fn now() -> LocalTime {
-    LocalTime::from_millis(broker_common::clock::now_ms())
+    LocalTime::from_millis(proto_runtime::process::clock::now_ms())
 }
 
 async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, Failure> {

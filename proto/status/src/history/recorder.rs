@@ -9,12 +9,13 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use super::MAX_ENTRIES;
 use super::event::{Entry, Event, Kind};
 use super::files::{self, FILE, Line, MAX_FILE_BYTES, Matches};
 use super::question::Question;
+use proto_runtime::process::clock::now_ms;
 
 const MAX_RECENT_ENTRIES: usize = 100;
 /// Bytes that a start reads for the recent entries.
@@ -65,11 +66,6 @@ impl State {
             !is_dropped
         });
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as i64)
 }
 
 impl Recorder {

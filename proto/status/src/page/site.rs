@@ -1,10 +1,8 @@
 //! The paths of the status page, its access rule and its headers.
-#![allow(clippy::disallowed_methods, reason = "dates the page")]
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use hyper::Method;
 use proto::escape;
@@ -164,8 +162,7 @@ impl Site {
     }
 
     pub fn respond(&self, query: &Query, mut page: Page) -> Response {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now_ms = i64::try_from(since_1970.unwrap_or_default().as_millis()).unwrap_or(0);
+        let now_ms = proto_runtime::process::clock::now_ms();
         page.findings.sort_by_key(|finding| Reverse(finding.level));
         if query.subject == Subject::Overview {
             self.set_first_seen(&mut page, now_ms);

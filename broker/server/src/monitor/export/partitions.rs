@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use broker_storage::shard::InSync;
 use proto_runtime::metrics::telemetry::Metric;
+use proto_runtime::process::clock::now_ms;
 
 use super::cleaner::export_cleaner;
 use super::{MetricsBuilder, cluster, count_of, to_f64};

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use broker_common::clock::now_ms;
 use broker_common::names::TopicPartition;
 use broker_common::zk::paths;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use proto_client::kafka_client::Connection;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::rules::Health;
 use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Topic};

@@ -12,7 +12,6 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker_common::clock::now_ms;
 use harness::broker::{BrokerConfig, Cluster, RawKafka, fetch, metadata};
 use harness::certificates::Authority;
 use harness::java_or_skip;
@@ -28,6 +27,7 @@ use proto::kafka::messages::sasl_handshake::SaslHandshakeRequest;
 use proto::sasl::Mechanism;
 use proto::sasl::oauthbearer::OauthClient;
 use proto_client::kafka_client::{Connection, Login, Options};
+use proto_runtime::process::clock::now_ms;
 use serde_json::json;
 
 use provider::{Provider, SECRET, base64_url, claims};

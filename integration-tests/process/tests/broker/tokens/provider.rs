@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use broker_common::clock::now_ms;
 use harness::certificates::openssl;
+use proto_runtime::process::clock::now_ms;
 use serde_json::{Value, json};
 
 /// The secret of each client.

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use broker_common::clock::now_ms;
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
 use harness::peers::broker_count;
@@ -12,6 +11,7 @@ use harness::proc::{Port, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_delegation_token::CreateDelegationTokenRequest;
+use proto_runtime::process::clock::now_ms;
 use serde_json::json;
 
 use super::provider::{Provider, SECRET, base64_url, claims};

@@ -4,6 +4,7 @@
 #
 #   scripts/package.sh [amd64|arm64|armhf]
 #   scripts/package.sh image [amd64|arm64|armhf]    container images instead: zk-server_MACHINE.oci.tar, broker_MACHINE.oci.tar
+#   scripts/package.sh all [amd64|arm64|armhf]      packages and images
 #
 # arm64 is a Raspberry Pi with a 64-bit system, armhf one with a 32-bit system (Pi 2 or later). Without a word it is this
 # machine. What the build lacks is fetched to target/packages/tools.
@@ -18,12 +19,14 @@ cd "$root"
 . scripts/setup.sh
 # shellcheck source=scripts/package/toolchain.sh
 . scripts/package/toolchain.sh
+# shellcheck source=scripts/package/apt.sh
+. scripts/package/apt.sh
 # shellcheck source=scripts/package/image.sh
 . scripts/package/image.sh
 
-wants_images=
-if [ "${1:-}" = image ]; then
-  wants_images=yes
+wanted=packages
+if [ "${1:-}" = image ] || [ "${1:-}" = all ]; then
+  wanted=$1
   shift
 fi
 case ${1:-} in
@@ -33,13 +36,13 @@ case ${1:-} in
     ;;
 esac
 if [ $# -gt 1 ] || ! name_machine "${1:-$(dpkg --print-architecture 2> /dev/null || uname -m)}"; then
-  echo "usage: scripts/package.sh [image] [amd64|arm64|armhf]" >&2
+  echo "usage: scripts/package.sh [image|all] [amd64|arm64|armhf]" >&2
   exit 2
 fi
 
 name=zookeeper-kafka
 out=$(realpath -m "${PACKAGE_DIR:-target/packages}")
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+version=$(workspace_version)
 # Each commit is newer than the one before, for apt.
 if changed=$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=%cd.%h 2> /dev/null); then
   version=$version+$changed
@@ -56,7 +59,7 @@ build() {
 
 # What people read, with the folders that its links name.
 documents() { # folder
-  install -D -m 644 -t "$1" README.md SECURITY.md LICENSE
+  install -D -m 644 -t "$1" README.md SECURITY.md LICENSE "$work/NOTICE"
   install -D -m 644 -t "$1/docs" docs/*.md
   mkdir -p "$1/conf"
   cp -r conf/{cluster,monitoring,compose.yaml} "$1/conf/"
@@ -73,8 +76,8 @@ manual_name() { # file in docs/
 }
 
 # Makes a manual page of each file in docs/. Links lose their targets there, so each page lists the others.
-manual() { # folder, names of scripts...
-  local file page about script pages=()
+manual() { # folder
+  local file page about pages=()
   mkdir -p "$1"
   for file in docs/*.md; do pages+=("$(manual_name "$file")"); done
   for file in docs/*.md; do
@@ -89,32 +92,50 @@ manual() { # folder, names of scripts...
       gzip -9n > "$1/$page.8.gz"
   done
   ln -s zookeeper.8.gz "$1/zk-server.8.gz"
-  for script in "${@:2}"; do ln -s "$name.8.gz" "$1/$script.8.gz"; done
+}
+
+# Moves the tools' manual pages and completions from the installation in $1/opt to Debian's folders in $1/usr/share.
+move_shared_files() {
+  local share places page
+  for share in "$1"/opt/*/share; do
+    for places in man/man1:man/man1 bash-completion/completions:bash-completion/completions \
+      zsh/site-functions:zsh/vendor-completions; do
+      [ -d "$share/${places%:*}" ] || continue
+      mkdir -p "$1/usr/share/${places#*:}"
+      cp -a --remove-destination "$share/${places%:*}/." "$1/usr/share/${places#*:}"
+      rm -r "${share:?}/${places%:*}"
+    done
+    [ ! -d "$share" ] || find "$share" -type d -empty -delete
+  done
+  for page in "$1"/usr/share/man/man1/*.1; do
+    if [ -L "$page" ]; then
+      ln -s "$(basename "$(readlink "$page")").gz" "$page.gz"
+      rm "$page"
+    elif [ -e "$page" ]; then
+      gzip -9nf "$page"
+    fi
+  done
 }
 
 debian() {
-  local tree=$work/deb opt=$work/deb/opt completions=$work/deb/usr/share/bash-completion/completions script completed
-  STAGED=yes scripts/install.sh --prefix "$opt" --binaries "$binaries" --systemd "$tree/usr/lib/systemd/system" > /dev/null
+  local tree=$work/deb opt=$work/deb/opt program
+  mkdir -p "$tree/usr/lib/systemd"
+  mv "$work/opt" "$opt"
+  mv "$work/units" "$tree/usr/lib/systemd/system"
   # Its users are there, and its manual.
-  sed -i -e "s#$tree##g" -e 's/^# \([A-Z][A-Za-z]*=\)/\1/' "$tree"/usr/lib/systemd/system/*.service
+  sed -i -e "s#$work##g" -e 's/^# \([A-Z][A-Za-z]*=\)/\1/' "$tree"/usr/lib/systemd/system/*.service
   # postinst makes what the services write to.
   rmdir "$opt"/{zookeeper,kafka}/logs
   sed 's#^dataDir=.*#dataDir=/opt/zookeeper_data#; s# /tmp is only an example.*##' conf/zoo_sample.cfg > "$opt/zookeeper/conf/zoo.cfg"
   sed -i 's#^log.dirs=.*#log.dirs=/opt/kafka_data#; s# /tmp is only an example.*##' "$opt/kafka/config/server.properties"
-  for script in zk-server zk-cli; do ln -f "$opt/zookeeper/lib/$script" "$opt/kafka/libs/$script"; done
+  for program in "$opt"/zookeeper/lib/*; do
+    [ ! -e "$opt/kafka/libs/${program##*/}" ] || ln -f "$program" "$opt/kafka/libs/"
+  done
 
   documents "$tree/usr/share/doc/$name"
   mv "$tree/usr/share/doc/$name/LICENSE" "$tree/usr/share/doc/$name/copyright"
-  # shellcheck disable=SC2046 # a word each
-  manual "$tree/usr/share/man/man8" $(cd "$opt" && printf '%s\n' ./*/bin/*.sh | grep -v env.sh | xargs -n 1 basename)
-  completed=(zkServer.sh zkCli.sh)
-  for script in $(grep -l 'exec .* kafka-' scripts/kafka-*.sh); do
-    script=$(basename "$script" .sh)
-    completed+=("$script" "$script.sh")
-  done
-  install -D -m 644 scripts/package/completion.bash "$completions/$name"
-  echo "complete -o default -F _zookeeper_kafka ${completed[*]}" >> "$completions/$name"
-  for script in "${completed[@]}"; do ln -s "$name" "$completions/$script"; done
+  manual "$tree/usr/share/man/man8"
+  move_shared_files "$tree"
 
   install -D -m 755 -t "$tree/DEBIAN" scripts/package/{preinst,postinst,prerm,postrm}
   (cd "$tree" && find opt/zookeeper/conf opt/kafka/config -type f | sort | sed 's#^#/#') > "$tree/DEBIAN/conffiles"
@@ -138,11 +159,10 @@ CONTROL
 
 # A checkout without sources: its install.sh finds the programs.
 archive() {
-  local folder=$name-$version
+  local folder=$name-$version program
   documents "$work/$folder"
-  install -D -t "$work/$folder/programs" "$binaries"/{zk-server,zk-cli,zk-txnlog,zk-snapshot,zk-cleanup,broker,kafka-tools}
-  binaries=$work/$folder/programs
-  strip "$binaries"/* 2> /dev/null || true
+  mkdir "$work/$folder/programs"
+  for program in "$work"/opt/{zookeeper/lib,kafka/libs}/*; do ln -f "$program" "$work/$folder/programs/"; done
   cp -r conf "$work/$folder/"
   mkdir "$work/$folder/scripts"
   cp -r scripts/{install.sh,package,systemd,zk*.sh,kafka-*.sh,zookeeper-*.sh} "$work/$folder/scripts/"
@@ -156,10 +176,12 @@ work=$(mktemp -d "$out/.work.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 umask 022
-if [ -n "$wants_images" ]; then
-  images
-  exit
-fi
+[ "$wanted" = packages ] || check_programs
+write_notice "$work/NOTICE"
+# Images, archive and .deb are made of this one installation. The .deb changes it, and so comes last.
+STAGED=yes scripts/install.sh --prefix "$work/opt" --binaries "$binaries" --systemd "$work/units" > /dev/null
+[ "$wanted" = packages ] || images
+[ "$wanted" != image ] || exit 0
 # A trial is not worth the minute.
 level=6
 [ -z "${PACKAGE_BINARIES:-}" ] || level=1

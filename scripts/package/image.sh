@@ -25,46 +25,19 @@ check_programs() {
   done
 }
 
-# Unpacks Debian's packages into the tar file $1. They come from this machine's sources, with package lists of our own.
+# Unpacks Debian's packages into the tar file $1.
 fetch_debian_layer() {
-  local apt=$work/apt tree=$work/debian package folder
-  if ! command -v apt-get > /dev/null; then
-    echo "There is no apt-get here to fetch the system of the images: run this on Debian." >&2
-    exit 1
-  fi
+  local apt=$work/apt tree=$work/debian package
   echo "Fetching Debian's packages for $machine (30 MB) ..." >&2
-  mkdir -p "$apt"/{lists/partial,cache/archives/partial}
-  : > "$apt/status"
-  cat > "$apt/apt.conf" <<CONF
-Dir::State::lists "$apt/lists";
-Dir::State::status "$apt/status";
-Dir::State::extended_states "$apt/extended_states";
-Dir::Cache "$apt/cache";
-APT::Architecture "$machine";
-APT::Architectures { "$machine"; };
-APT::Sandbox::User "root";
-Acquire::Languages "none";
-Debug::NoLocking "true";
-CONF
-  # The options override files in apt.conf.d, which are read later: one cache serves all three commands.
-  local get=(env -C "$apt/cache/archives" "APT_CONFIG=$apt/apt.conf" apt-get -q=2 -o Dir::Cache::pkgcache=pkgcache.bin
-    -o Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false)
-  # An unreachable source may be one that is not needed.
-  "${get[@]}" update >&2 || true
+  init_apt "$apt" "$machine"
+  download_packages "$apt" "${image_packages[@]}"
   # The time zones come without their dependency, debconf.
-  { "${get[@]}" install -y --download-only --no-install-recommends "${image_packages[@]}" && "${get[@]}" download tzdata; } \
-    > "$apt/log" || {
-    cat "$apt/log" >&2
-    exit 1
-  }
+  run_apt "$apt" apt-get download tzdata >&2
 
-  for folder in bin sbin lib lib64; do
-    mkdir -p "$tree/usr/$folder"
-    ln -s "usr/$folder" "$tree/$folder"
-  done
+  make_root "$tree"
   mkdir -p "$tree/var/lib/dpkg/status.d"
   for package in "$apt"/cache/archives/*.deb; do
-    dpkg-deb --fsys-tarfile "$package" | tar -C "$tree" -xp --keep-directory-symlink --no-same-owner
+    unpack_package "$package" "$tree" --no-same-owner
     # Scanners for vulnerabilities read the versions there.
     dpkg-deb --field "$package" > "$tree/var/lib/dpkg/status.d/$(basename "${package%_*_*}")"
   done
@@ -102,11 +75,14 @@ json_keys() {
 service_files() {
   local service=$1 tree=$2 link links
   mkdir -p "$tree"/{etc,opt/container}
-  mv "$work/opt/$service" "$tree/opt/"
+  cp -a "$work/opt/$service" "$tree/opt/"
+  # An image has neither man nor a shell that loads completions.
+  rm -rf "$tree/opt/$service/share"
   install -m 644 scripts/package/image/common.sh "$tree/opt/container/"
   install -m 755 "scripts/package/image/$service-start" "$tree/opt/container/start"
   install -m 755 "scripts/package/image/$service-health" "$tree/opt/container/health"
   install -D -m 644 LICENSE "$tree/usr/share/doc/$name/copyright"
+  install -m 644 "$work/NOTICE" "$tree/usr/share/doc/$name/"
   printf '%s\n' root:x:0:0::/root:/bin/bash "$service:x:$image_user:$image_user::/opt/$service:/bin/bash" > "$tree/etc/passwd"
   printf '%s\n' root:x:0: "$service:x:$image_user:" > "$tree/etc/group"
   # Kerberos keeps its replay cache in /var/tmp by default, which may be read-only.
@@ -201,7 +177,6 @@ JSON
 }
 
 images() {
-  check_programs
   image_time=$(git log -1 --format=%ct 2> /dev/null || date +%s)
   debian_layer=$tools/debian-$machine.tar
   mkdir -p "$tools"
@@ -209,9 +184,9 @@ images() {
   exec 9> "$debian_layer.lock"
   flock 9
   # A layer is kept for a day, so that new images have Debian's security updates.
-  [ -n "$(find "$debian_layer" -mtime -1 -newer scripts/package/image.sh 2> /dev/null)" ] || fetch_debian_layer "$debian_layer"
+  [ -n "$(find "$debian_layer" -mtime -1 -newer scripts/package/image.sh -newer scripts/package/apt.sh 2> /dev/null)" ] ||
+    fetch_debian_layer "$debian_layer"
   exec 9>&-
-  scripts/install.sh --prefix "$work/opt" --binaries "$binaries" > /dev/null
   image zk-server zookeeper
   image broker kafka
 }

@@ -1,11 +1,12 @@
 # shellcheck shell=bash
-# Sourced by package.sh and test.sh, never run: a compiler, Rust's standard library and a linker for another machine,
+# Sourced by package.sh and release.sh, never run: a compiler, Rust's standard library and a linker for another machine,
 # unpacked below $tools. Nothing is installed, so the system's packages stay as they are, and an ordinary user can do it.
 
 # shellcheck disable=SC2154 # the sourcing script sets root
 tools=$root/target/packages/tools
 # The C library of Debian 11.
 libc=2.31
+all_machines=(amd64 arm64 armhf)
 
 # Sets how Debian, Rust and zig call the machine $1: machine, target and ZIG_TARGET.
 name_machine() {
@@ -16,6 +17,18 @@ name_machine() {
     *) return 1 ;;
   esac
   export ZIG_TARGET
+}
+
+# Prints the version of the workspace.
+workspace_version() { sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -n 1; }
+
+# Writes the licences of the linked code to the file $1. All machines have the same file.
+write_notice() {
+  local name targets=()
+  need_rust
+  command -v python3 > /dev/null || install_packages "The NOTICE is written with Python." python3 || exit 1
+  for name in "${all_machines[@]}"; do targets+=("$(name_machine "$name" && echo "$target")"); done
+  python3 "$root/scripts/package/notice.py" "${targets[@]}" > "$1"
 }
 
 # Has cargo build for that machine, with --target "$target".

@@ -88,6 +88,6 @@ pub fn is_active(mutant: Mutant) -> bool {
 /// Never.
 #[cfg(not(debug_assertions))]
 #[inline(always)]
-pub(crate) const fn is_active(_: Mutant) -> bool {
+pub const fn is_active(_: Mutant) -> bool {
     false
 }

@@ -1,77 +1,21 @@
-//! The part of a container engine that the tests need: images are unpacked, and containers run on the hosts of a network.
+//! Containers of one test, on the hosts of its own network: in a real runtime, or else in plain namespaces.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use harness::netns::Net;
-use harness::proc::{Finished, Process, repo_root, run, wait_until};
+use harness::netns;
+use harness::proc::{Finished, Process, repo_root, run, skipped, target_dir, wait_until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::Value;
+use tempfile::TempDir;
+
+use super::images::{IMAGES, Image, texts};
+use super::runtime::{Network, Runtime, host_address};
 
 /// Names of the hosts 1 to 6.
 pub(crate) const HOSTS: [&str; 6] = ["zoo1", "zoo2", "zoo3", "kafka1", "kafka2", "kafka3"];
-
-fn read_json(file: &Path) -> Value {
-    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
-}
-
-fn untar(archive: &Path, folder: &Path) {
-    fs::create_dir_all(folder).unwrap();
-    let mut tar = Command::new("tar");
-    tar.arg("-xpf").arg(archive).arg("-C").arg(folder);
-    run(tar, b"").success();
-}
-
-fn texts(list: &Value) -> Vec<String> {
-    serde_json::from_value(list.clone()).unwrap()
-}
-
-/// Returns the path of a blob in the layout, after a check of its size and its digest.
-fn blob(layout: &Path, descriptor: &Value) -> String {
-    let digest = descriptor["digest"].as_str().unwrap();
-    let path = format!("blobs/{}", digest.replace(':', "/"));
-    let file = layout.join(&path);
-    assert_eq!(descriptor["size"], file.metadata().unwrap().len());
-    let mut sum = Command::new("sha256sum");
-    sum.arg(file);
-    assert_eq!(digest, format!("sha256:{}", &run(sum, b"").success()[..64]));
-    path
-}
-
-struct Image {
-    tag: String,
-    root: PathBuf,
-    config: Value,
-}
-
-impl Image {
-    fn unpack(archive: &Path, dir: &Path) -> Self {
-        let (layout, root) = (dir.join("layout"), dir.join("root"));
-        untar(archive, &layout);
-        let version = read_json(&layout.join("oci-layout"));
-        assert_eq!(version["imageLayoutVersion"], "1.0.0");
-        let entry = &read_json(&layout.join("index.json"))["manifests"][0];
-        let manifest = read_json(&layout.join(blob(&layout, entry)));
-        let config_path = blob(&layout, &manifest["config"]);
-        let config = read_json(&layout.join(&config_path));
-        assert_eq!(config["architecture"], entry["platform"]["architecture"]);
-        let docker = &read_json(&layout.join("manifest.json"))[0];
-        assert_eq!(docker["Config"], config_path);
-        for (at, layer) in manifest["layers"].as_array().unwrap().iter().enumerate() {
-            let path = blob(&layout, layer);
-            assert_eq!(config["rootfs"]["diff_ids"][at], layer["digest"]);
-            assert_eq!(docker["Layers"][at], path);
-            untar(&layout.join(path), &root);
-        }
-        Self {
-            tag: texts(&docker["RepoTags"]).remove(0),
-            root,
-            config: config["config"].clone(),
-        }
-    }
-}
 
 /// A service as a compose file describes it.
 #[derive(Debug, Clone, Default)]
@@ -100,93 +44,153 @@ impl Service {
         self.volumes.push(volume.to_owned());
         self
     }
+
+    fn host(&self) -> u8 {
+        let index = HOSTS.iter().position(|name| *name == self.hostname);
+        index.unwrap() as u8 + 1
+    }
+
+    fn variables(&self) -> impl Iterator<Item = String> {
+        let own = self.environment.iter();
+        own.map(|(name, value)| format!("{name}={value}"))
+    }
 }
 
 pub(crate) struct Engine {
-    images: Vec<Image>,
-    net: Net,
-    dir: PathBuf,
-    started: usize,
+    network: Network,
+    dir: TempDir,
 }
 
 impl Engine {
-    pub(crate) fn new(dir: &Path, archives: &[PathBuf]) -> Self {
-        let net = Net::new(HOSTS.len() as u8).unwrap();
+    /// Returns `None`, and skips the test, on a machine that cannot run containers.
+    pub(crate) fn new() -> Option<Self> {
+        if let Some(reason) = netns::unavailable() {
+            skipped(&reason);
+            return None;
+        }
+        if !Path::new("/usr/bin/apt-get").exists() {
+            skipped("images are made of Debian's packages, and there is no apt-get here");
+            return None;
+        }
+        let runtime = IMAGES.runtime.as_ref();
+        println!("runtime: {}", runtime.map_or("namespaces", Runtime::name));
+        let dir = tempfile::tempdir_in(target_dir()).unwrap();
+        fs::create_dir(dir.path().join("volumes")).unwrap();
         let mut hosts = "127.0.0.1 localhost\n".to_owned();
         for (host, name) in (1..).zip(HOSTS) {
-            hosts += &format!("{} {name}\n", net.addr(host));
+            hosts += &format!("{} {name}\n", host_address(host));
         }
-        let mut images = Vec::new();
-        for (at, archive) in archives.iter().enumerate() {
-            let image = Image::unpack(archive, &dir.join(format!("image{at}")));
-            fs::write(image.root.join("etc/hosts"), &hosts).unwrap();
-            images.push(image);
-        }
-        fs::create_dir(dir.join("volumes")).unwrap();
-        Self {
-            images,
-            net,
-            dir: dir.to_owned(),
-            started: 0,
-        }
+        fs::write(dir.path().join("volumes/hosts"), hosts).unwrap();
+        let network = Network::new(runtime, HOSTS.len() as u8);
+        Some(Self { network, dir })
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     pub(crate) fn volume(&self, name: &str) -> PathBuf {
-        self.dir.join("volumes").join(name)
+        self.dir().join("volumes").join(name)
     }
 
-    /// Starts a new container. A new volume is a copy of its folder in the image.
-    pub(crate) fn start(&mut self, service: &Service) -> Container {
-        self.started += 1;
-        let mut images = self.images.iter();
+    /// Turns `NAME:TARGET` into `SOURCE:TARGET`. A new volume is a copy of its folder in the image.
+    fn bind(&self, image: &Image, volume: &str) -> String {
+        let (name, target) = volume.split_once(':').unwrap();
+        let source = self.volume(name);
+        if !source.exists() {
+            let mut copy = Command::new("cp");
+            copy.arg("-a").arg(image.root.join(&target[1..]));
+            copy.arg(&source);
+            run(copy, b"").success();
+        }
+        format!("{}:{target}", source.display())
+    }
+
+    /// Starts a new container.
+    pub(crate) fn start(&self, service: &Service) -> Container {
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        let number = STARTED.fetch_add(1, Ordering::Relaxed);
+        let name = format!("zktest{}c{number}", std::process::id());
+        let mut images = IMAGES.unpacked.iter();
         let image = images.find(|image| image.tag == service.image).unwrap();
+        let service = service.clone().mount("hosts:/etc/hosts");
+        let (command, backend) = match &IMAGES.runtime {
+            Some(runtime) => self.in_runtime(runtime, &name, image, &service),
+            None => self.in_namespaces(&name, image, &service),
+        };
+        let log = self.dir().join(format!("{name}.log"));
+        Container {
+            process: Process::spawn(&service.hostname, command, &log),
+            backend,
+            health_check: texts(&image.config["Healthcheck"]["Test"]).split_off(1),
+        }
+    }
+
+    fn in_runtime(
+        &self,
+        runtime: &'static Runtime,
+        name: &str,
+        image: &Image,
+        service: &Service,
+    ) -> (Command, Backend) {
+        let mut command = runtime.run_command();
+        command.args(["--name", name, "--hostname", &service.hostname]);
+        command.args(self.network.run_options(service.host()));
+        command.args(service.user.iter().map(|user| format!("--user={user}")));
+        command.args(service.variables().map(|one| format!("--env={one}")));
+        for volume in &service.volumes {
+            command.arg("--volume").arg(self.bind(image, volume));
+        }
+        command.arg(&service.image).args(&service.command);
+        let name = name.to_owned();
+        (command, Backend::Runtime { runtime, name })
+    }
+
+    fn in_namespaces(&self, name: &str, image: &Image, service: &Service) -> (Command, Backend) {
+        let Network::Namespaces(net) = &self.network else {
+            unreachable!("only Docker has another network");
+        };
         let config = &image.config;
         let user = service.user.as_deref().or(config["User"].as_str()).unwrap();
         let mut command = Command::new(repo_root().join("integration-tests/packages/container"));
         command.arg(&image.root).args([&service.hostname, user]);
         command.arg(config["WorkingDir"].as_str().unwrap());
         let anonymous = config["Volumes"].as_object().unwrap().keys().enumerate();
-        let anonymous = anonymous.map(|(at, target)| format!("{}.{at}:{target}", self.started));
+        let anonymous = anonymous.map(|(at, target)| format!("{name}.{at}:{target}"));
         // Named volumes are mounted later, over the anonymous ones.
-        for volume in anonymous.chain(service.volumes.iter().cloned()) {
-            let (name, target) = volume.split_once(':').unwrap();
-            let source = self.volume(name);
-            if !source.exists() {
-                let mut copy = Command::new("cp");
-                copy.arg("-a").arg(image.root.join(&target[1..]));
-                copy.arg(&source);
-                run(copy, b"").success();
-            }
-            command.arg(format!("{}:{target}", source.display()));
-        }
+        let volumes = anonymous.chain(service.volumes.iter().cloned());
+        command.args(volumes.map(|volume| self.bind(image, &volume)));
         let mut variables = texts(&config["Env"]);
-        let own = service.environment.iter();
-        variables.extend(own.map(|(name, value)| format!("{name}={value}")));
+        variables.extend(service.variables());
         command.arg("--").args(&variables).arg("--");
         command.args(texts(&config["Entrypoint"]));
         command.args(&service.command);
-        let host = HOSTS.iter().position(|name| *name == service.hostname);
-        let command = self.net.on_host(host.unwrap() as u8 + 1, &command);
-        let log = self.dir.join(format!("{}.log", self.started));
-        Container {
-            process: Process::spawn(&service.hostname, command, &log),
-            user: user.to_owned(),
-            variables,
-            health_check: texts(&config["Healthcheck"]["Test"]).split_off(1),
-        }
+        let user = user.to_owned();
+        let backend = Backend::Namespaces { user, variables };
+        (net.on_host(service.host(), &command), backend)
     }
+}
+
+enum Backend {
+    Runtime {
+        runtime: &'static Runtime,
+        name: String,
+    },
+    Namespaces {
+        user: String,
+        variables: Vec<String>,
+    },
 }
 
 pub(crate) struct Container {
     pub(crate) process: Process,
-    user: String,
-    variables: Vec<String>,
+    backend: Backend,
     health_check: Vec<String>,
 }
 
 impl Container {
-    /// Process 1 of the container, once it runs below the image's root as the image's user.
-    pub(crate) fn pid(&self) -> Option<u32> {
+    /// Process 1 of plain namespaces, once it runs below the image's root as the image's user.
+    fn pid(&self) -> Option<u32> {
         let child = |pid: u32| {
             let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).ok()?;
             children.split(' ').next()?.parse::<u32>().ok()
@@ -197,12 +201,20 @@ impl Container {
     }
 
     fn try_exec(&self, words: &[String], stdin: &str) -> Option<Finished> {
-        let (uid, gid) = self.user.split_once(':').unwrap();
-        let mut enter = Command::new("nsenter");
-        enter.arg(format!("--target={}", self.pid()?));
-        enter.args(["--mount", "--uts", "--ipc", "--net", "--pid"]);
-        enter.args(["--root", "--wd", "--setuid", uid, "--setgid", gid]);
-        enter.args(["/usr/bin/env", "-i"]).args(&self.variables);
+        let mut enter = match &self.backend {
+            Backend::Runtime { runtime, name } => {
+                runtime.command(&["exec", "--interactive", name, "/usr/bin/env"])
+            }
+            Backend::Namespaces { user, variables } => {
+                let (uid, gid) = user.split_once(':').unwrap();
+                let mut enter = Command::new("nsenter");
+                enter.arg(format!("--target={}", self.pid()?));
+                enter.args(["--mount", "--uts", "--ipc", "--net", "--pid"]);
+                enter.args(["--root", "--wd", "--setuid", uid, "--setgid", gid]);
+                enter.args(["/usr/bin/env", "-i"]).args(variables);
+                enter
+            }
+        };
         enter.args(words);
         Some(run(enter, stdin.as_bytes()))
     }
@@ -238,8 +250,25 @@ impl Container {
     /// Sends SIGTERM to process 1, which must end with status 0. Returns all that the container has printed.
     #[track_caller]
     pub(crate) fn stop(mut self) -> String {
-        kill(Pid::from_raw(self.pid().unwrap() as i32), Signal::SIGTERM).unwrap();
+        match &self.backend {
+            Backend::Runtime { runtime, name } => {
+                run(runtime.command(&["kill", "--signal=TERM", name]), b"").success();
+            }
+            Backend::Namespaces { .. } => {
+                kill(Pid::from_raw(self.pid().unwrap() as i32), Signal::SIGTERM).unwrap();
+            }
+        }
         assert_eq!(self.process.wait().code(), Some(0));
         self.process.log()
+    }
+}
+
+impl Drop for Container {
+    fn drop(&mut self) {
+        // A container outlives the client that has started it.
+        if let (Backend::Runtime { runtime, name }, None) = (&self.backend, self.process.exited()) {
+            let mut remove = runtime.command(&["rm", "--force", "--volumes", name]);
+            let _ = remove.output();
+        }
     }
 }

@@ -8,15 +8,16 @@
 )]
 
 mod engine;
+mod images;
+mod runtime;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use harness::certificates::Authority;
-use harness::netns;
-use harness::proc::{binary, repo_root, run, skipped, target_dir, wait_until};
+use harness::proc::{repo_root, run, wait_until};
 use proto::java::jaas::parse_value;
 use proto::java::properties::{Properties, escape_value};
 
@@ -27,21 +28,7 @@ const PASSWORD: &str = r#"hunter2 "a" 'b' \n \\ $HOME `id` * & é 世 🔑"#;
 /// A password of a key store. The helper that calls openssl takes no blanks.
 const STORE_PASSWORD: &str = r#"hunter2"'\t$x"#;
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
-
-fn archives(dir: &Path) -> Vec<PathBuf> {
-    let given = std::env::var_os("TEST_IMAGES").map(|folder| repo_root().join(folder));
-    let folder = given.unwrap_or_else(|| {
-        let mut pack = Command::new(repo_root().join("scripts/package.sh"));
-        pack.env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
-        pack.env("PACKAGE_DIR", dir.join("images")).arg("image");
-        run(pack, b"").success();
-        dir.join("images")
-    });
-    let files = fs::read_dir(folder).unwrap().flatten();
-    let mut files: Vec<PathBuf> = files.map(|entry| entry.path()).collect();
-    files.retain(|file| file.to_string_lossy().ends_with(".oci.tar"));
-    files
-}
+const ZOO_CFG: &[u8] = b"dataDir=/data\nclientPort=12181\n";
 
 fn service(hostname: &str, variables: &str) -> Service {
     let is_zookeeper = hostname.starts_with("zoo");
@@ -74,7 +61,7 @@ fn compose_services() -> [Service; 6] {
     })
 }
 
-fn start_healthy(engine: &mut Engine, services: &[Service]) -> Vec<Container> {
+fn start_healthy(engine: &Engine, services: &[Service]) -> Vec<Container> {
     let mut containers: Vec<Container> = services.iter().map(|one| engine.start(one)).collect();
     containers.iter_mut().for_each(Container::wait_healthy);
     containers
@@ -124,10 +111,20 @@ fn is_served(broker: &Container, port: u16, client_file: &str) -> bool {
     listed.status.success()
 }
 
-fn compose_file_runs_three_and_three(engine: &mut Engine) {
-    let services = compose_services();
-    let mut servers = start_healthy(engine, &services[..3]);
-    let brokers = start_healthy(engine, &services[3..]);
+/// Creates an authority, and the key `host` for all hosts that use TLS.
+fn certify_hosts(engine: &Engine) -> Authority {
+    let authority = Authority::new(&engine.dir().join("authority"));
+    let names = "DNS:kafka1,DNS:zoo1,DNS:zoo2,IP:10.77.0.1,IP:10.77.0.2";
+    authority.certify("host", "/CN=host", names, 99);
+    authority
+}
+
+#[test]
+fn servers_are_process_1_and_have_their_files() {
+    let Some(engine) = Engine::new() else { return };
+    let servers = start_healthy(&engine, &[service("zoo1", "")]);
+    let broker = service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181");
+    let brokers = start_healthy(&engine, &[broker]);
     for (container, program) in [(&servers[0], "/zk-server"), (&brokers[0], "/broker")] {
         let first = container.exec("cat /proc/1/cmdline", "").success();
         assert!(first.contains(program), "{first}");
@@ -136,10 +133,42 @@ fn compose_file_runs_three_and_three(engine: &mut Engine) {
         // The dynamic linker reports a library that it cannot load, with those that this one needs.
         let kerberos = container.exec("LD_PRELOAD=libgssapi_krb5.so.2 true", "");
         assert_eq!((kerberos.status.code(), &*kerberos.stderr), (Some(0), ""));
+        let notice = container.exec("cat /usr/share/doc/zookeeper-kafka/NOTICE", "");
+        assert!(notice.success().contains("Rust standard library"));
     }
     let srvr = servers[0].exec("nc localhost 2181", "srvr").success();
     assert!(srvr.contains("Mode: "), "{srvr}");
+    stop_all(brokers.into_iter().chain(servers));
+}
 
+#[test]
+fn zookeeper_image_has_doctor_and_why() {
+    let Some(engine) = Engine::new() else { return };
+    let servers = start_healthy(&engine, &[service("zoo1", "")]);
+    servers[0].exec("zkWhy.sh --leader", "").success();
+    // The doctor prints its findings, and fails with some of them.
+    let doctor = servers[0].exec("zkDoctor.sh", "");
+    assert!(!doctor.stdout.is_empty(), "{doctor:?}");
+    stop_all(servers);
+}
+
+#[test]
+fn server_without_quorum_is_unhealthy() {
+    let Some(engine) = Engine::new() else { return };
+    let mut servers = start_healthy(&engine, &compose_services()[..2]);
+    stop_all(servers.pop());
+    wait_until("a server without a quorum to be unhealthy", || {
+        !servers[0].is_healthy()
+    });
+    stop_all(servers);
+}
+
+#[test]
+fn compose_file_keeps_records_in_its_volumes() {
+    let Some(engine) = Engine::new() else { return };
+    let services = compose_services();
+    let servers = start_healthy(&engine, &services[..3]);
+    let brokers = start_healthy(&engine, &services[3..]);
     let topic = "--bootstrap-server kafka1:9092 --topic test";
     wait_until("a topic on three brokers", || {
         let created = brokers[0].exec(&format!("kafka-topics.sh --create {topic}"), "");
@@ -147,24 +176,21 @@ fn compose_file_runs_three_and_three(engine: &mut Engine) {
     });
     let produce = format!("kafka-console-producer {topic} --sync --request-required-acks -1");
     brokers[1].exec(&produce, "kept\n").success();
-    stop_all(brokers);
-    let last = servers.remove(0);
-    stop_all(servers);
-    wait_until("a server without a quorum to be unhealthy", || {
-        !last.is_healthy()
-    });
-    stop_all([last]);
+    stop_all(brokers.into_iter().chain(servers));
 
     // New containers have only the named volumes of the former ones.
-    let servers = start_healthy(engine, &services[..3]);
-    let brokers = start_healthy(engine, &services[3..]);
+    let servers = start_healthy(&engine, &services[..3]);
+    let brokers = start_healthy(&engine, &services[3..]);
     let consume = format!("kafka-console-consumer.sh {topic} --partition 0 --offset earliest");
     let consumed = brokers[2].exec(&format!("{consume} --max-messages 1"), "");
     assert_eq!(consumed.success(), "kept\n");
     drop((brokers, servers));
 }
 
-fn variables_of_confluent_and_apache_work(engine: &mut Engine, authority: &Authority) {
+#[test]
+fn variables_of_confluent_and_apache_work() {
+    let Some(engine) = Engine::new() else { return };
+    let authority = certify_hosts(&engine);
     let store = fs::read(authority.pkcs12("host", STORE_PASSWORD, "")).unwrap();
     let ca = fs::read(authority.path("ca.pem")).unwrap();
     let credentials = format!("{STORE_PASSWORD}\r\n");
@@ -214,8 +240,8 @@ fn variables_of_confluent_and_apache_work(engine: &mut Engine, authority: &Autho
     let broker = broker.mount("secrets:/etc/kafka/secrets");
     let mut broker = broker.mount("shared:/mnt/shared/config");
     broker.command = vec!["/etc/confluent/docker/run".to_owned()];
-    let servers = start_healthy(engine, &[zookeeper]);
-    let brokers = start_healthy(engine, &[broker]);
+    let servers = start_healthy(&engine, &[zookeeper]);
+    let brokers = start_healthy(&engine, &[broker]);
 
     let settings = servers[0].exec("zkServer.sh --check", "").success();
     assert!(settings.contains("tickTime=1234 "), "{settings}");
@@ -233,7 +259,11 @@ fn variables_of_confluent_and_apache_work(engine: &mut Engine, authority: &Autho
     stop_all(brokers.into_iter().chain(servers));
 }
 
-fn variables_of_bitnami_work(engine: &mut Engine, authority: &Authority) {
+#[test]
+fn variables_of_bitnami_work() {
+    let Some(engine) = Engine::new() else { return };
+    let authority = certify_hosts(&engine);
+    authority.pkcs12("host", STORE_PASSWORD, "");
     let read = |name: &str| fs::read(authority.path(name)).unwrap();
     let files = [
         ("kafka.keystore.key", &read("host.key")[..]),
@@ -275,7 +305,7 @@ fn variables_of_bitnami_work(engine: &mut Engine, authority: &Authority) {
         let service = service.mount("certs:/etc/zookeeper/secrets");
         service.mount(&format!("bitnami{host}:/bitnami"))
     });
-    let mut servers = start_healthy(engine, &zookeepers);
+    let mut servers = start_healthy(&engine, &zookeepers);
     let myid = fs::read_to_string(engine.volume("bitnami2/zookeeper/data/myid"));
     assert_eq!(myid.unwrap(), "5\n");
     let settings = servers[0].exec("zkServer.sh --check", "").success();
@@ -294,7 +324,7 @@ fn variables_of_bitnami_work(engine: &mut Engine, authority: &Authority) {
     stop_all(servers.pop());
     let outdated = zookeepers[1].clone();
     let outdated = outdated.with("ZOO_SERVERS=zoo2:2888:3888::5,zoo3:2888:3888::6");
-    servers.extend(start_healthy(engine, &[outdated]));
+    servers.extend(start_healthy(&engine, &[outdated]));
     servers[0].wait_healthy();
 
     let broker = service(
@@ -318,7 +348,7 @@ fn variables_of_bitnami_work(engine: &mut Engine, authority: &Authority) {
         ),
     );
     let broker = broker.mount("certs:/etc/kafka/secrets");
-    let brokers = start_healthy(engine, &[broker.mount("bitnami-kafka:/bitnami/kafka")]);
+    let brokers = start_healthy(&engine, &[broker.mount("bitnami-kafka:/bitnami/kafka")]);
     for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
         let client = client_file("SASL_SSL", mechanism, PASSWORD)
             + "ssl.truststore.location=/etc/kafka/secrets/certs/kafka.truststore.pem";
@@ -328,28 +358,41 @@ fn variables_of_bitnami_work(engine: &mut Engine, authority: &Authority) {
     stop_all(brokers.into_iter().chain(servers));
 }
 
-fn mounted_file_and_existing_data_win(engine: &mut Engine) {
-    let file = ("zoo.cfg", &b"dataDir=/data\nclientPort=12181\n"[..]);
-    fill(&engine.volume("conf"), &[file]);
+#[test]
+fn mounted_file_wins_over_variables() {
+    let Some(engine) = Engine::new() else { return };
+    fill(&engine.volume("conf"), &[("zoo.cfg", ZOO_CFG)]);
     let mut mounted = service("zoo1", "ZOO_MY_ID=9").mount("conf:/conf");
     mounted.command = ["zkServer.sh", "start-foreground"].map(String::from).into();
-    let servers = start_healthy(engine, &[mounted]);
+    let servers = start_healthy(&engine, &[mounted]);
     let status = servers[0].exec("zkServer.sh status", "").success();
     assert!(status.contains("12181"), "{status}");
     stop_all(servers);
-
-    // These are the volumes of Confluent's image, with variables of the official one.
-    let moved = service("zoo1", "ZOO_CFG_EXTRA=clientPort=2182 maxCnxns=50");
-    let moved = moved.mount("cp-data:/var/lib/zookeeper/data");
-    let servers = start_healthy(engine, &[moved.mount("cp-log:/var/lib/zookeeper/log")]);
-    let listed = servers[0].exec("zkCli.sh -server localhost:2182 ls /", "");
-    assert!(listed.success().contains("brokers"));
-    stop_all(servers);
 }
 
-fn failed_starts_end_with_one_sentence(engine: &mut Engine) {
+#[test]
+fn existing_data_is_used_with_variables_of_another_image() {
+    let Some(engine) = Engine::new() else { return };
+    let start = |variables| {
+        let server = service("zoo1", variables).mount("cp-data:/var/lib/zookeeper/data");
+        start_healthy(&engine, &[server.mount("cp-log:/var/lib/zookeeper/log")])
+    };
+    let confluent = start("ZOOKEEPER_CLIENT_PORT=2181");
+    confluent[0].exec("zkCli.sh create /kept", "").success();
+    stop_all(confluent);
+
+    let official = start("ZOO_CFG_EXTRA=clientPort=2182 maxCnxns=50");
+    let listed = official[0].exec("zkCli.sh -server localhost:2182 ls /", "");
+    assert!(listed.success().contains("kept"));
+    stop_all(official);
+}
+
+#[test]
+fn failed_starts_end_with_one_sentence() {
+    let Some(engine) = Engine::new() else { return };
     let connect = "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181";
     fill(&engine.volume("of-root"), &[]);
+    fill(&engine.volume("conf"), &[("zoo.cfg", ZOO_CFG)]);
     for (service, sentence) in [
         (
             service("kafka1", "KAFKA_PROCESS_ROLES=broker\nKAFKA_NODE_ID=1"),
@@ -398,9 +441,13 @@ fn failed_starts_end_with_one_sentence(engine: &mut Engine) {
         let log = container.process.log();
         assert!(log.contains(sentence) && log.lines().count() == 1, "{log}");
     }
+}
 
-    // A broker that waits for ZooKeeper is not healthy, and ends at SIGTERM.
-    let waiting = service("kafka1", connect).with("KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS=600000");
+#[test]
+fn broker_without_zookeeper_is_unhealthy_and_ends_at_sigterm() {
+    let Some(engine) = Engine::new() else { return };
+    let waiting = service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181");
+    let waiting = waiting.with("KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS=600000");
     let mut waiting = engine.start(&waiting);
     waiting.wait_for_log("Connection refused");
     assert!(!waiting.is_healthy());
@@ -424,28 +471,4 @@ fn entry_points_write_names_and_values_as_text() {
     assert_eq!(entries, [(&text, &text)]);
     let module = parse_value("key", &format!("Module required{};", print("jaas_option")));
     assert_eq!(module.unwrap().option(&text), Some(&*text));
-}
-
-#[test]
-fn images_run_as_containers() {
-    if let Some(reason) = netns::unavailable() {
-        return skipped(&reason);
-    }
-    if !Path::new("/usr/bin/apt-get").exists() {
-        return skipped("images are made of Debian's packages, and there is no apt-get here");
-    }
-    let dir = tempfile::tempdir_in(target_dir()).unwrap();
-    let mut engine = Engine::new(dir.path(), &archives(dir.path()));
-    let authority = Authority::new(&dir.path().join("authority"));
-    let names = "DNS:kafka1,DNS:zoo1,DNS:zoo2,IP:10.77.0.1,IP:10.77.0.2";
-    authority.certify("host", "/CN=host", names, 99);
-    println!("the compose file");
-    compose_file_runs_three_and_three(&mut engine);
-    println!("Confluent's and Apache's variables");
-    variables_of_confluent_and_apache_work(&mut engine, &authority);
-    println!("Bitnami's variables");
-    variables_of_bitnami_work(&mut engine, &authority);
-    println!("files, and starts that fail");
-    mounted_file_and_existing_data_win(&mut engine);
-    failed_starts_end_with_one_sentence(&mut engine);
 }

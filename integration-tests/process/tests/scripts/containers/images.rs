@@ -1,0 +1,129 @@
+//! The two images: built, checked, unpacked and loaded once for all tests of a process.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+
+use harness::proc::{binary, repo_root, run, target_dir};
+use serde_json::Value;
+
+use super::runtime::Runtime;
+
+pub(crate) static IMAGES: LazyLock<Images> = LazyLock::new(Images::prepare);
+
+pub(crate) struct Images {
+    pub(crate) unpacked: Vec<Image>,
+    /// `None`: containers run in plain namespaces.
+    pub(crate) runtime: Option<Runtime>,
+}
+
+impl Images {
+    fn prepare() -> Self {
+        let dir = process_dir(&target_dir());
+        let built = tempfile::tempdir_in(&dir).unwrap();
+        let archives = archives(built.path());
+        assert_eq!(archives.len(), 2, "{archives:?}");
+        let unpacked: Vec<Image> = (archives.iter().enumerate())
+            .map(|(at, archive)| Image::unpack(archive, &dir.join(format!("image{at}"))))
+            .collect();
+        let runtime = Runtime::find(&dir, &unpacked[0].root);
+        if let Some(runtime) = &runtime {
+            archives.iter().for_each(|archive| runtime.load(archive));
+        }
+        Self { unpacked, runtime }
+    }
+}
+
+/// Creates a folder for this process below `parent`. A static is never dropped, so the next process removes the folder.
+pub(crate) fn process_dir(parent: &Path) -> PathBuf {
+    let all = parent.join("zktest-images");
+    for entry in fs::read_dir(&all).into_iter().flatten().flatten() {
+        if !Path::new("/proc").join(entry.file_name()).exists() {
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+    let dir = all.join(std::process::id().to_string());
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).unwrap();
+    dir
+}
+
+/// Returns the archives in `TEST_IMAGES`, or builds them in `dir`.
+fn archives(dir: &Path) -> Vec<PathBuf> {
+    let given = std::env::var_os("TEST_IMAGES").map(|folder| repo_root().join(folder));
+    let folder = given.unwrap_or_else(|| {
+        let mut pack = Command::new(repo_root().join("scripts/package.sh"));
+        pack.env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
+        pack.env("PACKAGE_DIR", dir).arg("image");
+        run(pack, b"").success();
+        dir.to_owned()
+    });
+    let files = fs::read_dir(folder).unwrap().flatten();
+    let mut files: Vec<PathBuf> = files.map(|entry| entry.path()).collect();
+    files.retain(|file| file.to_string_lossy().ends_with(".oci.tar"));
+    files
+}
+
+fn read_json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+fn untar(archive: &Path, folder: &Path) {
+    fs::create_dir_all(folder).unwrap();
+    let mut tar = Command::new("tar");
+    tar.arg("-xpf").arg(archive).arg("-C").arg(folder);
+    run(tar, b"").success();
+}
+
+pub(crate) fn texts(list: &Value) -> Vec<String> {
+    serde_json::from_value(list.clone()).unwrap()
+}
+
+/// Returns the path of a blob in the layout, after a check of its size and its digest.
+fn blob(layout: &Path, descriptor: &Value) -> String {
+    let digest = descriptor["digest"].as_str().unwrap();
+    let path = format!("blobs/{}", digest.replace(':', "/"));
+    let file = layout.join(&path);
+    assert_eq!(descriptor["size"], file.metadata().unwrap().len());
+    let mut sum = Command::new("sha256sum");
+    sum.arg(file);
+    assert_eq!(digest, format!("sha256:{}", &run(sum, b"").success()[..64]));
+    path
+}
+
+pub(crate) struct Image {
+    pub(crate) tag: String,
+    pub(crate) root: PathBuf,
+    pub(crate) config: Value,
+}
+
+impl Image {
+    fn unpack(archive: &Path, dir: &Path) -> Self {
+        let (layout, root) = (dir.join("layout"), dir.join("root"));
+        untar(archive, &layout);
+        let version = read_json(&layout.join("oci-layout"));
+        assert_eq!(version["imageLayoutVersion"], "1.0.0");
+        let entry = &read_json(&layout.join("index.json"))["manifests"][0];
+        let manifest = read_json(&layout.join(blob(&layout, entry)));
+        let config_path = blob(&layout, &manifest["config"]);
+        let config = read_json(&layout.join(&config_path));
+        assert_eq!(config["architecture"], entry["platform"]["architecture"]);
+        let docker = &read_json(&layout.join("manifest.json"))[0];
+        assert_eq!(docker["Config"], config_path);
+        for (at, layer) in manifest["layers"].as_array().unwrap().iter().enumerate() {
+            let path = blob(&layout, layer);
+            assert_eq!(config["rootfs"]["diff_ids"][at], layer["digest"]);
+            assert_eq!(docker["Layers"][at], path);
+            untar(&layout.join(path), &root);
+        }
+        fs::remove_dir_all(layout).unwrap();
+        // A container mounts its own file there.
+        fs::write(root.join("etc/hosts"), "").unwrap();
+        Self {
+            tag: texts(&docker["RepoTags"]).remove(0),
+            root,
+            config: config["config"].clone(),
+        }
+    }
+}

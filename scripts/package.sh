@@ -165,7 +165,7 @@ archive() {
   for program in "$work"/opt/{zookeeper/lib,kafka/libs}/*; do ln -f "$program" "$work/$folder/programs/"; done
   cp -r conf "$work/$folder/"
   mkdir "$work/$folder/scripts"
-  cp -r scripts/{install.sh,package,systemd,zk*.sh,kafka-*.sh,zookeeper-*.sh} "$work/$folder/scripts/"
+  cp -r scripts/{install.sh,package,share,systemd,zk*.sh,kafka-*.sh,zookeeper-*.sh} "$work/$folder/scripts/"
   tar -C "$work" --owner=0 --group=0 --sort=name -c "$folder" | gzip "-$level" > "$out/${name}_$machine.tar.gz"
 }
 

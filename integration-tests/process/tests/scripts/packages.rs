@@ -2,6 +2,7 @@
 //! machines are built and run by `scripts/test.sh packages`.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -41,12 +42,19 @@ fn a_package_is_used_upgraded_and_removed() {
     unpack.arg("-C").arg(&unpacked).arg("-xzf").arg(&archive);
     unpack.arg("--strip-components=1");
     run(unpack, b"").success();
+    let notice = fs::read_to_string(unpacked.join("NOTICE")).unwrap();
+    assert!(notice.contains("Rust standard library"));
     let mut install = Command::new(unpacked.join("scripts/install.sh"));
     install.arg("--prefix").arg(dir.path().join("by-hand"));
     run(install, b"").success();
     let mut version = Command::new(dir.path().join("by-hand/zookeeper/bin/zkServer.sh"));
     version.arg("version");
     assert!(run(version, b"").success().starts_with("Apache ZooKeeper"));
+
+    let mut field = Command::new("dpkg-deb");
+    field.arg("--field").arg(&package).arg("Version");
+    let version = run(field, b"").success();
+    assert!(version.starts_with(env!("CARGO_PKG_VERSION")), "{version}");
 
     if let Some(reason) = why_no_tree() {
         return skipped(reason);
@@ -55,7 +63,60 @@ fn a_package_is_used_upgraded_and_removed() {
     let tree = dir.path().join("tree");
     fs::create_dir(&tree).unwrap();
     let mut walk = Command::new(tests.join("tree"));
-    walk.arg(&tree).arg(tests.join("walk")).arg(&package);
+    walk.arg(&tree).arg(tests.join("walk"));
+    walk.arg(tests.join("steps.sh")).arg(&package);
     let walked = run(walk, b"").success();
-    assert!(walked.ends_with("went well\n"), "{walked}");
+    assert!(walked.ends_with("walk passed\n"), "{walked}");
+}
+
+#[test]
+fn notice_has_each_licence_of_linked_code_once() {
+    let mut print = Command::new(repo_root().join("scripts/package/notice.py"));
+    print.arg(format!("{}-unknown-linux-gnu", std::env::consts::ARCH));
+    let notice = run(print, b"").success();
+    let separator = "#".repeat(79);
+    let mut parts = notice.split(&separator);
+    let list = parts.next().unwrap();
+    let (users, texts): (Vec<&str>, Vec<&str>) = parts
+        .map(|part| part.split_once(&"-".repeat(79)).unwrap())
+        .unzip();
+
+    for linked in ["tokio ", "ring ", "zstd-sys ", "Rust standard library:"] {
+        assert!(list.contains(&format!("\n  {linked}")), "{linked}");
+    }
+    // Crates of tests, macros and build scripts are not linked.
+    for other in ["proptest ", "serde_derive ", "cc "] {
+        assert!(!list.contains(&format!("\n  {other}")), "{other}");
+    }
+    let users = users.concat();
+    for line in list.lines().filter_map(|line| line.strip_prefix("  ")) {
+        let (name, _) = line.rsplit_once(": ").unwrap();
+        assert!(users.contains(&format!("\n{name}\n")), "no text: {name}");
+    }
+    // Holders of C code, and of a crate without a licence file.
+    for holder in ["Brian Smith", "Meta Platforms", "Kevaundray Wedderburn"] {
+        assert!(users.contains(holder), "{holder}");
+    }
+    assert_eq!(texts.iter().collect::<BTreeSet<_>>().len(), texts.len());
+    assert_eq!(notice.matches("END OF TERMS AND CONDITIONS").count(), 1);
+    assert!(!notice.contains("GNU GENERAL PUBLIC LICENSE"));
+}
+
+#[test]
+fn release_refuses_a_dirty_tree() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut copy = Command::new("cp");
+    copy.arg("-r").arg(repo_root().join("scripts"));
+    copy.arg(dir.path());
+    run(copy, b"").success();
+    let mut init = Command::new("git");
+    init.arg("init").arg(dir.path());
+    run(init, b"").success();
+
+    let refused = run(Command::new(dir.path().join("scripts/release.sh")), b"");
+    assert_eq!(refused.status.code(), Some(1));
+    for text in ["not committed", "--allow-dirty", "scripts/"] {
+        assert!(refused.stderr.contains(text), "{refused:?}");
+    }
+    assert!(!dir.path().join("target").exists());
 }

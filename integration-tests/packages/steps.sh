@@ -63,9 +63,13 @@ check_killed_broker_restarts() {
 }
 
 check_upgrade_restarts() {
-  local pid
+  local pid sample=/opt/kafka/config/zookeeper.properties
   pid=$(main_pid kafka)
+  # For dpkg this is the unchanged sample of an earlier version.
+  sed -i '/^autopurge/d' $sample
+  sed -i "s#^ $sample .*# $sample $(md5sum < $sample | cut -d' ' -f1)#" /var/lib/dpkg/status
   dpkg -i ./*.deb
+  [ "$(grep -c '^autopurge' $sample)" = 0 ]
   is_replaced kafka "$pid"
   wait_for_services
   check_all_is_kept

@@ -27,6 +27,7 @@ stages="fmt          source format
 deny         licences, sources and forbidden crates among the dependencies
 build        every program and every test, compiled once
 clippy       the lints of that build
+release      the compiler's check of a release build; runs with all, or by its name
 unit         unit, property and golden tests of the crates
 simulation   both services in simulated worlds with faults, and known bugs put in
 clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python and librdkafka
@@ -65,11 +66,15 @@ install_cargo_deny() {
 # The build is always one of the whole workspace: with fewer packages, dependencies have other features and are built again.
 stage_build() {
   RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
-    cargo build --workspace --all-targets --locked --message-format=json-render-diagnostics \
+    cargo build --color never --config term.quiet=false --workspace --all-targets --locked --message-format=json-render-diagnostics \
     2>&1 > "$logs/build.json" | tee "$logs/build.log"
 }
 
+# Some code exists only without debug assertions.
+stage_release() { cargo check --release --locked --bins -p zk-server -p broker -p kafka-tools; }
+
 stage_clippy() {
+  command -v clippy-driver > /dev/null || { echo "clippy-driver is missing, so the build had no lints" && return 1; }
   grep -E '^warning: `[^`]+` .* generated [0-9]+ warning' "$logs/build.log" || return 0
   # A future compiler has lints that the code cannot follow yet.
   at_least "$lints_to" "$(clippy_version)" && return 1
@@ -127,6 +132,7 @@ run_stage() {
   return $failed
 }
 
+left_out=release
 options=(--match "${TEST_MATCH:-}" ${TEST_THREADS:+--jobs "$TEST_THREADS"})
 case ${1:-} in
   --list)
@@ -147,12 +153,13 @@ case ${1:-} in
     ;;
   all)
     options+=(--all)
+    left_out=
     export ENSEMBLES=all
     shift
     ;;
 esac
 # shellcheck disable=SC2046 # a word each
-[ $# -gt 0 ] || set -- $(cut -d' ' -f1 <<< "$stages")
+[ $# -gt 0 ] || set -- $(cut -d' ' -f1 <<< "$stages" | grep -vx "$left_out")
 tested=()
 for name in "$@"; do
   if ! cut -d' ' -f1 <<< "$stages" | grep -qxF -- "$name"; then
@@ -170,7 +177,7 @@ for file in stages failed skipped; do : > "$logs/$file"; done
 # One seed for tests that share out a choice among them.
 export TEST_SEED=${TEST_SEED:-$(date +%s)} TEST_BIN_DIR=$target/debug
 status=0
-for name in fmt deny; do
+for name in fmt deny release; do
   ! is_chosen $name || run_stage $name || status=1
 done
 if is_chosen build || is_chosen clippy || [ ${#tested[@]} -gt 0 ]; then

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{Java, java};
-use crate::proc::repo_root;
+use crate::proc::{repo_root, skipped};
 
 #[derive(Serialize, Deserialize)]
 struct Recording<T> {
@@ -43,8 +43,10 @@ pub fn recorded<T: Serialize + DeserializeOwned>(
         std::fs::write(&path, text + "\n").expect("golden/recorded can be written");
         return recording.answers;
     }
-    if let (true, Ok(java)) = (is_full_run(), java()) {
-        return ask(java);
+    match is_full_run().then(java) {
+        Some(Ok(java)) => return ask(java),
+        Some(Err(reason)) => skipped(&reason),
+        None => {}
     }
     let text = std::fs::read_to_string(&path).unwrap_or_default();
     match serde_json::from_str::<Recording<T>>(&text) {

@@ -1,7 +1,7 @@
 //! Answers to DescribeConfigs about topics and brokers: value, source, synonyms. Pure. Mirrors
 //! kafka.server.ConfigHelper and the descriptions of DynamicBrokerConfig.
 
-use proto_security::secrets::shown_value;
+use proto_security::secrets::hide_embedded;
 
 use super::broker::REPLICATION_RATES;
 use super::def::{Key, Kind, Update};
@@ -109,7 +109,7 @@ fn hide_embedded_secrets(key: &mut DescribedKey) {
         .map(|one| (one.source, &mut one.value));
     for (source, value) in own.into_iter().chain(synonyms) {
         if let (true, Some(value)) = (source == Source::Static.wire_code(), value) {
-            *value = shown_value(&key.name, value);
+            *value = hide_embedded(value, [value.as_str()]);
         }
     }
 }
@@ -316,6 +316,16 @@ mod tests {
             rack.unwrap().value.as_deref(),
             Some("r1ssl.key.password=[hidden]")
         );
+    }
+
+    #[test]
+    fn harmless_key_of_a_listener_keeps_its_value() {
+        let name = "listener.name.user_tls.ssl.client.auth";
+        let mut key = describe_broker(&settings("broker.rack=required"));
+        key.retain(|entry| entry.name == "broker.rack");
+        key[0].name = name.into();
+        hide_embedded_secrets(&mut key[0]);
+        assert_eq!(key[0].value.as_deref(), Some("required"));
     }
 
     #[test]

@@ -49,13 +49,6 @@ pub fn on_standard_error(message: &str) -> i32 {
     1
 }
 
-/// Follows a mistake in the arguments of a tool that Apache does not have. `code` is the exit code of the parser.
-pub fn point_to_help(code: &i32) {
-    if *code != 0 {
-        eprintln!("--help lists the options.");
-    }
-}
-
 /// Parses the arguments. Mistakes have the messages and the exit codes of Java's tools; as theirs, help goes to
 /// standard error with code 1. Words that belong to no option are passed over, as Java's tools do; but with a warning.
 pub fn parse<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
@@ -105,6 +98,10 @@ pub fn parse_own<T: Table>(mut command: Command, mut args: Vec<String>) -> Resul
         let _ = error.print();
         i32::from(error.use_stderr())
     };
+    if let Some(name) = flags::switch_with_value(&own_flags::<T>(), &args) {
+        let text = format!("--{name} takes no value: give it alone, or leave it out");
+        return Err(report(command.error(ErrorKind::TooManyValues, text)));
+    }
     let given = ParsedArgs::parse_with(&mut command, &own_flags::<T>(), args).map_err(report)?;
     answer_version_and_warn(&given)?;
     T::read(&given)
@@ -182,6 +179,20 @@ pub fn check_extra_words(words: &[String], args: &[String]) -> Result<(), i32> {
 mod tests {
     use super::*;
     use crate::flags::takes_value;
+
+    #[test]
+    fn own_tool_refuses_a_switch_with_a_value() {
+        crate::options!(Switches {
+            execute: bool = flags::flag("Execute"),
+        });
+        let executes = |arg: &str| {
+            let command = flags::command("tool", &own_flags::<Switches>());
+            parse_own::<Switches>(command, vec![arg.to_owned()]).map(|options| options.execute)
+        };
+        assert_eq!(executes("--execute"), Ok(true));
+        assert_eq!(executes("--execute=true"), Ok(true));
+        assert_eq!(executes("--execute=false"), Err(1));
+    }
 
     #[test]
     fn pasted_characters_are_named_unless_they_are_text() {

@@ -371,6 +371,16 @@ fn respell(flags: &[Flag], args: impl IntoIterator<Item = String>) -> Vec<String
     respelled
 }
 
+/// Returns the name of an option that takes no value and has got one other than `true`. Java ignores the value, so
+/// `--execute=false` would execute.
+pub fn switch_with_value(flags: &[Flag], args: &[String]) -> Option<String> {
+    args.iter().find_map(|arg| {
+        let (typed, value) = option_name(arg)?.split_once('=')?;
+        let flag = find(flags, typed).filter(|flag| matches!(flag.value, Value::None))?;
+        (value != "true").then(|| flag.name())
+    })
+}
+
 /// Translates an error of clap. Only a name can be wrong, or a value be missing.
 fn java_error(flags: &[Flag], error: &clap::Error) -> UsageError {
     let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string);

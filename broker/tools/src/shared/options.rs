@@ -11,9 +11,7 @@ use proto_client::kafka_client::cluster::parse_addresses;
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 use proto_runtime::format::java_regex::JavaRegex;
 
-pub use broker_common::arguments::{
-    Tool, on_standard_error, parse, parse_with_words, point_to_help,
-};
+pub use broker_common::arguments::{Tool, on_standard_error, parse, parse_with_words};
 
 use super::settings::Settings;
 use crate::errors::Failure;

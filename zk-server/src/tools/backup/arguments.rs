@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::{NonEmptyStringValueParser, PossibleValue};
+use clap::error::ContextKind;
 use clap::{Arg, Command, ValueHint};
 use jiff::Zoned;
 use proto::zk::path::{PathError, validate};
@@ -234,7 +235,14 @@ fn respell(command: &Command, args: &[String]) -> Vec<String> {
 pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), UsageError> {
     let command = command("zkBackup.sh");
     let respelled = respell(&command, args);
-    let matches = command.try_get_matches_from(respelled)?;
+    let matches = command.try_get_matches_from(respelled).map_err(|error| {
+        // clap would quote a stray word, which may be a password.
+        let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+        match argument.is_some_and(|argument| !argument.starts_with('-')) {
+            true => UsageError::NoAction,
+            false => error.into(),
+        }
+    })?;
     if matches.get_flag("version") {
         return Ok((Action::Version, Options::default()));
     }
@@ -334,6 +342,17 @@ mod tests {
     fn parse_line(line: &str) -> Result<(Action, Options), UsageError> {
         let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
         parse(&words, &Zoned::now())
+    }
+
+    #[test]
+    fn stray_word_is_not_quoted() {
+        for line in [
+            "--restore /a --auth-file digest admin:plum",
+            "get /a admin:plum",
+        ] {
+            let error = parse_line(line).err().unwrap();
+            assert!(matches!(error, UsageError::NoAction), "{error}");
+        }
     }
 
     #[test]

@@ -6,10 +6,9 @@
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
-use std::process::Command;
 
 use super::Java;
-use super::java::BRIEF;
+use super::java::{BRIEF, jdk_tool};
 use super::maven::class_path;
 use crate::proc::run;
 
@@ -22,7 +21,7 @@ impl Java {
         let jars = fetched(&format!("zookeeper-{version}"));
         std::fs::create_dir_all(to.join("lib")).expect("a folder of the test");
         let top = format!("parent-{version}");
-        let mut unpack = Command::new("jar");
+        let mut unpack = jdk_tool("jar");
         unpack.current_dir(to).args(["xf", &sources]);
         unpack.args(["bin", "conf"].map(|folder| format!("{top}/{folder}")));
         run(unpack, b"").success();

@@ -43,6 +43,13 @@ pub(super) const BRIEF: [&str; 6] = [
     "-XX:-UsePerfData",
 ];
 
+/// Passes [`BRIEF`] to the Java machine of one of the JDK's tools.
+pub(super) fn jdk_tool(name: &str) -> Command {
+    let mut command = Command::new(name);
+    command.args(BRIEF.map(|option| format!("-J{option}")));
+    command
+}
+
 /// An option of a Java machine that is measured: it gets nothing that hurries its start.
 pub const MEASURED: &str = "-XX:TieredStopAtLevel=4";
 
@@ -74,7 +81,7 @@ fn modified(path: &Path) -> Option<SystemTime> {
 
 /// A folder of a class path as a jar: a Java machine keeps no classes when there is a folder.
 fn pack(folder: &Path, jar: &Path) {
-    let mut pack = Command::new("jar");
+    let mut pack = jdk_tool("jar");
     pack.arg("cf").arg(jar).arg("-C").arg(folder).arg(".");
     run(pack, b"").success();
 }
@@ -175,9 +182,10 @@ impl Java {
             // Once: another test's Java machine may be reading the classes.
             if std::fs::read_to_string(&compiled).ok().as_ref() != Some(&wanted) {
                 std::fs::create_dir_all(&classes).expect("target/ can be written");
-                let mut javac = Command::new("javac");
+                let mut javac = jdk_tool("javac");
                 javac
-                    .args(["-nowarn", "-Xlint:none", "-cp", &class_path, "-d"])
+                    .args(["-nowarn", "-Xlint:none", "-proc:none"])
+                    .args(["-cp", &class_path, "-d"])
                     .arg(&classes)
                     .arg(source);
                 run(javac, b"").success();

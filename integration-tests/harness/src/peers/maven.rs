@@ -10,6 +10,7 @@ use std::process::Command;
 
 use nix::fcntl::{Flock, FlockArg};
 
+use super::java::BRIEF;
 use crate::proc::{repo_root, target_dir};
 
 /// Number of attempts to run Maven.
@@ -47,6 +48,9 @@ pub(super) fn class_path(name: &str) -> Result<String, String> {
     }
     let resolve = || {
         let mut maven = Command::new("mvn");
+        // The user's options come last, so they win.
+        let users = std::env::var("MAVEN_OPTS").unwrap_or_default();
+        maven.env("MAVEN_OPTS", format!("{} {users}", BRIEF.join(" ")));
         maven.args(["-q", "-B", "-Dstyle.color=never", "-f"]);
         maven.arg(&pom).arg("dependency:build-classpath");
         maven.arg(format!("-Dmdep.outputFile={}", resolved.display()));

@@ -10,13 +10,15 @@ mod kafka;
 mod maven;
 mod python;
 mod recorded;
+mod transcript;
 
 pub(crate) use java::KEEP_CLASSES;
 pub use java::{Java, MEASURED, java};
 pub(crate) use kafka::broker_command;
 pub use kafka::{JavaBroker, broker_count};
 pub use python::python;
-pub use recorded::{first_or_all, is_full_run, recorded};
+pub use recorded::{first_or_all, is_full_run, leading_or_all, recorded};
+pub use transcript::{Apache, with_apache};
 
 /// Returns the Java machine, or skips the test without one: `let java = java_or_skip!();`
 #[macro_export]

@@ -21,7 +21,12 @@ pub fn is_full_run() -> bool {
 
 /// Returns the first of `choices`, or all of them in a full run.
 pub fn first_or_all<T>(choices: impl IntoIterator<Item = T>) -> Vec<T> {
-    let count = if is_full_run() { usize::MAX } else { 1 };
+    leading_or_all(1, choices)
+}
+
+/// Returns the first `count` of `choices`, or all of them in a full run.
+pub fn leading_or_all<T>(count: usize, choices: impl IntoIterator<Item = T>) -> Vec<T> {
+    let count = if is_full_run() { usize::MAX } else { count };
     choices.into_iter().take(count).collect()
 }
 

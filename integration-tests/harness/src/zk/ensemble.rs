@@ -17,7 +17,7 @@ use nix::sys::signal::Signal;
 use super::cfg::{self, key};
 use super::server::{ask, attempt_timeout, java_command, our_command};
 use crate::netns::Net;
-use crate::peers::Java;
+use crate::peers::{Java, is_full_run};
 use crate::proc::{Port, Process, wait_until, with_open_files, with_small_disk};
 
 /// Implementation that runs in a member's folder.
@@ -26,6 +26,14 @@ pub enum Kind {
     Ours,
     /// Apache's, of that version
     Java(&'static str),
+}
+
+impl Kind {
+    /// Returns this kind in a full run, and ours otherwise.
+    #[must_use]
+    pub fn or_ours(self) -> Self {
+        if is_full_run() { self } else { Self::Ours }
+    }
 }
 
 impl fmt::Display for Kind {

@@ -130,6 +130,8 @@ fn sessions_and_znodes_are_explained_also_by_a_dead_server() {
         &["--znode", "/container"],
         "/container was deleted by the server: it was a container",
     );
+    // The history may have an expiry before the transaction log has it.
+    assert_eq!(client.synced("/silent"), Ok(None));
     server.process.kill();
 
     let deleter = session_of(&client);
@@ -227,6 +229,10 @@ fn members_explain_their_leader_and_refer_to_each_other() {
     let referral =
         format!("Session {session} expired: * ask server {follower}, which opened the session.");
     expect(&config(leader), &["--session", &session], &referral);
+    // A quorum has the deletion, and the third member may get it later.
+    for id in ensemble.ids() {
+        expect(&config(id), &["--znode", "/it's"], "/it's was deleted");
+    }
 
     let ssh = dir.path().join("ssh");
     fs::write(&ssh, SSH).unwrap();

@@ -12,7 +12,7 @@ use std::process::Command;
 
 use harness::broker::BrokerConfig;
 use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker};
+use harness::peers::{Java, JavaBroker, is_full_run};
 use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
 use nix::sys::signal::Signal;
@@ -144,9 +144,19 @@ fn story(java: Java, bootstrap: &str) {
         server: ["--bootstrap-server".to_owned(), bootstrap.to_owned()],
         differences: RefCell::default(),
     };
-    topics(&tools);
-    records(&tools);
-    groups(&tools);
+    if is_full_run() {
+        topics(&tools);
+        records(&tools);
+        groups(&tools);
+    } else {
+        // `kafka_tools_lines` has the other commands, in one Java machine.
+        for topic in ["javas", "owned"] {
+            let create = ["--create", "--topic", topic, "--partitions", "4"];
+            tools.ours("kafka-topics", &create, "").success();
+        }
+        records(&tools);
+        with_members(&tools);
+    }
     tools.end();
 }
 
@@ -188,13 +198,15 @@ fn records(tools: &Tools) {
     let from = "kafka-console-consumer --from-beginning --max-messages";
     // A key goes to the same partition whichever program sends it.
     tools.same(&format!("{from} 5 --topic NAME {all}"), "");
-    tools.same(&format!("{from} 5 --topic NAME --group NAME"), "");
-    tools.same(
-        "kafka-console-consumer --topic NAME --partition 3 --offset 0 --timeout-ms 5000",
-        "",
-    );
-    tools.same("kafka-console-consumer --topic NAME --offset 0", "");
-    tools.same("kafka-console-consumer --from-beginning", "");
+    if is_full_run() {
+        tools.same(&format!("{from} 5 --topic NAME --group NAME"), "");
+        tools.same(
+            "kafka-console-consumer --topic NAME --partition 3 --offset 0 --timeout-ms 5000",
+            "",
+        );
+        tools.same("kafka-console-consumer --topic NAME --offset 0", "");
+        tools.same("kafka-console-consumer --from-beginning", "");
+    }
     let big: String = (0..5000).map(|i| format!("line {i}\n")).collect();
     let codecs = ["none", "gzip", "snappy", "lz4"];
     for codec in codecs {
@@ -298,13 +310,14 @@ fn with_members(tools: &Tools) {
 fn against_a_java_broker() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
-    let server = ZkConfig::new(&dir.path().join("zk")).start_java(java, "3.9.5");
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let zookeeper = server.connect_string();
     let broker = JavaBroker::start(java, "3.9.2", &dir.path().join("b"), 0, &zookeeper, &[]);
     story(java, &broker.bootstrap());
 }
 
 #[test]
+#[ignore = "a further mixture of against_a_java_broker and kafka_tools_lines::every_tool_as_of_3_9"]
 fn against_our_broker() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
@@ -315,6 +328,7 @@ fn against_our_broker() {
 }
 
 #[test]
+#[ignore = "a further mixture of kafka_tools_lines::topics_through_zookeeper_as_of_2_7"]
 fn topics_through_zookeeper_as_in_2_7() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();

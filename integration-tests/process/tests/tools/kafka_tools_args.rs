@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use harness::broker::BrokerConfig;
-use harness::java_or_skip;
+use harness::peers::recorded;
 use harness::proc::{Finished, Port, binary, run};
 use harness::zk::ZkConfig;
 
@@ -53,15 +53,17 @@ fn a_long_dash_is_named() {
 /// Waiting would not help.
 #[test]
 fn unknown_host_name_ends_a_tool_at_once() {
-    let java = java_or_skip!();
     // no resolver is asked for a name with an empty part
     let args = ["--bootstrap-server", "no..name:1", "--list"];
-    let main = "org.apache.kafka.tools.TopicCommand";
-    let wanted = java.tool("kafka-3.9.2", main, &args, "");
-    let finished = ours(TOPICS, &args);
-    assert_eq!(finished.status.code(), wanted.status.code());
     let why = "No resolvable bootstrap urls given in bootstrap.servers";
-    assert!(wanted.stderr.contains(why), "{}", wanted.stderr);
+    let code = recorded("unknown-host-kafka-topics-3.9.2", &args.join(" "), |java| {
+        let main = "org.apache.kafka.tools.TopicCommand";
+        let wanted = java.tool("kafka-3.9.2", main, &args, "");
+        assert!(wanted.stderr.contains(why), "{}", wanted.stderr);
+        wanted.status.code()
+    });
+    let finished = ours(TOPICS, &args);
+    assert_eq!(finished.status.code(), code);
     assert!(finished.stdout.contains(why), "{}", finished.stdout);
 }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use harness::broker::BrokerConfig;
 use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker};
+use harness::peers::{Java, JavaBroker, is_full_run, recorded};
 use harness::proc::{binary, repo_root, run, wait_until};
 use harness::zk::ZkConfig;
 
@@ -97,21 +97,31 @@ fn lines(release: &Release, server: &str) -> Vec<Line> {
 }
 
 /// Exit code, standard output, standard error.
-type Outcome = (i32, String, String);
+pub(crate) type Outcome = (i32, String, String);
 
 fn by_java(java: Java, release: &Release, lines: &[Line]) -> Vec<Outcome> {
+    let calls = lines.iter().map(|line| {
+        let mut mains = release.mains.iter();
+        let (_, main) = mains.find(|(tool, _)| *tool == line.words[0]).unwrap();
+        let args = line.words[1..].iter().map(String::as_str);
+        (*main, args.collect(), line.typed.as_str())
+    });
+    in_one_machine(java, release.peer, calls)
+}
+
+/// Runs main classes of a peer, each with its arguments and its input.
+pub(crate) fn in_one_machine<'a>(
+    java: Java,
+    peer: &str,
+    calls: impl IntoIterator<Item = (&'a str, Vec<&'a str>, &'a str)>,
+) -> Vec<Outcome> {
     let folder = repo_root().join("integration-tests/scenarios/kafka");
-    let command = java.program(release.peer, &folder.join("CommandLines.java"));
+    let command = java.program(peer, &folder.join("CommandLines.java"));
     let mut input = String::new();
-    for line in lines {
-        let (_, main) = release
-            .mains
-            .iter()
-            .find(|(tool, _)| *tool == line.words[0])
-            .unwrap();
-        let typed = line.typed.replace('\n', RECORD);
-        let mut parts = vec![*main, &typed];
-        parts.extend(line.words[1..].iter().map(String::as_str));
+    for (main, args, typed) in calls {
+        let typed = typed.replace('\n', RECORD);
+        let mut parts = vec![main, &typed];
+        parts.extend(args);
         input.push_str(&parts.join(UNIT));
         input.push('\n');
     }
@@ -179,9 +189,8 @@ fn is_noise(line: &str) -> bool {
     line.trim().is_empty() || line.starts_with("[20") || line.starts_with("\tat ") || is_ours
 }
 
-/// Runs every line on a broker for each side.
-fn compare(release: &Release) {
-    let java = java_or_skip!();
+/// Runs every line on a broker for each side. Java's side comes from the recording, if one is named.
+fn compare(release: &Release, recording: Option<&str>) {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let side = |name: &str| {
@@ -194,28 +203,34 @@ fn compare(release: &Release) {
         };
         (lines(release, &server), server, (process, config))
     };
-    let (theirs, their_server, _their_broker) = side("java");
-    let (ours, our_server, _our_broker) = side("ours");
-    let wanted = by_java(java, release, &theirs);
-    assert_eq!(wanted.len(), ours.len());
+    let ask = |java| -> Vec<(i32, Vec<String>, Option<Vec<String>>)> {
+        let (lines, server, _broker) = side("java");
+        let outcomes = lines.iter().zip(by_java(java, release, &lines));
+        outcomes
+            .map(|(line, (code, out, err))| {
+                let shown = |text: &str| shown(&line.words[0], &text.replace(&server, "SERVER"));
+                // the trace of what is on standard output already
+                let is_traced = !out.trim().is_empty() && err.contains("\tat ");
+                (code, shown(&out), (!is_traced).then(|| shown(&err)))
+            })
+            .collect()
+    };
+    let (lines, server, _broker) = side("ours");
+    let questions: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+    let wanted = match recording {
+        Some(name) => recorded(name, &questions.join("\n"), ask),
+        None => ask(java_or_skip!()),
+    };
+    assert_eq!(wanted.len(), lines.len());
     let mut wrong = Vec::new();
-    for (line, (code, out, err)) in ours.iter().zip(wanted) {
-        let tool = line.words[0].as_str();
-        let actual = by_ours(line);
-        let theirs = |text: &str| shown(tool, &text.replace(&their_server, "SERVER"));
-        let ours = |text: &str| shown(tool, &text.replace(&our_server, "SERVER"));
-        // the trace of what is on standard output already
-        let traced = !out.trim().is_empty() && err.contains("\tat ");
-        let same = actual.0 == code
-            && ours(&actual.1) == theirs(&out)
-            && (traced || ours(&actual.2) == theirs(&err));
-        if !same {
-            let (out, err) = (theirs(&out), theirs(&err));
-            let actual = (actual.0, ours(&actual.1), ours(&actual.2));
+    for (line, wanted) in lines.iter().zip(wanted) {
+        let (code, out, err) = by_ours(line);
+        let shown = |text: &str| shown(&line.words[0], &text.replace(&server, "SERVER"));
+        let actual = (code, shown(&out), wanted.2.as_ref().map(|_| shown(&err)));
+        if actual != wanted {
             wrong.push(format!(
-                "{}\n  ours   {actual:?}\n  Java's {:?}",
-                line.text,
-                (code, out, err)
+                "{}\n  ours   {actual:?}\n  Java's {wanted:?}",
+                line.text
             ));
         }
     }
@@ -225,21 +240,22 @@ fn compare(release: &Release) {
 
 #[test]
 fn every_tool_as_of_3_9() {
-    compare(&NEW);
+    compare(&NEW, None);
 }
 
 #[test]
 fn topics_through_zookeeper_as_of_2_7() {
-    compare(&MIDDLE);
+    compare(&MIDDLE, Some("lines-kafka-topics-2.7.0"));
 }
 
 #[test]
 fn acls_through_zookeeper() {
-    compare(&ACLS);
+    compare(&ACLS, Some("lines-kafka-acls-3.9.2"));
 }
 
 /// Ours changes them through the broker, and then in ZooKeeper, of which the broker is notified.
 #[test]
+#[ignore = "a further mixture of acls_through_zookeeper and of the tests in broker::acls"]
 fn acls_of_apaches_broker() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
@@ -287,6 +303,7 @@ fn acls_of_apaches_broker() {
 
 /// One log, which both read.
 #[test]
+#[ignore = "a further log for kafkas_own_topics_are_shown_as_by_java"]
 fn committed_offsets_are_shown_as_by_java() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
@@ -322,8 +339,8 @@ fn committed_offsets_are_shown_as_by_java() {
     }
 }
 
-/// Java's broker writes its topics of groups and transactions, ours serves them from the same folder, and both
-/// consumers read them there.
+/// A broker writes its topics of groups and transactions, ours serves them from the same folder, and both consumers read
+/// them there. In a full run Java's broker writes them.
 #[test]
 fn kafkas_own_topics_are_shown_as_by_java() {
     let java = java_or_skip!();
@@ -335,14 +352,26 @@ fn kafkas_own_topics_are_shown_as_by_java() {
         "transaction.state.log.num.partitions=1",
     ];
     let theirs = dir.path().join("theirs");
-    let mut broker = JavaBroker::start(java, "3.9.2", &theirs, 0, &connect, &one);
+    let logs = format!("log.dirs={}", theirs.join("kafka-logs").display());
+    let lines = [
+        one[0],
+        one[1],
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+        &logs,
+    ];
+    let config = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &lines);
+    let (server, mut writer) = if is_full_run() {
+        let broker = JavaBroker::start(java, "3.9.2", &theirs, 0, &connect, &one);
+        (broker.bootstrap(), broker.process)
+    } else {
+        (config.bootstrap(), config.start())
+    };
     let source = repo_root().join("integration-tests/scenarios/kafka/InternalTopics.java");
     let mut fill = java.program("kafka-clients-3.9.2", &source);
-    fill.arg(broker.bootstrap());
+    fill.arg(server);
     run(fill, b"").success();
-    broker.process.stop();
-    let logs = format!("log.dirs={}", theirs.join("kafka-logs").display());
-    let config = BrokerConfig::new(&dir.path().join("ours"), 0, &connect, &[&logs]);
+    writer.stop();
     let _broker = config.start();
     let server = config.bootstrap();
 
@@ -380,6 +409,9 @@ fn kafkas_own_topics_are_shown_as_by_java() {
                 new.push(shown("org.apache.kafka.tools.consumer.", kind));
             }
         }
+    }
+    if !is_full_run() {
+        old.clear();
     }
     // 2.7 counts on in one machine, so each line has its own
     let alone = |line: &Line| by_java(java, &MIDDLE, std::slice::from_ref(line)).remove(0);

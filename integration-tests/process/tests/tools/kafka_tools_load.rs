@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker};
+use harness::peers::{Apache, Java, JavaBroker, with_apache};
 use harness::proc::{Finished, binary, repo_root, run};
 use harness::zk::ZkConfig;
+
+use crate::kafka_tools_lines::in_one_machine;
 
 const PEER: &str = "kafka-3.9.2";
 const DUMP: &str = "kafka.tools.DumpLogSegments";
@@ -30,26 +32,24 @@ fn by_ours(main: &str, args: &[&str]) -> Finished {
 }
 
 #[track_caller]
-fn assert_same(java: Java, args: &[&str]) {
-    let (theirs, ours) = (by_java(java, DUMP, args), by_ours(DUMP, args));
-    assert_eq!(
-        ours.status.code(),
-        theirs.status.code(),
-        "{args:?}: {}",
-        ours.stderr
-    );
-    // Java's usage follows what it complains of.
-    let complains = theirs.stderr.contains("Missing required argument");
-    for (ours, theirs, is_all) in [
-        (&ours.stdout, &theirs.stdout, true),
-        (&ours.stderr, &theirs.stderr, !complains),
-    ] {
-        let (ours, theirs) = (lines(ours), lines(theirs));
-        for (ours, theirs) in ours.iter().zip(&theirs) {
-            assert_eq!(ours, theirs, "{args:?}");
+fn assert_same(java: Java, all: &[&[&str]]) {
+    let calls = all.iter().map(|args| (DUMP, args.to_vec(), ""));
+    let outcomes = in_one_machine(java, PEER, calls);
+    assert_eq!(outcomes.len(), all.len());
+    for (args, (code, out, err)) in all.iter().zip(outcomes) {
+        let ours = by_ours(DUMP, args);
+        assert_eq!(ours.status.code(), Some(code), "{args:?}: {}", ours.stderr);
+        // Java's usage follows what it complains of.
+        let complains = err.contains("Missing required argument");
+        for (ours, theirs, is_all) in [(&ours.stdout, &out, true), (&ours.stderr, &err, !complains)]
+        {
+            let (ours, theirs) = (lines(ours), lines(theirs));
+            for (ours, theirs) in ours.iter().zip(&theirs) {
+                assert_eq!(ours, theirs, "{args:?}");
+            }
+            assert!(!ours.is_empty() || theirs.is_empty(), "{args:?}");
+            assert!(!is_all || ours.len() == theirs.len(), "{args:?}");
         }
-        assert!(!ours.is_empty() || theirs.is_empty(), "{args:?}");
-        assert!(!is_all || ours.len() == theirs.len(), "{args:?}");
     }
 }
 
@@ -92,29 +92,6 @@ fn files_are_dumped_as_by_java() {
     let java = java_or_skip!();
     let golden = repo_root().join("integration-tests/golden/kafka-log");
     let all = files(&golden, &[".log", "index", ".snapshot"]);
-    for args in [
-        &["--files", &all, "--print-data-log"][..],
-        &["--files", &all, "--deep-iteration", "--max-bytes", "500"],
-        &[
-            "--files",
-            &all,
-            "--skip-record-metadata",
-            "--value-decoder-class",
-        ],
-        &[
-            "--files",
-            &files(&golden, &["index"]),
-            "--verify-index-only",
-        ],
-        &[
-            "--files",
-            &files(&golden, &[".index", ".timeindex"]),
-            "--index-sanity-check",
-        ],
-        &["--print-data-log"],
-    ] {
-        assert_same(java, args);
-    }
     // an index that belongs to other data, and an end that is cut off
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("00000000000000000000.log");
@@ -125,7 +102,31 @@ fn files_are_dumped_as_by_java() {
         let from = of(&format!("g-none-0/00000000000000000000.{extension}"));
         std::fs::copy(from, log.with_extension(extension)).unwrap();
     }
-    assert_same(java, &["--files", &files(dir.path(), &[".log"])]);
+    assert_same(
+        java,
+        &[
+            &["--files", &all, "--print-data-log"],
+            &["--files", &all, "--deep-iteration", "--max-bytes", "500"],
+            &[
+                "--files",
+                &all,
+                "--skip-record-metadata",
+                "--value-decoder-class",
+            ],
+            &[
+                "--files",
+                &files(&golden, &["index"]),
+                "--verify-index-only",
+            ],
+            &[
+                "--files",
+                &files(&golden, &[".index", ".timeindex"]),
+                "--index-sanity-check",
+            ],
+            &["--print-data-log"],
+            &["--files", &files(dir.path(), &[".log"])],
+        ],
+    );
     let epochs = files(&golden, &["leader-epoch-checkpoint"]);
     let epochs = by_ours(DUMP, &["--files", &epochs]).success();
     assert!(epochs.contains("\nepoch: 0 startOffset: 0\n"), "{epochs}");
@@ -212,7 +213,9 @@ fn load_is_sent_in_transactions() {
 /// Every number is `N`. The fields of JSON are sorted: each run of Java's has an order of its own.
 fn masked(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    for line in text.lines().filter(|line| !line.starts_with("[20")) {
+    // A producer reports its progress every five seconds, which only a busy machine reaches.
+    let is_compared = |line: &&str| !line.starts_with("[20") && !line.ends_with("max latency.");
+    for line in text.lines().filter(is_compared) {
         let json: Option<BTreeMap<String, serde_json::Value>> = serde_json::from_str(line).ok();
         let line = json.map_or_else(|| line.to_owned(), |fields| format!("{fields:?}"));
         let (mut shown, mut in_number) = (String::new(), false);
@@ -230,16 +233,38 @@ fn masked(text: &str) -> Vec<String> {
     lines
 }
 
-/// A broker of Apache's: both sides' tools are its clients, one after the other.
+/// Both sides' tools are clients of one broker, one after the other. Apache's tools run with Apache's broker.
 #[test]
 fn load_is_reported_as_by_java() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let connect = zookeeper.connect_string();
-    let broker = JavaBroker::start(java, "3.9.2", &dir.path().join("b"), 0, &connect, &[]);
-    let server = broker.bootstrap();
-    let payloads = dir.path().join("payloads");
+    with_apache("load-kafka-tools-3.9.2", |apache| {
+        let dir = tempfile::tempdir().unwrap();
+        let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+        let (connect, folder) = (zookeeper.connect_string(), dir.path().join("b"));
+        let logs = format!("log.dirs={}", folder.join("kafka-logs").display());
+        let lines = [
+            &logs,
+            "transaction.state.log.replication.factor=1",
+            "transaction.state.log.min.isr=1",
+            "transaction.state.log.num.partitions=5",
+        ];
+        let config = BrokerConfig::new(&folder, 0, &connect, &lines);
+        let (server, mut broker) = match apache.live() {
+            Some(&java) => {
+                let broker = JavaBroker::start(java, "3.9.2", &folder, 0, &connect, &[]);
+                (broker.bootstrap(), broker.process)
+            }
+            None => (config.bootstrap(), config.start()),
+        };
+        load(apache, dir.path(), &server);
+        let java = java_or_skip!();
+        transactions(java, &server);
+        broker.stop();
+        logs_of_internal_topics(java, dir.path());
+    });
+}
+
+fn load(apache: &Apache<'_>, dir: &Path, server: &str) {
+    let payloads = dir.join("payloads");
     std::fs::write(&payloads, "one\ntwo\n").unwrap();
     let payloads = payloads.display();
     let perf =
@@ -290,7 +315,11 @@ fn load_is_reported_as_by_java() {
             let named = finished.stdout.replace(&format!("-{side}"), "-SIDE");
             (finished.status.code(), masked(&named), finished.stderr)
         };
-        let theirs = side("java", &|main, words| by_java(java, main, words));
+        let question = format!("{main} {line}").replace(server, "SERVER");
+        let theirs = apache.answer(&question.replace(dir.to_str().unwrap(), "DIR"), |&java| {
+            let (code, lines, _) = side("java", &|main, words| by_java(java, main, words));
+            (code, lines)
+        });
         let ours = side("ours", &|main, words| by_ours(main, words));
         assert_eq!(
             (ours.0, &ours.1),
@@ -299,8 +328,6 @@ fn load_is_reported_as_by_java() {
             ours.2
         );
     }
-    transactions(java, &broker, &server);
-    logs_of_internal_topics(java, broker, dir.path());
 }
 
 /// The description of a transaction says how old it is.
@@ -315,12 +342,12 @@ fn without_duration(text: &str) -> Vec<String> {
     text.lines().map(line).collect()
 }
 
-fn transactions(java: Java, broker: &JavaBroker, server: &str) {
+fn transactions(java: Java, server: &str) {
     let source = repo_root().join("integration-tests/scenarios/kafka/InternalTopics.java");
     let mut fill = java.program("kafka-clients-3.9.2", &source);
-    fill.arg(broker.bootstrap());
+    fill.arg(server);
     run(fill, b"").success();
-    for line in [
+    let lines = [
         "list",
         "list --duration-filter 0",
         "describe --transactional-id moves",
@@ -334,43 +361,45 @@ fn transactions(java: Java, broker: &JavaBroker, server: &str) {
         "find-hanging",
         "describe",
         "",
-    ] {
-        let mut words = vec!["--bootstrap-server", server];
-        words.extend(line.split_whitespace());
-        let main = "org.apache.kafka.tools.TransactionsCommand";
-        let (theirs, ours) = (by_java(java, main, &words), by_ours(main, &words));
-        assert_eq!(
-            ours.status.code(),
-            theirs.status.code(),
-            "{line}: {}",
-            ours.stderr
-        );
-        let (our, their) = (
-            without_duration(&ours.stdout),
-            without_duration(&theirs.stdout),
-        );
+    ];
+    let main = "org.apache.kafka.tools.TransactionsCommand";
+    let args = |line: &'static str| -> Vec<&str> {
+        ["--bootstrap-server", server]
+            .into_iter()
+            .chain(line.split_whitespace())
+            .collect()
+    };
+    let outcomes = in_one_machine(java, PEER, lines.map(|line| (main, args(line), "")));
+    assert_eq!(outcomes.len(), lines.len());
+    for (line, (code, out, err)) in lines.into_iter().zip(outcomes) {
+        let ours = by_ours(main, &args(line));
+        assert_eq!(ours.status.code(), Some(code), "{line}: {}", ours.stderr);
+        let (our, their) = (without_duration(&ours.stdout), without_duration(&out));
         assert_eq!(our, their, "{line}: {}", ours.stderr);
         // Java's has its usage before it, and an advice behind it
         let why = ours.stderr.trim();
         let flat = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(
-            flat(&theirs.stderr).contains(&flat(why)),
-            "{why}\n{}",
-            theirs.stderr
-        );
+        assert!(flat(&err).contains(&flat(why)), "{why}\n{err}");
     }
 }
 
-fn logs_of_internal_topics(java: Java, mut broker: JavaBroker, dir: &Path) {
-    broker.process.stop();
-    for (topic, decoder) in [
-        ("__consumer_offsets", "--offsets-decoder"),
-        ("__transaction_state", "--transaction-log-decoder"),
-    ] {
+fn logs_of_internal_topics(java: Java, dir: &Path) {
+    let logs = |topic: &str| {
         let folders = std::fs::read_dir(dir.join("b/kafka-logs")).unwrap();
         let folders = folders.map(|entry| entry.unwrap().path());
         let of_topic = folders.filter(|path| path.display().to_string().contains(topic));
         let logs: Vec<String> = of_topic.map(|path| files(&path, &[".log"])).collect();
-        assert_same(java, &["--files", &logs.join(","), decoder]);
-    }
+        logs.join(",")
+    };
+    assert_same(
+        java,
+        &[
+            &["--files", &logs("__consumer_offsets"), "--offsets-decoder"],
+            &[
+                "--files",
+                &logs("__transaction_state"),
+                "--transaction-log-decoder",
+            ],
+        ],
+    );
 }

@@ -10,10 +10,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use harness::broker::BrokerConfig;
-use harness::java_or_skip;
-use harness::peers::{Java, JavaBroker, broker_count};
+use harness::peers::{Apache, JavaBroker, broker_count, is_full_run, with_apache};
 use harness::proc::{Finished, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// Tool, and Apache's class.
@@ -87,28 +88,60 @@ fn in_order(line: &str) -> String {
     serde_json::from_str(line).map_or_else(|_| line.to_owned(), sorted)
 }
 
-/// Java's program and ours.
-fn both(java: Java, peer: &str, classes: &[(&str, &str)], line: &str) -> [Command; 2] {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let (_, class) = classes.iter().find(|(tool, _)| *tool == words[0]).unwrap();
-    let mut javas = java.command(peer, &["-Dpeer.log=OFF"], class);
-    javas.args(&words[1..]);
-    let mut ours = Command::new(binary("kafka-tools"));
-    ours.args(&words);
-    [javas, ours]
+/// Apache's tools, and what differs between runs of a test: its folder, and the address of a server.
+struct Tools<'a> {
+    apache: &'a Apache<'a>,
+    dir: &'a Path,
+    server: &'a str,
 }
 
-/// Runs each line with both programs; where they differ.
-fn differences(java: Java, peer: &str, classes: &[(&str, &str)], lines: &[String]) -> Vec<String> {
-    let mut differences = Vec::new();
-    for line in lines {
-        let [javas, ours] = both(java, peer, classes, line);
-        let (javas, ours) = (printed(&run(javas, b"")), printed(&run(ours, b"")));
-        if javas != ours {
-            differences.push(format!("{line}\nours: {ours:#?}\nJava's: {javas:#?}"));
-        }
+/// A peer, and its classes.
+type Release = (&'static str, &'static [(&'static str, &'static str)]);
+const NEW: Release = ("kafka-3.9.2", &OF_3_9);
+const OLD: Release = ("kafka-2.7.0", &OF_2_7);
+
+impl Tools<'_> {
+    fn plain(&self, text: &str) -> String {
+        text.replace(self.dir.to_str().unwrap(), "DIR")
+            .replace(self.server, "SERVER")
     }
-    differences
+
+    /// Returns what `run` makes of Java's program and of ours.
+    fn both<T: Serialize + DeserializeOwned>(
+        &self,
+        (peer, classes): Release,
+        line: &str,
+        run: impl Fn(Command) -> T,
+    ) -> [T; 2] {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let (_, class) = classes.iter().find(|(tool, _)| *tool == words[0]).unwrap();
+        let javas = self
+            .apache
+            .answer(&format!("{peer}: {}", self.plain(line)), |java| {
+                let mut javas = java.command(peer, &["-Dpeer.log=OFF"], class);
+                javas.args(&words[1..]);
+                run(javas)
+            });
+        let mut ours = Command::new(binary("kafka-tools"));
+        ours.args(&words);
+        [javas, run(ours)]
+    }
+
+    /// Runs each line with both programs; where they differ.
+    fn differences(&self, release: Release, lines: &[String]) -> Vec<String> {
+        let mut differences = Vec::new();
+        for line in lines {
+            let [javas, ours] = self.both(release, line, |command| {
+                let (code, lines) = printed(&run(command, b""));
+                let lines: Vec<String> = lines.iter().map(|line| self.plain(line)).collect();
+                (code, lines)
+            });
+            if javas != ours {
+                differences.push(format!("{line}\nours: {ours:#?}\nJava's: {javas:#?}"));
+            }
+        }
+        differences
+    }
 }
 
 fn files(dir: &Path) -> [String; 3] {
@@ -137,7 +170,8 @@ fn create(bootstrap: &str) {
     run(command, b"").success();
 }
 
-fn of_3_9(java: Java, dir: &Path, bootstrap: &str) -> Vec<String> {
+fn of_3_9(tools: &Tools<'_>) -> Vec<String> {
+    let (dir, bootstrap) = (tools.dir, tools.server);
     create(bootstrap);
     let [moves, topics, elect] = files(dir);
     let lines = [
@@ -158,7 +192,7 @@ fn of_3_9(java: Java, dir: &Path, bootstrap: &str) -> Vec<String> {
     ];
     let server = format!("--bootstrap-server {bootstrap}");
     let lines = lines.map(|line| format!("{line} {server}"));
-    differences(java, "kafka-3.9.2", &OF_3_9, &lines)
+    tools.differences(NEW, &lines)
 }
 
 /// A topic with one partition and three records.
@@ -177,7 +211,10 @@ fn fill(bootstrap: &str) {
         "1",
     ];
     tool(&create, b"");
-    tool(&["kafka-console-producer", "--topic", "one"], b"a\nb\nc\n");
+    // Each record has a batch and a time of its own, so the size of the log and its latest record are known.
+    for record in [b"a\n", b"b\n", b"c\n"] {
+        tool(&["kafka-console-producer", "--topic", "one"], record);
+    }
 }
 
 /// The log directories that have a log of `one`, and one that has a copy that grows.
@@ -194,21 +231,16 @@ fn places(bootstrap: &str) -> (BTreeSet<String>, bool) {
     (dirs.iter().filter(has_log).map(name).collect(), is_moving)
 }
 
-/// `logs` has the log directories `a` and `b`.
-fn between_log_dirs(
-    java: Java,
-    (peer, classes): (&str, &[(&str, &str)]),
-    dir: &Path,
-    logs: &Path,
-    bootstrap: &str,
-) -> Vec<String> {
+/// The test's folder has the log directories `a` and `b`.
+fn between_log_dirs(tools: &Tools<'_>, release: Release) -> Vec<String> {
+    let (dir, bootstrap) = (tools.dir, tools.server);
     let server = format!("--bootstrap-server {bootstrap}");
     let differences = |lines: &[String]| {
         let lines: Vec<String> = lines
             .iter()
             .map(|line| format!("{line} {server}"))
             .collect();
-        differences(java, peer, classes, &lines)
+        tools.differences(release, &lines)
     };
     let shown = "kafka-log-dirs --describe --topic-list one".to_owned();
     let mut different = differences(&[shown]);
@@ -221,7 +253,7 @@ fn between_log_dirs(
         format!("--reassignment-json-file {}", path.display())
     };
     let (here, _) = places(bootstrap);
-    let all = ["a", "b"].map(|name| logs.join(name).display().to_string());
+    let all = ["a", "b"].map(|name| dir.join(name).display().to_string());
     let to = all.into_iter().find(|dir| !here.contains(dir)).unwrap();
     let file = plan(&to);
     let execute = format!("kafka-reassign-partitions --execute {file}");
@@ -235,7 +267,8 @@ fn between_log_dirs(
 }
 
 /// Where logs begin and end, and which requests are served.
-fn of_records(java: Java, dir: &Path, bootstrap: &str) -> Vec<String> {
+fn of_records(tools: &Tools<'_>) -> Vec<String> {
+    let (dir, bootstrap) = (tools.dir, tools.server);
     let path = dir.join("delete.json");
     let partition = r#"{"topic":"one","partition":0,"offset":2}"#;
     fs::write(
@@ -250,11 +283,12 @@ fn of_records(java: Java, dir: &Path, bootstrap: &str) -> Vec<String> {
         "kafka-broker-api-versions".to_owned(),
     ];
     let lines = lines.map(|line| format!("{line} --bootstrap-server {bootstrap}"));
-    differences(java, "kafka-3.9.2", &OF_3_9, &lines)
+    tools.differences(NEW, &lines)
 }
 
 /// Each change is one that may be made twice.
-fn of_configs(java: Java, bootstrap: &str) -> Vec<String> {
+fn of_configs(tools: &Tools<'_>) -> Vec<String> {
+    let bootstrap = tools.server;
     let lines = [
         "--alter --topic one --add-config retention.ms=100000,cleanup.policy=[compact,delete]",
         "--describe --topic one --all",
@@ -262,12 +296,13 @@ fn of_configs(java: Java, bootstrap: &str) -> Vec<String> {
         "--describe --entity-type brokers",
     ];
     let lines = lines.map(|line| format!("kafka-configs {line} --bootstrap-server {bootstrap}"));
-    differences(java, "kafka-3.9.2", &OF_3_9, &lines)
+    tools.differences(NEW, &lines)
 }
 
 /// Output of the endless tool, until all is compared.
-fn verification(command: Command, log: &Path) -> BTreeSet<String> {
-    let mut process = Process::spawn("kafka-replica-verification", command, log);
+fn verification(command: Command) -> BTreeSet<String> {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let mut process = Process::spawn("kafka-replica-verification", command, log.path());
     wait_until("all records to be compared", || {
         process.assert_running();
         process.log().contains("max lag is 0 for")
@@ -281,99 +316,116 @@ fn verification(command: Command, log: &Path) -> BTreeSet<String> {
         .collect()
 }
 
-fn verifications(java: Java, peer: &str, classes: &[(&str, &str)], dir: &Path, bootstrap: &str) {
+fn verifications(tools: &Tools<'_>, release: Release) {
+    let bootstrap = tools.server;
     let line = format!(
         "kafka-replica-verification --topics-include one --time -2 --report-interval-ms 200 --broker-list {bootstrap}"
     );
-    let line = match peer {
+    let line = match release.0 {
         "kafka-2.7.0" => line.replace("--topics-include", "--topic-white-list"),
         _ => line,
     };
-    let port = bootstrap.rsplit(':').next().unwrap();
-    let [javas, ours] = both(java, peer, classes, &line);
-    let javas = verification(javas, &dir.join(format!("javas-{peer}-{port}")));
-    let ours = verification(ours, &dir.join(format!("ours-{peer}-{port}")));
+    let [javas, ours] = tools.both(release, &line, verification);
     assert_eq!(ours, javas);
     assert_eq!(ours.len(), 2, "{ours:?}");
 }
 
+/// Runs `story` on a broker with two log directories: ours, and in a full run Apache's too. Apache's tools are recorded with
+/// our broker.
+fn on_each_broker(recording: &str, story: impl Fn(&Tools<'_>, bool) -> Vec<String>) {
+    let on = |apache: &Apache<'_>, java| {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
+        let (connect, folder) = (zookeeper.connect_string(), dir.join("broker"));
+        let log_dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
+        let config = BrokerConfig::new(&folder, 0, &connect, &[&log_dirs]);
+        let (server, _broker) = match java {
+            Some(java) => {
+                let broker = JavaBroker::start(java, "3.9.2", &folder, 0, &connect, &[&log_dirs]);
+                (broker.bootstrap(), broker.process)
+            }
+            None => (config.bootstrap(), config.start()),
+        };
+        let server = &server;
+        let different = story(
+            &Tools {
+                apache,
+                dir,
+                server,
+            },
+            java.is_none(),
+        );
+        assert!(different.is_empty(), "{}", different.join("\n\n"));
+    };
+    with_apache(recording, |apache| {
+        on(apache, None);
+        if let Some(&java) = apache.live().filter(|_| is_full_run()) {
+            on(apache, Some(java));
+        }
+    });
+}
+
 #[test]
 fn log_dirs_and_replicas_as_in_3_9() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let connect = |chroot| format!("{}{chroot}", server.connect_string());
-    let log_dirs = |logs: &Path| {
-        let [a, b] = ["a", "b"].map(|name| logs.join(name).display().to_string());
-        format!("log.dirs={a},{b}")
-    };
-    let (theirs_in, ours_in) = (dir.path().join("theirs"), dir.path().join("ours"));
-    let lines = log_dirs(&theirs_in);
-    let theirs = JavaBroker::start(java, "3.9.2", &theirs_in, 0, &connect("/theirs"), &[&lines]);
-    let lines = log_dirs(&ours_in);
-    let ours = BrokerConfig::new(&ours_in, 0, &connect("/ours"), &[&lines]);
-    let _ours = ours.start();
-    let mut different = Vec::new();
-    for (logs, bootstrap) in [
-        (&ours_in, ours.bootstrap()),
-        (&theirs_in, theirs.bootstrap()),
-    ] {
-        fill(&bootstrap);
-        let of_3_9: (&str, &[_]) = ("kafka-3.9.2", &OF_3_9);
-        different.extend(between_log_dirs(java, of_3_9, dir.path(), logs, &bootstrap));
-        verifications(java, "kafka-3.9.2", &OF_3_9, dir.path(), &bootstrap);
-        different.extend(of_records(java, dir.path(), &bootstrap));
-        different.extend(of_configs(java, &bootstrap));
-    }
-    // the tools of 2.7 work with a broker of ours as well
-    let of_2_7: (&str, &[_]) = ("kafka-2.7.0", &OF_2_7);
-    let bootstrap = ours.bootstrap();
-    let mut of_both = between_log_dirs(java, of_2_7, dir.path(), &ours_in, &bootstrap);
-    // 3.9 has other words for what these lines say, and so has ours
-    let older = ["started log directory move for: ", "one-0 is complete."];
-    of_both.retain(|text| !older.iter().any(|words| text.contains(words)));
-    different.extend(of_both);
-    verifications(java, "kafka-2.7.0", &OF_2_7, dir.path(), &bootstrap);
-    assert!(different.is_empty(), "{}", different.join("\n\n"));
+    on_each_broker("log-dirs-kafka-tools-3.9.2", |tools, is_our_broker| {
+        fill(tools.server);
+        let mut different = between_log_dirs(tools, NEW);
+        verifications(tools, NEW);
+        // the tools of 2.7 work with a broker of ours as well
+        if is_our_broker {
+            let mut of_both = between_log_dirs(tools, OLD);
+            // 3.9 has other words for what these lines say, and so has ours
+            let older = ["started log directory move for: ", "one-0 is complete."];
+            of_both.retain(|text| !older.iter().any(|words| text.contains(words)));
+            different.extend(of_both);
+            verifications(tools, OLD);
+        }
+        different
+    });
+}
+
+#[test]
+fn records_and_configs_as_in_3_9() {
+    on_each_broker("records-kafka-tools-3.9.2", |tools, _| {
+        fill(tools.server);
+        [of_records(tools), of_configs(tools)].concat()
+    });
 }
 
 #[test]
 fn through_brokers_as_in_3_9() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let connect = |chroot| format!("{}{chroot}", server.connect_string());
-    let theirs = dir.path().join("theirs");
-    let theirs = JavaBroker::start(java, "3.9.2", &theirs, 0, &connect("/theirs"), &[]);
-    let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), &[]);
-    let _ours = ours.start();
-    let mut different = of_3_9(java, dir.path(), &theirs.bootstrap());
-    different.extend(of_3_9(java, dir.path(), &ours.bootstrap()));
-    assert!(different.is_empty(), "{}", different.join("\n\n"));
+    on_each_broker("moves-kafka-tools-3.9.2", |tools, _| of_3_9(tools));
 }
 
 /// The controller is ours, and does what the tools of 2.7 leave in ZooKeeper.
 #[test]
 fn through_zookeeper_as_in_2_7() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let zookeeper = server.connect_string();
-    let broker = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper, &[]);
-    let _broker = broker.start();
-    create(&broker.bootstrap());
-    let [moves, topics, elect] = files(dir.path());
-    let lines = [
-        format!(
-            "kafka-reassign-partitions --generate --topics-to-move-json-file {topics} --broker-list 0"
-        ),
-        format!("kafka-reassign-partitions --execute --reassignment-json-file {moves}"),
-        format!("kafka-reassign-partitions --verify --reassignment-json-file {moves}"),
-        format!("kafka-preferred-replica-election --path-to-json-file {elect}"),
-    ];
-    let lines = lines.map(|line| format!("{line} --zookeeper {zookeeper}"));
-    let different = differences(java, "kafka-2.7.0", &OF_2_7, &lines);
-    assert!(different.is_empty(), "{}", different.join("\n\n"));
+    with_apache("moves-kafka-tools-2.7.0", |apache| {
+        let dir = tempfile::tempdir().unwrap();
+        let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+        let zookeeper = server.connect_string();
+        let broker = BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper, &[]);
+        let _broker = broker.start();
+        create(&broker.bootstrap());
+        let [moves, topics, elect] = files(dir.path());
+        let lines = [
+            format!(
+                "kafka-reassign-partitions --generate --topics-to-move-json-file {topics} --broker-list 0"
+            ),
+            format!("kafka-reassign-partitions --execute --reassignment-json-file {moves}"),
+            format!("kafka-reassign-partitions --verify --reassignment-json-file {moves}"),
+            format!("kafka-preferred-replica-election --path-to-json-file {elect}"),
+        ];
+        let lines = lines.map(|line| format!("{line} --zookeeper {zookeeper}"));
+        let different = Tools {
+            apache,
+            dir: dir.path(),
+            server: &zookeeper,
+        }
+        .differences(OLD, &lines);
+        assert!(different.is_empty(), "{}", different.join("\n\n"));
+    });
 }
 
 #[test]

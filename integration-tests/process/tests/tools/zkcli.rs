@@ -10,22 +10,21 @@ use std::time::{Duration, Instant};
 
 use harness::broker::BrokerConfig;
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, recorded, with_apache};
 use harness::proc::{Dark, Finished, binary, repo_root, run};
 use harness::zk::{ZkConfig, ZkServer};
 
 const PEER: &str = "zookeeper-3.10.0";
-/// In the place of a version of Java's: our server.
-const OURS: &str = "ours";
 
-fn start(java: Java, version: &str) -> (tempfile::TempDir, ZkServer) {
+/// Starts Apache's server of that version, or ours.
+fn start(apaches: Option<(Java, &str)>) -> (tempfile::TempDir, ZkServer) {
     let dir = tempfile::tempdir().unwrap();
     let config = ZkConfig::new(dir.path())
         .property("zookeeper.extendedTypesEnabled", "true")
         .property("zookeeper.enforceQuota", "true");
-    let server = match version {
-        OURS => config.start_ours(),
-        version => config.start_java(java, version),
+    let server = match apaches {
+        None => config.start_ours(),
+        Some((java, version)) => config.start_java(java, version),
     };
     (dir, server)
 }
@@ -49,7 +48,7 @@ fn our_cli(args: &[&str], stdin: &str) -> Finished {
 const CLOSED: &str = "WatchedEvent state:Closed ";
 
 /// Output of a program, without the parts that may differ.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
 struct Printed {
     lines: Vec<String>,
     events: Vec<String>,
@@ -165,89 +164,101 @@ fn script(version: &str) -> String {
         .collect()
 }
 
-/// Java's zkCli on Java's server, ours on another one of that kind; or, where that is our server,
-/// both of them there.
+/// Output of Java's zkCli on a new server.
+fn by_java(java: Java, version: Option<&str>, script: &str) -> Printed {
+    let (_dir, server) = start(version.map(|version| (java, version)));
+    let connect = server.connect_string();
+    printed(&java_cli(java, &["-server", &connect], script), &connect)
+}
+
+/// Output of our zkCli on a new server.
+fn by_ours(apaches: Option<(Java, &str)>, script: &str) -> Printed {
+    let (_dir, server) = start(apaches);
+    let connect = server.connect_string();
+    printed(&our_cli(&["-server", &connect], script), &connect)
+}
+
+/// Java's zkCli on Java's server, ours on another one of that kind.
 fn same_script(version: &str) {
     let java = java_or_skip!();
     let script = script(version);
-    assert!(script.lines().count() >= 100);
-    let javas_server = if version == OURS { "3.10.0" } else { version };
-    let (_dir, first) = start(java, javas_server);
-    let connect = first.connect_string();
-    let javas = printed(&java_cli(java, &["-server", &connect], &script), &connect);
-    drop(first);
-    let (_dir, second) = start(java, version);
-    let connect = second.connect_string();
-    let ours = printed(&our_cli(&["-server", &connect], &script), &connect);
-    compare(&ours, &javas, "our zkCli");
-    if version == OURS {
-        drop(second);
-        let (_dir, third) = start(java, OURS);
-        let connect = third.connect_string();
-        let crossed = printed(&java_cli(java, &["-server", &connect], &script), &connect);
-        compare(&crossed, &javas, "Java's zkCli on our server");
-    }
+    let javas = by_java(java, Some(version), &script);
+    compare(
+        &by_ours(Some((java, version)), &script),
+        &javas,
+        "our zkCli",
+    );
 }
 
 #[test]
+#[ignore = "a further server for script_prints_the_same_on_our_server"]
 fn script_prints_the_same_on_java_3_10() {
     same_script("3.10.0");
 }
 
 #[test]
+#[ignore = "a further server for script_prints_the_same_on_our_server"]
 fn script_prints_the_same_on_java_3_6() {
     same_script("3.6.2");
 }
 
+/// Both programs print on our server what Java's prints on Java's.
 #[test]
 fn script_prints_the_same_on_our_server() {
-    same_script(OURS);
+    let script = script("3.10.0");
+    assert!(script.lines().count() >= 100);
+    let javas = recorded("script-zkcli-3.10.0", &script, |java| {
+        by_java(java, Some("3.10.0"), &script)
+    });
+    compare(&by_ours(None, &script), &javas, "our zkCli");
+    let crossed = by_java(java_or_skip!(), None, &script);
+    compare(&crossed, &javas, "Java's zkCli on our server");
 }
 
 #[test]
 fn odd_input_prints_the_same() {
-    let java = java_or_skip!();
     let file = repo_root().join("integration-tests/scenarios/zkcli-odd.txt");
     let script = std::fs::read_to_string(file).unwrap();
-    let (_dir, first) = start(java, "3.10.0");
-    let connect = first.connect_string();
-    let javas = printed(&java_cli(java, &["-server", &connect], &script), &connect);
-    drop(first);
-    let (_dir, second) = start(java, OURS);
-    let connect = second.connect_string();
-    let ours = printed(&our_cli(&["-server", &connect], &script), &connect);
+    let javas = recorded("odd-input-zkcli-3.10.0", &script, |java| {
+        by_java(java, Some("3.10.0"), &script)
+    });
+    let ours = by_ours(None, &script);
     compare(&ours, &javas, "our zkCli");
     assert!(ours.closed, "the end of its session");
 }
 
 #[test]
 fn single_commands_print_and_exit_the_same() {
-    let java = java_or_skip!();
-    let (_dir, server) = start(java, "3.10.0");
-    let connect = server.connect_string();
-    let chroot = format!("{connect}/chroot");
-    for args in [
-        &["-server", &connect, "create", "/chroot", "two words"][..],
-        &["-server", &connect, "get", "/chroot"],
-        &["-server", &connect, "-waitforconnection", "ls", "-R", "/"],
-        &["-server", &chroot, "get", "/"],
-        &["-server", &connect, "ls", "/nonode"],
-        &["-server", &connect, "history"],
-        &["-server", &connect, "nosuch"],
-        &["-server", &connect, "-r", "-timeout", "5000", "stat"],
-    ] {
-        let javas = printed(&java_cli(java, args, ""), &connect);
-        if args.contains(&"create") {
-            our_cli(&["-server", &connect, "delete", "/chroot"], "");
+    with_apache("single-commands-zkcli-3.10.0", |apache| {
+        let (_dir, server) = start(apache.live().map(|&java| (java, "3.10.0")));
+        let connect = server.connect_string();
+        let chroot = format!("{connect}/chroot");
+        for args in [
+            &["-server", &connect, "create", "/chroot", "two words"][..],
+            &["-server", &connect, "get", "/chroot"],
+            &["-server", &connect, "-waitforconnection", "ls", "-R", "/"],
+            &["-server", &chroot, "get", "/"],
+            &["-server", &connect, "ls", "/nonode"],
+            &["-server", &connect, "history"],
+            &["-server", &connect, "nosuch"],
+            &["-server", &connect, "-r", "-timeout", "5000", "stat"],
+        ] {
+            let question = args.join(" ").replace(&connect, "HOST");
+            let javas = apache.answer(&question, |&java| {
+                printed(&java_cli(java, args, ""), &connect)
+            });
+            if args.contains(&"create") {
+                our_cli(&["-server", &connect, "delete", "/chroot"], "");
+            }
+            let mut ours = printed(&our_cli(args, ""), &connect);
+            // Java prints them on another thread, which a quick command does not wait for. Some ask no server, and end
+            // before or after the session stands.
+            if javas.events.is_empty() || args.contains(&"history") || args.contains(&"nosuch") {
+                ours.events.clone_from(&javas.events);
+            }
+            compare(&ours, &javas, &args.join(" "));
         }
-        let mut ours = printed(&our_cli(args, ""), &connect);
-        // Java prints them on another thread, which a quick command does not wait for. Some ask no server, and end
-        // before or after the session stands.
-        if javas.events.is_empty() || args.contains(&"history") || args.contains(&"nosuch") {
-            ours.events.clone_from(&javas.events);
-        }
-        compare(&ours, &javas, &args.join(" "));
-    }
+    });
 }
 
 #[test]
@@ -362,15 +373,10 @@ fn old_names_of_commands_do_what_they_did() {
 /// Kafka ships no JLine: scripts pipe commands into its shell and take the lines that are answers.
 #[test]
 fn piped_commands_of_kafkas_shell_get_no_prompts() {
-    let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(dir.path()).start_ours();
     let connect = server.connect_string();
     let commands = "create /a x\nls /\nget /a\nset /a \\y\nget /a\ndelete /a";
-    let class = "org.apache.zookeeper.ZooKeeperMain";
-    let mut command = java.command("kafka-3.9.2", &["-Dpeer.log=OFF"], class);
-    command.args(["-server", &connect]);
-    let javas = run(command, commands.as_bytes());
     let ours = our_cli(&["-noprompt", "-server", &connect], commands);
     let lines = |finished: &Finished| -> Vec<String> {
         let lines = printed(finished, &connect).lines.into_iter();
@@ -380,8 +386,14 @@ fn piped_commands_of_kafkas_shell_get_no_prompts() {
         lines(&ours).contains(&"[a, zookeeper]".to_owned()),
         "{ours:?}"
     );
-    assert_eq!(lines(&ours), lines(&javas));
-    assert_eq!(ours.status.code(), javas.status.code());
+    let javas = recorded("pipe-zookeeper-shell-3.9.2", commands, |java| {
+        let class = "org.apache.zookeeper.ZooKeeperMain";
+        let mut command = java.command("kafka-3.9.2", &["-Dpeer.log=OFF"], class);
+        command.args(["-server", &connect]);
+        let finished = run(command, commands.as_bytes());
+        (lines(&finished), finished.status.code())
+    });
+    assert_eq!((lines(&ours), ours.status.code()), javas);
 }
 
 /// A path may have such characters, and a command has none.

@@ -78,7 +78,7 @@ fn servers_have_addresses_of_ipv6() {
     ensemble.wait_serving();
     serves(&ensemble, "second");
     ensemble.kill(1);
-    ensemble.start(3, JAVA39);
+    ensemble.start(3, JAVA39.or_ours());
     assert_eq!(ensemble.wait_serving(), 2);
     serves(&ensemble, "third");
 }
@@ -95,7 +95,7 @@ fn names_are_looked_up_at_every_dial() {
     let in_vain = [
         // a leader of ours keeps dialling it
         (
-            [JAVA39, OURS, OURS],
+            [JAVA39.or_ours(), OURS, OURS],
             "can't be reached in time: zk3:2888 (10.77.0.9): no answer in 2000 ms",
         ),
         // one of Java's does not
@@ -204,7 +204,8 @@ fn an_address_that_a_reconfiguration_brings_is_used() {
     let net = ensemble.net().unwrap();
     net.join_second().unwrap();
     let addresses: Vec<[IpAddr; 2]> = (1..=3).map(|id| [net.addr(id), net.second(id)]).collect();
-    ensemble.start_all(&[OURS, JAVA39, OURS]);
+    ensemble.start_all(&[OURS, JAVA39.or_ours(), OURS]);
+
     for (id, [first, second]) in (1..).zip(&addresses) {
         let line =
             format!("server.{id}={first}:2888:3888|{second}:2888:3888:participant;0.0.0.0:2181");
@@ -247,7 +248,7 @@ fn a_server_may_listen_on_all_addresses() {
         let own = if id == 2 { "127.0.1.1" } else { "10.77.0.2" };
         ensemble.names(id, &format!("{own} zk2\n"));
     }
-    ensemble.start_all_led_by_highest(&[JAVA36, OURS, OURS]);
+    ensemble.start_all_led_by_highest(&[JAVA36.or_ours(), OURS, OURS]);
     serves(&ensemble, "first");
     ensemble.wait_level();
     // The server does not take itself for a stranger when it checks what listens at its address.

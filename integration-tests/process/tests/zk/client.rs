@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, first_or_all, leading_or_all};
 use harness::zk::{ZkConfig, ZkServer};
 use proto::zk::ErrorCode;
 use proto::zk::watch::EventType;
@@ -194,7 +194,7 @@ async fn watches(zk: &ZkClient, events: &mut ZkEvents) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn every_operation_on_every_server() {
     let java = java_or_skip!();
-    for version in ["3.6.2", "3.9.5", "ours"] {
+    for version in leading_or_all(2, ["ours", "3.9.5", "3.6.2"]) {
         let dir = tempfile::tempdir().unwrap();
         let config = ZkConfig::new(dir.path()).property("zookeeper.extendedTypesEnabled", "true");
         let server = start(&config, java, version);
@@ -224,7 +224,7 @@ async fn every_operation_on_every_server() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn operations_of_3_4_and_watches_across_restarts() {
     let java = java_or_skip!();
-    for version in ["3.4.14", "3.9.5", "ours"] {
+    for version in first_or_all(["ours", "3.9.5", "3.4.14"]) {
         let dir = tempfile::tempdir().unwrap();
         let config = ZkConfig::new(dir.path());
         let mut server = start(&config, java, version);
@@ -274,7 +274,7 @@ async fn operations_of_3_4_and_watches_across_restarts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_session_is_taken_up_and_expires() {
     let java = java_or_skip!();
-    for version in ["3.9.5", "ours"] {
+    for version in first_or_all(["ours", "3.9.5"]) {
         let dir = tempfile::tempdir().unwrap();
         let server = start(&ZkConfig::new(dir.path()), java, version);
         taken_up(&server.connect_string()).await;

@@ -8,7 +8,7 @@
 
 use std::path::{Path, PathBuf};
 
-use harness::java_or_skip;
+use harness::peers::recorded;
 use harness::proc::{repo_root, run};
 use zk_server::config::{Config, JvmFlags, load};
 
@@ -242,7 +242,6 @@ fn texts() -> Vec<String> {
 
 #[test]
 fn zoo_cfg_is_read_as_java_reads_it() {
-    let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
     let texts = texts();
     let files: Vec<PathBuf> = (0..texts.len())
@@ -254,15 +253,19 @@ fn zoo_cfg_is_read_as_java_reads_it() {
         std::fs::write(data.join("myid"), "1\n").unwrap();
         std::fs::write(file, format!("dataDir={}\n{text}\n", data.display())).unwrap();
     }
-    let source = repo_root().join("integration-tests/scenarios/zookeeper/ReadConfig.java");
-    let mut program = java.program("zookeeper-3.10.0", &source);
-    program.args(&files);
-    let output = run(program, b"").success();
-    let javas: Vec<&str> = output.lines().filter(|l| !l.contains(" - ")).collect();
-    assert_eq!(javas.len(), texts.len(), "{output}");
+    let without_dir = |line: &str| line.replace(dir.path().to_str().unwrap(), "DIR");
+    let javas = recorded("zoo-cfg-zookeeper-3.10.0", &texts.join("\0"), |java| {
+        let source = repo_root().join("integration-tests/scenarios/zookeeper/ReadConfig.java");
+        let mut program = java.program("zookeeper-3.10.0", &source);
+        program.args(&files);
+        let output = run(program, b"").success();
+        let lines = output.lines().filter(|l| !l.contains(" - "));
+        lines.map(without_dir).collect::<Vec<_>>()
+    });
+    assert_eq!(javas.len(), texts.len(), "{javas:#?}");
     let mut differences = Vec::new();
     for ((file, text), java) in files.iter().zip(&texts).zip(javas) {
-        let ours = ours(file);
+        let ours = without_dir(&ours(file));
         if ours != java {
             differences.push(format!("{text:?}\n  Java {java}\n  ours {ours}"));
         }

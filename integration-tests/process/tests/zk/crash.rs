@@ -13,6 +13,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use harness::java_or_skip;
+use harness::peers::{first_or_all, is_full_run, leading_or_all};
 use harness::proc::{BadDisk, run, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::oracle::{Acls, Request, SUPER_DIGEST};
@@ -121,6 +122,10 @@ fn killed_at_random_nothing_acknowledged_is_lost() {
     assert!(done.iter().sum::<u64>() > 0, "nothing was ever written");
     let expected = dump(&server);
     server.process.kill();
+
+    if !is_full_run() {
+        return;
+    }
     let java = java_or_skip!();
     for version in ["3.6.2", "3.9.5"] {
         let copy = dir.path().join(version);
@@ -135,9 +140,17 @@ fn killed_at_random_nothing_acknowledged_is_lost() {
 /// Clients go on from `done` until the server is killed at a random moment; what each has had acknowledged.
 fn killed_while_written(server: &mut ZkServer, done: &[u64], rng: &mut Rng) -> Vec<u64> {
     let addr = server.addr();
+    let zxid = || {
+        let srvr = server.four_letter("srvr");
+        let hex = srvr.lines().find_map(|line| line.strip_prefix("Zxid: 0x"));
+        u64::from_str_radix(hex.unwrap(), 16).unwrap()
+    };
+    // Each writer opens a session, and one of them has been answered when it writes beyond its window.
+    let busy = zxid() + done.len() as u64 * (1 + WINDOW);
     let write = |(writer, &from)| std::thread::spawn(move || write_on(addr, writer, from));
     let writers: Vec<_> = done.iter().enumerate().map(write).collect();
-    std::thread::sleep(Duration::from_millis(30 + rng.below(400) as u64));
+    wait_until("a change to be acknowledged", || zxid() > busy);
+    std::thread::sleep(Duration::from_millis(rng.below(200) as u64));
     server.process.kill();
     writers.into_iter().map(|w| w.join().unwrap()).collect()
 }
@@ -153,9 +166,9 @@ fn killed_server_leaves_a_folder_that_the_other_kind_opens() {
     let config = config(&dir.path().join("zk"));
     let mut done = [0; WRITERS];
     let turns = [
-        "ours", "3.6.2", "ours", "3.9.5", "ours", "3.6.2", "ours", "3.9.5",
+        "ours", "3.9.5", "ours", "3.6.2", "ours", "3.9.5", "ours", "3.6.2",
     ];
-    for (turn, version) in turns.into_iter().enumerate() {
+    for (turn, version) in leading_or_all(3, turns).into_iter().enumerate() {
         let mut server = match version {
             "ours" => config.start_ours(),
             _ => config.start_java(java, version),
@@ -197,7 +210,8 @@ fn a_log_without_records_keeps_no_server_from_starting() {
     });
     server.process.kill();
     assert!(!client.join().unwrap());
-    for version in ["3.6.2", "3.9.5"] {
+
+    for version in first_or_all(["3.9.5", "3.6.2"]) {
         let copy = dir.path().join(version);
         let theirs = self::config(&copy);
         copy_folder(&config.data_dir(), &theirs.data_dir());
@@ -298,10 +312,8 @@ fn one_folder_served_in_turn_by_java_and_ours() {
         .property("zookeeper.extendedTypesEnabled", "true")
         .property("znode.container.checkIntervalMs", "3600000");
     let mut expected: Option<String> = None;
-    for (turn, version) in ["3.6.2", "ours", "3.9.5", "ours", "3.6.2", "3.9.5", "ours"]
-        .into_iter()
-        .enumerate()
-    {
+    let turns = ["3.6.2", "ours", "3.9.5", "ours", "3.6.2", "3.9.5", "ours"];
+    for (turn, version) in leading_or_all(4, turns).into_iter().enumerate() {
         let mut server = match version {
             "ours" => config.start_ours(),
             _ => config.start_java(java, version),

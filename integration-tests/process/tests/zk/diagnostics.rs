@@ -7,14 +7,14 @@
 )]
 
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use harness::proc::{Finished, Port, Process, binary, repo_root, run, skipped, wait_until};
+use harness::proc::{Finished, Port, Process, binary, repo_root, run, shim, skipped, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, reconfig};
 use harness::{java_or_skip, netns};
 use proto::jute::Jute;
@@ -246,7 +246,8 @@ fn a_server_whose_quorum_port_a_stranger_has_does_not_stand_for_election() {
     let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
     let port = ensemble.ports(3)[1];
     let stranger = Stranger::at(port, true);
-    let leader = ensemble.start_all(&[OURS, Kind::Java("3.9.5"), OURS]);
+    let kinds = [OURS, Kind::Java("3.9.5").or_ours(), OURS];
+    let leader = ensemble.start_all(&kinds);
     assert_ne!(leader, 3);
     let line = wait_line(&ensemble, 3, &["This server could not lead"]);
     assert!(line.contains(&format!("127.0.0.1:{port}")), "{line}");
@@ -261,7 +262,7 @@ fn a_server_whose_quorum_port_a_stranger_has_does_not_stand_for_election() {
     assert_eq!(count(&ensemble, 3, "a new election follows"), 1, "once");
     drop(stranger);
     wait_line(&ensemble, 3, &["this server can lead"]);
-    ensemble.start(leader, [OURS, Kind::Java("3.9.5")][leader - 1]);
+    ensemble.start(leader, kinds[leader - 1]);
     ensemble.wait_serving();
     ensemble.kill(other);
     assert_eq!(ensemble.wait_serving(), 3, "it can lead now");
@@ -552,17 +553,6 @@ fn create(client: &mut ZkClient, path: &str) {
     client.must(OpCode::Create, &request);
 }
 
-/// A shared library that makes a server's disk slow and its clock jump.
-fn weather(dir: &Path) -> PathBuf {
-    let library = dir.join("libweather.so");
-    let source = repo_root().join("integration-tests/shims/weather.rs");
-    let mut command = Command::new("rustc");
-    command.args(["--edition", "2024", "--crate-type", "cdylib", "-O", "-o"]);
-    command.arg(&library).arg(source);
-    run(command, b"").success();
-    library
-}
-
 #[test]
 fn a_slow_disk_and_a_clock_that_jumps_are_logged() {
     let dir = tempfile::tempdir().unwrap();
@@ -571,7 +561,7 @@ fn a_slow_disk_and_a_clock_that_jumps_are_logged() {
     let mut command = Command::new(binary("zk-server"));
     command.arg(config.write()).current_dir(dir.path());
     command.env_remove("SERVER_JVMFLAGS").env_remove("JVMFLAGS");
-    command.env("LD_PRELOAD", weather(dir.path()));
+    command.env("LD_PRELOAD", shim("weather", dir.path()));
     command.env("SLOW_DISK", &slow).env("SET_CLOCK", &clock);
     let server = Process::spawn("zk-server", command, &dir.path().join("server.log"));
     let mut client = None;

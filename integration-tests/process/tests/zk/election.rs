@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{Port, TEST_TIMEOUT, wait_until};
 use harness::zk::{Ensemble, Kind};
 use proto::quorum::PeerState;
@@ -259,7 +260,7 @@ fn a_port_that_is_taken_is_reported_with_what_to_do() {
 #[test]
 fn votes_are_counted_by_apaches_servers_and_theirs_by_ours() {
     let java = java_or_skip!();
-    for version in ["3.4.14", "3.6.2", "3.9.5"] {
+    for version in first_or_all(["3.9.5", "3.6.2", "3.4.14"]) {
         let dir = tempfile::tempdir().unwrap();
         let ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         let mut ensemble = ensemble.java_option("-Dpeer.log=INFO");
@@ -283,9 +284,10 @@ fn votes_are_counted_by_apaches_servers_and_theirs_by_ours() {
 
 /// Ours has the highest id: it dials, and Apache's servers count its vote for themselves.
 #[test]
+#[ignore = "a further mixture of votes_are_counted_by_apaches_servers_and_theirs_by_ours"]
 fn a_vote_of_the_highest_id_is_counted_too() {
     let java = java_or_skip!();
-    for version in ["3.4.14", "3.6.2", "3.9.5"] {
+    for version in first_or_all(["3.9.5", "3.6.2", "3.4.14"]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         let view = view_of(&ensemble, 3);

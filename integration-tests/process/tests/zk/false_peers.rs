@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{BadDisk, Process, TEST_TIMEOUT, binary, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind};
@@ -381,11 +382,11 @@ fn has_kept(files: &Path) -> bool {
 #[test]
 fn newleader_ack_implies_synced_history_except_3_6_2() {
     let java = java_or_skip!();
-    for (kind, keeps) in [
+    for (kind, keeps) in first_or_all([
         (OURS, true),
         (Kind::Java("3.9.5"), true),
         (Kind::Java("3.6.2"), false),
-    ] {
+    ]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         let (listener, peers) = false_quorum(&ensemble);
@@ -407,7 +408,7 @@ fn newleader_ack_implies_synced_history_except_3_6_2() {
 #[test]
 fn a_folder_whose_epoch_is_behind_its_log_is_started_from_by_all() {
     let java = java_or_skip!();
-    for kind in [OURS, Kind::Java("3.9.5"), Kind::Java("3.6.2")] {
+    for kind in first_or_all([OURS, Kind::Java("3.9.5"), Kind::Java("3.6.2")]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         let (listener, peers) = false_quorum(&ensemble);

@@ -209,7 +209,7 @@ fn leader_of_apaches_passes_over_a_full_disk() {
     let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
     ensemble.own_line(1, ALWAYS_FULL);
     let version = Kind::Java("3.9.5");
-    let leader = ensemble.start_all_led_by_highest(&[Kind::Ours, version, version]);
+    let leader = ensemble.start_all_led_by_highest(&[Kind::Ours, version.or_ours(), version]);
     assert_ne!(leader, 1);
     wait_until("the disk to be full", || {
         ensemble

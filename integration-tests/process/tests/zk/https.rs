@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use harness::certificates::Authority;
-use harness::java_or_skip;
+use harness::peers::{Java, recorded};
 use harness::proc::{Port, binary, run, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 use proto::zk::OpCode;
@@ -110,7 +110,6 @@ const RUOK: &str = "/commands/ruok";
 
 #[test]
 fn admin_server_with_tls_answers_as_java() {
-    let java = java_or_skip!();
     let lab = Lab::new();
     let trusted = format!(
         "ssl.trustStore.location={}",
@@ -124,11 +123,11 @@ fn admin_server_with_tls_answers_as_java() {
         "authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
         &trusted,
     ];
-    let answers = [true, false].map(|is_java| {
-        let config = lab.admin_config(&is_java.to_string(), &lines);
-        let server = match is_java {
-            true => config.start_java(java, "3.9.5"),
-            false => config.start_ours(),
+    let answers = |java: Option<Java>| {
+        let config = lab.admin_config(&java.is_some().to_string(), &lines);
+        let server = match java {
+            Some(java) => config.start_java(java, "3.9.5"),
+            None => config.start_ours(),
         };
         lab.wait_port();
         let acl = vec![Acl::new(perms::ALL, Id::new("x509", "CN=admin"))];
@@ -159,9 +158,14 @@ fn admin_server_with_tls_answers_as_java() {
             lab.status("http", "/commands/snapshot", &["-H", "Authorization: x509"]),
         ];
         (statuses, strict.map(str::to_owned))
+    };
+    let questions = lines[..lines.len() - 1].join("\n");
+    let theirs = recorded("https-zookeeper-3.9.5", &questions, |java| {
+        answers(Some(java))
     });
-    assert_eq!(answers[0], answers[1]);
-    assert_eq!(answers[1].0, [200, 200, 0, 0, 200, 403, 401]);
+    let ours = answers(None);
+    assert_eq!(theirs, ours);
+    assert_eq!(ours.0, [200, 200, 0, 0, 200, 403, 401]);
 }
 
 #[test]

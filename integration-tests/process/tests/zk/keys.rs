@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use harness::java_or_skip;
+use harness::peers::recorded;
 use harness::proc::{Port, TEST_TIMEOUT, binary, run, skipped, wait_until};
 use harness::zk::{Load, ZkClient, ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
@@ -587,15 +587,14 @@ fn audited(server: &ZkServer) -> Vec<String> {
 
 #[test]
 fn the_audit_log_is_that_of_java() {
-    let java = java_or_skip!();
-    let [theirs, ours] = [true, false].map(|javas| {
-        let case = Case::new(&["audit.enable=true"]);
+    let lines = ["audit.enable=true"];
+    let theirs = recorded("audit-zookeeper-3.10.0", lines[0], |java| {
+        let case = Case::new(&lines);
         let config = case.config.property("peer.log", "INFO");
-        audited(&match javas {
-            true => config.start_java(java, "3.10.0"),
-            false => config.start_ours(),
-        })
+        audited(&config.start_java(java, "3.10.0"))
     });
+    let (_case, server) = Case::serving(&lines);
+    let ours = audited(&server);
     assert_eq!(theirs, ours, "Apache's server, then ours");
 }
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run};
 use harness::proc::{TEST_TIMEOUT, wait_until};
 use harness::zk::{Ensemble, Kind, Learner, Load, ZkClient, check};
 use proto::quorum::{Address, InitialMessage, Notification, PacketType};
@@ -128,7 +128,9 @@ fn one_of_two_of(
 #[test]
 fn votes_are_repeated_as_often_as_configured() {
     votes_are_repeated(None);
-    votes_are_repeated(Some(java_or_skip!()));
+    if is_full_run() {
+        votes_are_repeated(Some(java_or_skip!()));
+    }
 }
 
 fn votes_are_repeated(java: Option<Java>) {
@@ -205,7 +207,9 @@ fn a_follower_dials_its_leader_as_often_as_configured() {
 fn connections_of_the_election_port_obey_their_options() {
     one_whose_queue_is_full_is_left();
     election_sockets_obey(None);
-    election_sockets_obey(Some(java_or_skip!()));
+    if is_full_run() {
+        election_sockets_obey(Some(java_or_skip!()));
+    }
 }
 
 fn election_sockets_obey(java: Option<Java>) {
@@ -282,6 +286,9 @@ fn the_election_port_is_tried_as_often_as_configured() {
         assert_eq!(log.matches("cannot bind the election port").count(), 1);
     }
     drop(ensemble);
+    if !is_full_run() {
+        return;
+    }
     // Apache's ends the same.
     let (ensemble, kind) = members(&dir.path().join("java"), Some(java_or_skip!()), 2, 0);
     let mut ensemble = ensemble.line("electionPortBindRetry=2");
@@ -362,7 +369,9 @@ fn learners_are_synchronised_as_configured() {
 
     learners_get_what_they_lack(None);
     // Apache's leader finishes such a small sync at once, so `zk_limits_java` sends more to test its limits.
-    learners_get_what_they_lack(Some(java_or_skip!()));
+    if is_full_run() {
+        learners_get_what_they_lack(Some(java_or_skip!()));
+    }
 }
 
 fn learners_get_what_they_lack(java: Option<Java>) {

@@ -1,5 +1,5 @@
-//! Limits between the servers of an ensemble with one of Apache's at the other end: timeouts, how many learners are
-//! synchronized at a time, the options of their sockets, and what ours logs about a peer that wants TLS or SASL.
+//! Limits between the servers of an ensemble, in a full run also with one of Apache's at the other end: timeouts, how many
+//! learners are synchronized at a time, the options of their sockets, and what ours logs about a peer that wants TLS or SASL.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, first_or_all};
 use harness::proc::{Port, Socket, skipped, wait_until};
 use harness::zk::{Ensemble, Kind, Learner, ZkClient};
 use proto::quorum::PacketType;
@@ -20,8 +20,10 @@ use proto::zk::request::CreateRequest;
 
 const OURS: Kind = Kind::Ours;
 const JAVA: Kind = Kind::Java("3.9.5");
-/// Either leads the other.
-const PAIRS: [[Kind; 2]; 2] = [[JAVA, OURS], [OURS, JAVA]];
+/// A learner and its leader. In a full run either kind leads the other.
+fn pairs() -> Vec<[Kind; 2]> {
+    first_or_all([[OURS, OURS], [JAVA, OURS], [OURS, JAVA]])
+}
 
 fn connect(ensemble: &Ensemble, id: usize) -> ZkClient {
     ensemble.connect(id, 60_000)
@@ -48,7 +50,7 @@ fn fill(client: &mut ZkClient, name: &str) {
 #[test]
 fn an_observer_comes_in_when_there_is_a_place() {
     let java = java_or_skip!();
-    for [observer, leader] in PAIRS {
+    for [observer, leader] in pairs() {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 1, 2)
             .java(java)
@@ -117,7 +119,7 @@ fn comes_in_after(
 #[test]
 fn stalled_learner_is_dropped_and_returns() {
     let java = java_or_skip!();
-    for [other, leader] in PAIRS {
+    for [other, leader] in pairs() {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0)
             .java(java)
@@ -185,7 +187,7 @@ fn correct_port(ensemble: &mut Ensemble, kind: Kind) {
 #[test]
 fn no_server_waits_beyond_init_limit() {
     let java = java_or_skip!();
-    for kinds in PAIRS {
+    for kinds in pairs() {
         let dir = tempfile::tempdir().unwrap();
         let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = silent.local_addr().unwrap().port();
@@ -209,7 +211,7 @@ fn a_leader_that_cannot_be_reached_is_left_and_knows_it() {
         "connectToLearnerMasterLimit=3",
         "leader.maxTimeToWaitForEpoch=300",
     ];
-    for kinds in PAIRS {
+    for kinds in pairs() {
         let dir = tempfile::tempdir().unwrap();
         let nobody = Port::reserve();
         let mut ensemble = start_with_wrong_port(dir.path(), java, kinds, nobody.number(), &lines);
@@ -234,7 +236,7 @@ fn a_leader_that_cannot_be_reached_is_left_and_knows_it() {
 #[test]
 fn each_end_delays_small_packets_as_configured() {
     let java = java_or_skip!();
-    for kinds in PAIRS {
+    for kinds in pairs() {
         for [of_follower, of_leader] in [[true, false], [false, true]] {
             let dir = tempfile::tempdir().unwrap();
             let mut ensemble = Ensemble::local(dir.path(), 2, 0).java(java);

@@ -1,7 +1,7 @@
 //! Clients of ensembles of ours and Apache's: sessions that move between them, local sessions, and
 //! members that join, change and leave while it asks any of them.
 //!
-//! A choice of compositions by seed (`TEST_SEED`); `ENSEMBLES=all` runs every one.
+//! The seed (`TEST_SEED`) chooses the place of one server of Apache's. A full run has all compositions.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -12,7 +12,7 @@
 use std::path::Path;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run};
 use harness::proc::wait_until;
 use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind, ZkClient, reconfig};
@@ -27,12 +27,14 @@ const JAVA39: Kind = Kind::Java("3.9.5");
 const TIMEOUT: i32 = 60_000;
 
 fn choice(all: &[[Kind; 4]]) -> Vec<[Kind; 4]> {
-    if std::env::var("ENSEMBLES").as_deref() == Ok("all") {
+    if is_full_run() {
         return all.to_vec();
     }
     let seed = seed();
     println!("TEST_SEED={seed}");
-    vec![all[Rng::new(seed).below(all.len())]]
+    let mut kinds = [OURS; 4];
+    kinds[Rng::new(seed).below(kinds.len())] = JAVA39;
+    vec![kinds]
 }
 
 fn named(kinds: &[Kind]) -> String {

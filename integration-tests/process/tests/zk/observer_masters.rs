@@ -10,7 +10,7 @@
 use std::path::Path;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, leading_or_all};
 use harness::proc::wait_until;
 use harness::zk::{Ensemble, Kind, Load, ZkClient, check};
 use proto::jute::Jute;
@@ -144,6 +144,7 @@ fn observers_live_on_followers() {
 
 /// Tests the first version that has masters of observers.
 #[test]
+#[ignore = "a further version of observers_live_on_followers"]
 fn observers_live_on_followers_of_3_6() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
@@ -167,7 +168,7 @@ fn an_observer_without_sync_keeps_no_log() {
 #[test]
 fn an_observer_without_sync_lives_on_apaches_leader() {
     let java = java_or_skip!();
-    keeps_no_log(&[JAVA39, OURS, JAVA39], Some(java));
+    keeps_no_log(&leading_or_all(2, [JAVA39, OURS, JAVA39]), Some(java));
 }
 
 /// Each of these but the first, which leads.

@@ -13,7 +13,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use harness::java_or_skip;
+use harness::peers::{Java, recorded, with_apache};
 use harness::proc::{Port, TEST_TIMEOUT, binary, exchange, repo_root, run, wait_until};
 use harness::prometheus;
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer, masked, shape};
@@ -21,7 +21,7 @@ use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::acl::Acl;
 use proto::zk::request::{CreateRequest, PathWatchRequest};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const VERSION: &str = "3.10.0";
 
@@ -67,94 +67,90 @@ fn lines(word: &str, text: &str) -> Vec<String> {
     lines
 }
 
-fn names<'a>(text: &'a str, separator: &str) -> BTreeSet<&'a str> {
+fn names(text: &str, separator: &str) -> BTreeSet<String> {
     let lines = text.lines().filter_map(|line| line.split_once(separator));
-    lines.map(|(name, _)| name).collect()
+    lines.map(|(name, _)| name.to_owned()).collect()
 }
 
 #[test]
 fn four_letter_words_answer_as_java() {
-    let java = java_or_skip!();
-    let (theirs, ours) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let theirs = ZkConfig::new(theirs.path()).start_java(java, VERSION);
-    let ours_dir = ours;
-    let ours = ZkConfig::new(ours_dir.path()).start_ours();
-    let _clients = (busy_client(&theirs), busy_client(&ours));
-    for word in [
-        "conf",
-        "cons",
-        "dump",
-        "gtmk",
-        "ruok",
-        "srvr",
-        "stat",
-        "wchc",
-        "wchp",
-        "wchs",
-        "isro",
-        "hash",
-        "dirs",
-        "crst",
-        "srst",
-        "stmk\0\0\0\0\0\0\0\x07",
-        "gtmk",
-        "abcd",
-    ] {
-        let (java, ours) = (theirs.four_letter(word), ours.four_letter(word));
-        assert_eq!(
-            lines(word, &java),
-            lines(word, &ours),
-            "{word}\n{java}\n{ours}"
-        );
-        assert_eq!(java.ends_with('\n'), ours.ends_with('\n'), "{word}");
-    }
-    let (java, ours) = (theirs.four_letter("envi"), ours.four_letter("envi"));
-    // Until 3.10 Java called its memory that of the system.
-    let ours = names(&ours, "=").into_iter();
-    let ours = ours.filter(|name| !name.starts_with("os.memory."));
-    assert_eq!(names(&java, "="), ours.collect());
-    drop(_clients);
+    with_apache("four-letter-words-zookeeper-3.10.0", |apache| {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let theirs = apache.start(|&java| ZkConfig::new(dirs[0].path()).start_java(java, VERSION));
+        let ours = ZkConfig::new(dirs[1].path()).start_ours();
+        let _clients = (theirs.start(busy_client), busy_client(&ours));
+        for word in [
+            "conf",
+            "cons",
+            "dump",
+            "gtmk",
+            "ruok",
+            "srvr",
+            "stat",
+            "wchc",
+            "wchp",
+            "wchs",
+            "isro",
+            "hash",
+            "dirs",
+            "crst",
+            "srst",
+            "stmk\0\0\0\0\0\0\0\x07",
+            "gtmk",
+            "abcd",
+        ] {
+            let ask = |server: &ZkServer| {
+                let text = server.four_letter(word);
+                (lines(word, &text), text.ends_with('\n'))
+            };
+            assert_eq!(theirs.answer(word, ask), ask(&ours), "{word}");
+        }
+        let envi = |server: &ZkServer| names(&server.four_letter("envi"), "=");
+        let mut ours = envi(&ours);
+        // Until 3.10 Java called its memory that of the system.
+        ours.retain(|name| !name.starts_with("os.memory."));
+        assert_eq!(theirs.answer("envi", envi), ours);
+    });
 }
 
 #[test]
 fn mntr_has_the_names_of_java() {
-    let java = java_or_skip!();
-    let (theirs, ours) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let theirs_server = ZkConfig::new(theirs.path()).start_java(java, VERSION);
-    let ours_server = ZkConfig::new(ours.path()).start_ours();
-    let clients = (busy_client(&theirs_server), busy_client(&ours_server));
-    let both = |word: &str| [&theirs_server, &ours_server].map(|server| server.four_letter(word));
-    let [java, ours] = both("mntr");
-    // A reset takes no name away.
-    both("srst");
-    let [java_after, ours_after] = both("mntr");
-    assert!(java_after.contains("zk_sum_eph_write_per_namespace\t0"));
-    for (java, ours) in [(&java, &ours), (&java_after, &ours_after)] {
-        let (java, ours) = (names(java, "\t"), names(ours, "\t"));
-        let missing: Vec<_> = java.difference(&ours).collect();
-        assert!(missing.is_empty(), "{missing:?}");
-    }
-    for name in [
+    const FIGURES: [&str; 5] = [
         "zk_ephemerals_count",
         "zk_znode_count",
         "zk_watch_count",
         "zk_global_sessions",
         "zk_cnt_propagation_latency",
-    ] {
-        let value = |text: &str| {
-            let line = text.lines().find_map(|line| line.strip_prefix(name));
-            line.map(str::to_owned)
-        };
-        assert_eq!(value(&java), value(&ours), "{name}");
+    ];
+    let ask = |server: &ZkServer| {
+        let _client = busy_client(server);
+        let before = server.four_letter("mntr");
+        let figures = FIGURES.map(|name| {
+            let figure = before.lines().find_map(|line| line.strip_prefix(name));
+            figure.map(str::to_owned)
+        });
+        // A reset takes no name away.
+        server.four_letter("srst");
+        let after = server.four_letter("mntr");
+        assert!(after.contains("zk_sum_eph_write_per_namespace\t0"));
+        ([before, after].map(|text| names(&text, "\t")), figures)
+    };
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let theirs = recorded("mntr-zookeeper-3.10.0", &FIGURES.join(" "), |java| {
+        ask(&ZkConfig::new(dirs[0].path()).start_java(java, VERSION))
+    });
+    let ours = ask(&ZkConfig::new(dirs[1].path()).start_ours());
+    for (java, ours) in theirs.0.iter().zip(&ours.0) {
+        let missing: Vec<_> = java.difference(ours).collect();
+        assert!(missing.is_empty(), "{missing:?}");
     }
-    drop(clients);
+    assert_eq!(theirs.1, ours.1, "{FIGURES:?}");
 }
 
 /// Durations of the start: the snapshot, and the log behind it, where there is one.
 #[test]
 fn mntr_shows_the_start_as_java() {
     const WRITES: usize = 5000;
-    let java = java_or_skip!();
     let figures = |server: &ZkServer, names: [&str; 4]| {
         let mntr = server.four_letter("mntr");
         names.map(|name| -> u64 {
@@ -162,12 +158,12 @@ fn mntr_shows_the_start_as_java() {
             mntr.lines().find_map(of).unwrap()
         })
     };
-    let started = |theirs: bool| {
+    let started = |java: Option<Java>| {
         let dir = tempfile::tempdir().unwrap();
         let config = ZkConfig::new(dir.path());
-        let start = || match theirs {
-            true => config.start_java(java, VERSION),
-            false => config.start_ours(),
+        let start = || match java {
+            Some(java) => config.start_java(java, VERSION),
+            None => config.start_ours(),
         };
         let shown = [
             "cnt_startup_txns_loaded",
@@ -203,7 +199,10 @@ fn mntr_shows_the_start_as_java() {
         );
         ([new, figures(&server, shown)], took)
     };
-    let [(theirs, _), (ours, took)] = [true, false].map(started);
+    let theirs = recorded("start-zookeeper-3.10.0", &WRITES.to_string(), |java| {
+        started(Some(java)).0
+    });
+    let (ours, took) = started(None);
     assert_eq!(theirs, ours);
     // The snapshot is that of an empty tree.
     let [all, snapshot, log, _] = took;
@@ -254,112 +253,120 @@ fn get(port: u16, path: &str, header: &str) -> (String, String, Vec<u8>) {
 
 #[test]
 fn admin_server_has_the_fields_of_java() {
-    let java = java_or_skip!();
-    let (theirs_dir, ours_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let with_admin = |dir: &Path| {
-        let admin = Port::reserve();
-        let config = ZkConfig::new(dir)
-            .line("admin.enableServer=true")
-            .line("admin.serverAddress=127.0.0.1")
-            .line(&format!("admin.serverPort={}", admin.number()));
-        (config, admin)
-    };
-    let (theirs_config, theirs_admin) = with_admin(theirs_dir.path());
-    let (ours_config, ours_admin) = with_admin(ours_dir.path());
-    let theirs = theirs_config.start_java(java, VERSION);
-    let ours = ours_config.start_ours();
-    let clients = (busy_client(&theirs), busy_client(&ours));
-    wait_until("Java's AdminServer", || {
-        TcpStream::connect(theirs_admin.addr()).is_ok()
-    });
-    let page = |port: u16| String::from_utf8(get(port, "/commands", "").2).unwrap();
-    let list = page(theirs_admin.number());
-    assert_eq!(list, page(ours_admin.number()));
-    let commands: Vec<&str> = list
-        .lines()
-        .filter_map(|line| line.strip_prefix("<a href=\"/commands/")?.split('"').next())
-        .collect();
-    assert_eq!(commands.len(), 29);
-    let asked = commands.iter().copied().chain([
-        "nosuch",
-        "conf",
-        "stat",
-        "set_trace_mask?traceMask=5",
-        "set_trace_mask?traceMask=x",
-    ]);
-    for command in asked {
-        let ask = |port: u16| {
-            let (status, _, body) = get(port, &format!("/commands/{command}"), "");
-            let body: Value = serde_json::from_slice(&body).expect(command);
-            (status, body)
+    with_apache("admin-server-zookeeper-3.10.0", |apache| {
+        let (theirs_dir, ours_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let with_admin = |dir: &Path| {
+            let admin = Port::reserve();
+            let config = ZkConfig::new(dir)
+                .line("admin.enableServer=true")
+                .line("admin.serverAddress=127.0.0.1")
+                .line(&format!("admin.serverPort={}", admin.number()));
+            (config, admin)
         };
-        let ((status, java), (our_status, mut ours)) =
-            (ask(theirs_admin.number()), ask(ours_admin.number()));
-        if let Some(fields) = ours.as_object_mut() {
-            // Of 3.9.
-            fields.retain(|name, _| !name.starts_with("os.memory."));
-        }
-        assert_eq!(status, our_status, "{command}");
-        match command {
-            // What a process sets and counts is its own; names are compared elsewhere.
-            "system_properties" | "monitor" => {
-                assert_eq!(
-                    (&java["command"], &java["error"]),
-                    (&ours["command"], &ours["error"])
-                );
+        let (theirs_config, theirs_admin) = with_admin(theirs_dir.path());
+        let (ours_config, ours_admin) = with_admin(ours_dir.path());
+        let theirs = apache.start(|&java| {
+            let server = theirs_config.start_java(java, VERSION);
+            wait_until("Java's AdminServer", || {
+                TcpStream::connect(theirs_admin.addr()).is_ok()
+            });
+            server
+        });
+        let ours = ours_config.start_ours();
+        let clients = (theirs.start(busy_client), busy_client(&ours));
+        let page = |port: u16| String::from_utf8(get(port, "/commands", "").2).unwrap();
+        let list = theirs.answer("/commands", |_| page(theirs_admin.number()));
+        assert_eq!(list, page(ours_admin.number()));
+        let commands: Vec<&str> = list
+            .lines()
+            .filter_map(|line| line.strip_prefix("<a href=\"/commands/")?.split('"').next())
+            .collect();
+        assert_eq!(commands.len(), 29);
+        let asked = commands.iter().copied().chain([
+            "nosuch",
+            "conf",
+            "stat",
+            "set_trace_mask?traceMask=5",
+            "set_trace_mask?traceMask=x",
+        ]);
+        for command in asked {
+            let ask = |port: u16| {
+                let (status, _, body) = get(port, &format!("/commands/{command}"), "");
+                let body: Value = serde_json::from_slice(&body).expect(command);
+                (status, body)
+            };
+            let compared = |(status, body): &(String, Value)| {
+                let part = match command {
+                    // What a process sets and counts is its own; names are compared elsewhere.
+                    "system_properties" | "monitor" => json!([body["command"], body["error"]]),
+                    "last_snapshot" => json!([shape(body), body["zxid"]]),
+                    _ => shape(body),
+                };
+                (status.clone(), part)
+            };
+            let java = theirs.answer(command, |_| compared(&ask(theirs_admin.number())));
+            let mut ours = ask(ours_admin.number());
+            if let Some(fields) = ours.1.as_object_mut() {
+                // Of 3.9.
+                fields.retain(|name, _| !name.starts_with("os.memory."));
             }
-            _ => assert_eq!(shape(&java), shape(&ours), "{command}"),
+            assert_eq!(java, compared(&ours), "{command}");
+            if command == "last_snapshot" {
+                assert!(ours.1["timestamp"].as_i64() > Some(0), "{ours:?}");
+            }
         }
-        if command == "last_snapshot" {
-            assert_eq!(java["zxid"], ours["zxid"]);
-            assert!(ours["timestamp"].as_i64() > Some(0), "{ours}");
+        // What watches over a server may ask for the head alone.
+        let head = |port: &Port, command: &str| {
+            let request = format!(
+                "HEAD /commands/{command} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+            );
+            let answer = exchange(port.addr(), request.as_bytes());
+            let answer = String::from_utf8(answer).unwrap();
+            let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+            assert_eq!(body, "", "{command}");
+            head.lines().next().unwrap().to_owned()
+        };
+        for command in ["ruok", "nosuch", ""] {
+            let java = theirs.answer(&format!("HEAD {command}"), |_| head(&theirs_admin, command));
+            assert_eq!(java, head(&ours_admin, command));
         }
-    }
-    // What watches over a server may ask for the head alone.
-    let head = |port: &Port, command: &str| {
-        let request =
-            format!("HEAD /commands/{command} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-        let answer = exchange(port.addr(), request.as_bytes());
-        let answer = String::from_utf8(answer).unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        assert_eq!(body, "", "{command}");
-        head.lines().next().unwrap().to_owned()
-    };
-    for command in ["ruok", "nosuch", ""] {
-        assert_eq!(head(&theirs_admin, command), head(&ours_admin, command));
-    }
-    drop(clients);
+        drop(clients);
+    });
 }
 
 /// One member of three, alone.
 #[test]
 fn admin_server_without_a_quorum_answers_as_java() {
-    let java = java_or_skip!();
-    let answers = |kind| {
+    let commands = ["srvr", "stat", "cons", "ruok", "leader", "watches", "dirs"];
+    let answers = |java: Option<Java>| {
         let dir = tempfile::tempdir().unwrap();
         let admin = Port::reserve();
-        let mut ensemble = Ensemble::local(dir.path(), 3, 0)
-            .java(java)
+        let ensemble = Ensemble::local(dir.path(), 3, 0)
             .line("admin.enableServer=true")
             .line("admin.serverAddress=127.0.0.1")
             .line(&format!("admin.serverPort={}", admin.number()));
+        let (mut ensemble, kind) = match java {
+            Some(java) => (ensemble.java(java), Kind::Java(VERSION)),
+            None => (ensemble, Kind::Ours),
+        };
         ensemble.start(1, kind);
         wait_until("the AdminServer to answer", || {
             TcpStream::connect(admin.addr()).is_ok()
         });
-        let commands = ["srvr", "stat", "cons", "ruok", "leader", "watches", "dirs"];
         commands.map(|command| {
             let (status, _, body) = get(admin.number(), &format!("/commands/{command}"), "");
             let body: serde_json::Value = serde_json::from_slice(&body).expect("JSON");
             (
-                command,
+                command.to_owned(),
                 status,
                 body["error"].clone(),
                 body.as_object().map(|o| o.len()),
             )
         })
     };
-    assert_eq!(answers(Kind::Ours), answers(Kind::Java(VERSION)));
+    let name = "admin-server-without-quorum-zookeeper-3.10.0";
+    let theirs = recorded(name, &commands.join(" "), |java| answers(Some(java)));
+    assert_eq!(answers(None), theirs);
 }
 
 #[test]
@@ -427,86 +434,91 @@ fn metrics(port: &Port) -> String {
 
 #[test]
 fn prometheus_has_the_names_of_java() {
-    let java = java_or_skip!();
-    let (theirs_dir, ours_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (theirs_config, theirs_port) = prometheus_config(theirs_dir.path());
-    let theirs_server = theirs_config.start_java(java, "3.10.0-prometheus");
-    let (ours_server, ours_port) = with_prometheus(ours_dir.path());
-    let mut clients = [busy_client(&theirs_server), busy_client(&ours_server)];
-    for client in &mut clients {
-        for (path, data) in [
-            ("/eph-quota", "x"),
-            ("/zookeeper/quota/eph-quota", ""),
-            (
-                "/zookeeper/quota/eph-quota/zookeeper_limits",
-                "count=5,bytes=7",
-            ),
-            (
-                "/zookeeper/quota/eph-quota/zookeeper_stats",
-                "count=1,bytes=1",
-            ),
-        ] {
-            let create = CreateRequest {
-                path,
-                data: Some(data.as_bytes()),
-                acl: vec![Acl::OPEN],
-                flags: 0,
-            };
-            client.must(OpCode::Create, &create);
+    with_apache("prometheus-zookeeper-3.10.0", |apache| {
+        let (theirs_dir, ours_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (theirs_config, theirs_port) = prometheus_config(theirs_dir.path());
+        let apache = apache.start(|&java| theirs_config.start_java(java, "3.10.0-prometheus"));
+        let (ours_server, ours_port) = with_prometheus(ours_dir.path());
+        let servers = apache.live().into_iter().chain([&ours_server]);
+        let mut clients: Vec<ZkClient> = servers.map(busy_client).collect();
+        for client in &mut clients {
+            for (path, data) in [
+                ("/eph-quota", "x"),
+                ("/zookeeper/quota/eph-quota", ""),
+                (
+                    "/zookeeper/quota/eph-quota/zookeeper_limits",
+                    "count=5,bytes=7",
+                ),
+                (
+                    "/zookeeper/quota/eph-quota/zookeeper_stats",
+                    "count=1,bytes=1",
+                ),
+            ] {
+                let create = CreateRequest {
+                    path,
+                    data: Some(data.as_bytes()),
+                    acl: vec![Acl::OPEN],
+                    flags: 0,
+                };
+                client.must(OpCode::Create, &create);
+            }
         }
-    }
-    let (theirs, ours) = (metrics(&theirs_port), metrics(&ours_port));
-    let labelled = |text: &str| -> Vec<String> {
-        // Percentiles are estimates.
-        let lines = text.lines().filter(|line| {
-            line.contains("_per_namespace")
-                && !line.contains("_total{")
-                && line.contains("{key=\"")
-                && !line.contains("quantile")
+        let theirs = apache.answer("families", |_| families(&metrics(&theirs_port)));
+        let ours = families(&metrics(&ours_port));
+        let labelled = |text: &str| -> Vec<String> {
+            // Percentiles are estimates.
+            let lines = text.lines().filter(|line| {
+                line.contains("_per_namespace")
+                    && !line.contains("_total{")
+                    && line.contains("{key=\"")
+                    && !line.contains("quantile")
+            });
+            let mut lines: Vec<String> = lines.map(str::to_owned).collect();
+            lines.sort();
+            lines
+        };
+        let javas = apache.answer("labelled", |_| {
+            // Java's summaries are computed by another thread: the last write may be missing for a moment.
+            wait_until("Java's figures of the last write", || {
+                metrics(&theirs_port).contains("write_per_namespace_count{key=\"zookeeper\",} 3.0")
+            });
+            labelled(&metrics(&theirs_port))
         });
-        let mut lines: Vec<String> = lines.map(str::to_owned).collect();
-        lines.sort();
-        lines
-    };
-    // Java's summaries are computed by another thread: the last write may be missing for a moment.
-    wait_until("Java's figures of the last write", || {
-        metrics(&theirs_port).contains("write_per_namespace_count{key=\"zookeeper\",} 3.0")
+        assert_eq!(javas, labelled(&metrics(&ours_port)));
+        // A scrape may ask for some of them, which come in no order.
+        let some = |port: &Port| -> BTreeSet<String> {
+            let asked = "/metrics?name%5B%5D=znode_count&name[]=updatelatency_count&name[]=nosuch";
+            let text = String::from_utf8(get(port.number(), asked, "").2).unwrap();
+            text.lines().map(masked).collect()
+        };
+        assert_eq!(
+            apache.answer("some", |_| some(&theirs_port)),
+            some(&ours_port)
+        );
+        // What only a JVM has, or only a process without one.
+        let of_the_jvm = |name: &str| name.starts_with("jvm_");
+        let of_the_process = |name: &str| name.starts_with("process_");
+        let missing: Vec<_> = theirs
+            .iter()
+            .filter(|(name, family)| !of_the_jvm(name) && ours.get(*name) != Some(family))
+            .map(|(name, family)| (name, family, ours.get(name)))
+            .collect();
+        assert!(missing.is_empty(), "{missing:#?}");
+        let more: Vec<&String> = ours
+            .keys()
+            .filter(|name| !theirs.contains_key(*name) && !of_the_process(name))
+            .filter(|name| !["disk_free_bytes", "disk_full"].contains(&name.as_str()))
+            .collect();
+        // Counters have the names of 3.10 too.
+        let of_3_10 = theirs
+            .iter()
+            .filter(|(_, family)| family.contains("TYPE=counter"));
+        let of_3_10: Vec<String> = of_3_10.map(|(name, _)| format!("{name}_total")).collect();
+        assert!(
+            more.iter().all(|name| of_3_10.contains(name)) && !more.is_empty(),
+            "{more:?}"
+        );
     });
-    assert_eq!(
-        labelled(&metrics(&theirs_port)),
-        labelled(&metrics(&ours_port))
-    );
-    // A scrape may ask for some of them, which come in no order.
-    let some = |port: &Port| -> BTreeSet<String> {
-        let asked = "/metrics?name%5B%5D=znode_count&name[]=updatelatency_count&name[]=nosuch";
-        let text = String::from_utf8(get(port.number(), asked, "").2).unwrap();
-        text.lines().map(masked).collect()
-    };
-    assert_eq!(some(&theirs_port), some(&ours_port));
-    let (theirs, ours) = (families(&theirs), families(&ours));
-    // What only a JVM has, or only a process without one.
-    let of_the_jvm = |name: &str| name.starts_with("jvm_");
-    let of_the_process = |name: &str| name.starts_with("process_");
-    let missing: Vec<_> = theirs
-        .iter()
-        .filter(|(name, family)| !of_the_jvm(name) && ours.get(*name) != Some(family))
-        .map(|(name, family)| (name, family, ours.get(name)))
-        .collect();
-    assert!(missing.is_empty(), "{missing:#?}");
-    let more: Vec<&String> = ours
-        .keys()
-        .filter(|name| !theirs.contains_key(*name) && !of_the_process(name))
-        .filter(|name| !["disk_free_bytes", "disk_full"].contains(&name.as_str()))
-        .collect();
-    // Counters have the names of 3.10 too.
-    let of_3_10 = theirs
-        .iter()
-        .filter(|(_, family)| family.contains("TYPE=counter"));
-    let of_3_10: Vec<String> = of_3_10.map(|(name, _)| format!("{name}_total")).collect();
-    assert!(
-        more.iter().all(|name| of_3_10.contains(name)) && !more.is_empty(),
-        "{more:?}"
-    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Options of an ensemble that clients and operators notice: whose votes count, which members serve clients, and what a
-//! member allows without a quorum. Our servers run together with Apache's.
+//! member allows without a quorum. In a full run our servers run together with Apache's.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -9,6 +9,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use harness::peers::{first_or_all, is_full_run};
 use harness::proc::{skipped, wait_until};
 use harness::zk::{Ensemble, Gone, Kind, Ticket, ZkClient, reconfig};
 use harness::{java_or_skip, netns};
@@ -51,7 +52,7 @@ fn wait_quorum_lost(ensemble: &Ensemble) {
 #[test]
 fn groups_and_weights_decide_the_quorum() {
     let java = java_or_skip!();
-    for kinds in [[OURS, JAVA39, OURS], [JAVA36, OURS, JAVA39]] {
+    for kinds in first_or_all([[OURS; 3], [OURS, JAVA39, OURS], [JAVA36, OURS, JAVA39]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         for line in [
@@ -83,7 +84,7 @@ fn groups_and_weights_decide_the_quorum() {
 #[test]
 fn the_list_in_zoo_cfg_has_its_version() {
     let java = java_or_skip!();
-    for kinds in [[JAVA39, JAVA36, OURS], [OURS, OURS, JAVA39]] {
+    for kinds in first_or_all([[OURS; 3], [JAVA39, JAVA36, OURS], [OURS, OURS, JAVA39]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0)
             .java(java)
@@ -110,7 +111,7 @@ fn members_decide_for_their_own_clients() {
     ensemble.own_line(1, "minSessionTimeout=30000");
     ensemble.own_line(2, "minSessionTimeout=20000");
     ensemble.own_line(2, "maxSessionTimeout=40000");
-    let kinds = [OURS, JAVA39, OURS];
+    let kinds = [OURS, JAVA39.or_ours(), OURS];
     for id in ensemble.ids() {
         ensemble.start(id, kinds[id - 1]);
     }
@@ -127,6 +128,9 @@ fn members_decide_for_their_own_clients() {
         assert_eq!(client.create(&path, 0), Ok(0));
         let refused = ErrorCode::EphemeralOnLocalSession.code();
         assert_eq!(client.create(&format!("{path}e"), 1), Ok(refused));
+    }
+    if !is_full_run() {
+        return;
     }
     // Java's leader answers operators the same.
     for id in ensemble.ids() {
@@ -164,7 +168,7 @@ const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requ
 #[test]
 fn an_ensemble_of_one_grows() {
     let java = java_or_skip!();
-    for kinds in [[OURS, JAVA39], [JAVA39, OURS]] {
+    for kinds in first_or_all([[OURS, OURS], [OURS, JAVA39], [JAVA39, OURS]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 2, 0)
             .java(java)
@@ -192,8 +196,8 @@ fn an_ensemble_of_one_grows() {
 #[test]
 fn members_without_a_quorum_let_clients_read() {
     let java = java_or_skip!();
-    let kinds = [OURS, JAVA39, OURS];
-    for left in [1, 2] {
+    let kinds = [OURS, JAVA39.or_ours(), OURS];
+    for left in first_or_all([1, 2]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0)
             .java(java)
@@ -256,7 +260,8 @@ fn new_clients_read_without_a_quorum() {
             ensemble.start(1, kind);
             (kind, ensemble, dir)
         };
-        for (kind, ensemble, _dir) in [OURS, JAVA36, JAVA39].map(lone) {
+        let kinds = first_or_all([OURS, JAVA36, JAVA39]);
+        for (kind, ensemble, _dir) in kinds.into_iter().map(lone) {
             wait_until("it to let read", || {
                 ensemble.four_letter(1, "isro").trim() == "ro"
             });
@@ -290,7 +295,7 @@ fn observers_that_are_cut_off_come_back() {
         .unwrap()
         .java(java)
         .line("syncLimit=6");
-    ensemble.start_all(&[JAVA39, OURS, OURS, JAVA36]);
+    ensemble.start_all(&[JAVA39, OURS, OURS, JAVA36].map(Kind::or_ours));
     let mut clients: Vec<ZkClient> = [3, 4].map(|id| connect(&ensemble, id)).into();
     for (client, path) in clients.iter_mut().zip(["/of3", "/of4"]) {
         assert_eq!(client.create(path, 1), Ok(0));

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use harness::java_or_skip;
-use harness::peers::Java;
-use harness::rng::{Rng, seed};
+use harness::peers::{Java, first_or_all, is_full_run};
+use harness::rng::seed;
 use harness::zk::oracle::{Coverage, Generator, SUPER_DIGEST, Side, Step, compare, directed};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
 use proto::jute::Jute;
@@ -25,7 +25,10 @@ use zk_server::image::{Image, ImageNode, ImageSink, ZxidDigest};
 use zk_server::store::{RealDisk, Replay, Store, StoreConfig};
 
 /// Random steps after the scripted ones; `ORACLE_STEPS` asks for another number.
-const STEPS: usize = 6_000;
+fn random_steps() -> usize {
+    if is_full_run() { 6_000 } else { 500 }
+}
+
 const MAX_FINDINGS: usize = 25;
 
 /// `ORACLE_B` names another Java version to compare with instead of ours.
@@ -166,7 +169,7 @@ fn run_at(
 
 #[test]
 fn every_operation_and_error_then_random_requests() {
-    let steps = std::env::var("ORACLE_STEPS").map_or(STEPS, |text| {
+    let steps = std::env::var("ORACLE_STEPS").map_or(random_steps(), |text| {
         text.parse().expect("ORACLE_STEPS is a number")
     });
     run(
@@ -220,18 +223,11 @@ fn two(java: Java, dir: &Path, kinds: [Kind; 2]) -> Ensemble {
     ensemble
 }
 
-/// A follower forwards what it can't answer, so its clients see no difference whichever kind follows and leads. A choice by
-/// seed; `ENSEMBLES=all` runs every one.
+/// A follower forwards what it can't answer, so its clients see no difference whichever kind follows and leads.
 #[test]
 fn every_operation_through_a_follower() {
     let java = java_or_skip!();
-    let mut all = vec![[OURS, JAVA], [JAVA, OURS], [OURS, OURS]];
-    let mut steps = STEPS;
-    if std::env::var("ENSEMBLES").as_deref() != Ok("all") {
-        all = vec![all[Rng::new(seed()).below(all.len())]];
-        steps = 500;
-    }
-    for kinds in all {
+    for kinds in first_or_all([[OURS, OURS], [OURS, JAVA], [JAVA, OURS]]) {
         let dir = tempfile::tempdir().expect("a folder");
         let javas = two(java, &dir.path().join("a"), [JAVA, JAVA]);
         let other = two(java, &dir.path().join("b"), kinds);
@@ -242,7 +238,7 @@ fn every_operation_through_a_follower() {
             addrs,
             &name,
             &directed::well_formed(),
-            (steps, generator),
+            (random_steps(), generator),
             &[],
         );
     }

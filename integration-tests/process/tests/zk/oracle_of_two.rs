@@ -85,6 +85,7 @@ fn an_oracle_decides_which_of_two_continues() {
 }
 
 #[test]
+#[ignore = "a further mixture of an_oracle_decides_which_of_two_continues"]
 fn an_oracle_of_ours_and_apaches() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Command;
 
 use harness::certificates::Authority;
+use harness::peers::first_or_all;
 use harness::proc::{Port, repo_root, run, skipped, wait_until};
 use harness::zk::Kind::{Java, Ours};
 use harness::zk::{Ensemble, Kind, Load, check};
@@ -37,7 +38,7 @@ fn ensemble(dir: &Path) -> (Ensemble, Authority) {
 #[test]
 fn servers_connect_with_tls() {
     let java = java_or_skip!();
-    for kinds in [[Ours, JAVA, Ours], [Ours, Ours, JAVA]] {
+    for kinds in first_or_all([[Ours, JAVA, Ours], [Ours, Ours, JAVA]]) {
         let dir = tempfile::tempdir().unwrap();
         let (ensemble, _ca) = ensemble(dir.path());
         let mut ensemble = ensemble.java(java).line("sslQuorum=true");
@@ -72,7 +73,7 @@ fn a_running_ensemble_moves_to_tls() {
     let dir = tempfile::tempdir().unwrap();
     let (ensemble, _ca) = ensemble(dir.path());
     let mut ensemble = ensemble.java(java);
-    let kinds = [Ours, JAVA, Ours];
+    let kinds = [Ours, JAVA.or_ours(), Ours];
     ensemble.start_all(&kinds);
     let load = Load::start(&ensemble.addrs(), 3, SESSION_MS);
     for line in [
@@ -263,8 +264,8 @@ fn observer_needs_a_certificate_for_its_host() {
 fn numbers_and_names_stand_for_each_other_as_in_java() {
     let java = java_or_skip!();
     for (host, names, kinds) in [
-        ("127.0.0.1", "DNS:localhost", [Ours, JAVA]),
-        ("localhost", "IP:127.0.0.1", [JAVA, Ours]),
+        ("127.0.0.1", "DNS:localhost", [Ours, JAVA.or_ours()]),
+        ("localhost", "IP:127.0.0.1", [JAVA.or_ours(), Ours]),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let ca = Authority::new(&dir.path().join("tls"));

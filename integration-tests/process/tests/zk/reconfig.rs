@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::path::Path;
 
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{Port, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, reconfig};
 use proto::jute::Jute;
@@ -19,6 +20,8 @@ use proto::zk::{ErrorCode, OpCode};
 
 const OURS: Kind = Kind::Ours;
 const JAVA39: Kind = Kind::Java("3.9.5");
+/// Apache's server follows, then it leads.
+const MIXED: [[Kind; 3]; 2] = [[JAVA39, OURS, OURS], [OURS, OURS, JAVA39]];
 const TIMEOUT: i32 = 60_000;
 /// Of `super:secret`, as `DigestAuthenticationProvider` computes it.
 const SUPER: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
@@ -104,7 +107,7 @@ fn check_files(ensemble: &Ensemble, id: usize, text: &str) {
 #[test]
 fn members_move_to_other_ports_while_they_run() {
     let java = java_or_skip!();
-    for kinds in [[JAVA39, OURS, OURS], [OURS, OURS, JAVA39]] {
+    for kinds in first_or_all(MIXED) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = members(dir.path()).java(java);
         ensemble.start_all_led_by_highest(&kinds);
@@ -162,7 +165,7 @@ fn moved(ensemble: &mut Ensemble) {
 #[test]
 fn a_member_that_leaves_has_no_vote() {
     let java = java_or_skip!();
-    for kinds in [[JAVA39, OURS, OURS], [OURS, OURS, JAVA39]] {
+    for kinds in first_or_all([[OURS; 3], MIXED[0], MIXED[1]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = members(dir.path()).java(java);
         ensemble.start_all_led_by_highest(&kinds);
@@ -205,7 +208,7 @@ fn a_member_that_leaves_has_no_vote() {
 #[test]
 fn members_get_groups_and_weights() {
     let java = java_or_skip!();
-    for kinds in [[JAVA39, OURS, OURS], [OURS, OURS, JAVA39]] {
+    for kinds in first_or_all([[OURS; 3], MIXED[0], MIXED[1]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = members(dir.path()).java(java);
         ensemble.start_all_led_by_highest(&kinds);

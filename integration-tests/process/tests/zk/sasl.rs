@@ -10,6 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use harness::java_or_skip;
+use harness::peers::{first_or_all, with_apache};
 use harness::proc::{Finished, TEST_TIMEOUT, binary, install, run, wait_until};
 use harness::zk::{RawConn, Received, ZkConfig, ZkServer, frame, plain_connect};
 use proto::buf::Reader;
@@ -207,7 +208,7 @@ fn a_failed_login_is_logged_once_and_named_by_zkcli() {
 }
 
 /// Answer to a request, as far as servers have to agree.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 enum Answer {
     /// the error code, and the beginning of the token
     Reply(i32, Option<String>),
@@ -280,31 +281,29 @@ fn answers(server: &ZkServer) -> Vec<Answer> {
 
 #[test]
 fn a_failed_login_closes_the_connection_or_not() {
-    let java = java_or_skip!();
-    for lines in [
-        &[][..],
-        &["allowSaslFailedClients=true"],
-        &[
-            "allowSaslFailedClients=true",
-            "sessionRequireClientSASLAuth=true",
-        ],
-    ] {
-        let start = |kind: &str| {
-            let dir = tempfile::tempdir().unwrap();
-            let config = lines
-                .iter()
-                .fold(config(dir.path()), |config, line| config.line(line));
-            match kind {
-                "ours" => (config.start_ours(), dir),
-                version => (config.start_java(java, version), dir),
-            }
-        };
-        let (ours, _dir) = start("ours");
-        let (apaches, _dir) = start("3.9.5");
-        let expected = answers(&apaches);
-        assert!(expected.contains(&Answer::Reply(0, Some("rspauth=".to_owned()))));
-        assert_eq!(answers(&ours), expected, "{lines:?}");
-    }
+    with_apache("logins-zookeeper-3.9.5", |apache| {
+        for lines in [
+            &[][..],
+            &["allowSaslFailedClients=true"],
+            &[
+                "allowSaslFailedClients=true",
+                "sessionRequireClientSASLAuth=true",
+            ],
+        ] {
+            let configure = |dir: &Path| {
+                lines
+                    .iter()
+                    .fold(config(dir), |config, line| config.line(line))
+            };
+            let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let expected = apache.answer(&lines.join(" "), |&java| {
+                answers(&configure(dirs[0].path()).start_java(java, "3.9.5"))
+            });
+            let ours = configure(dirs[1].path()).start_ours();
+            assert!(expected.contains(&Answer::Reply(0, Some("rspauth=".to_owned()))));
+            assert_eq!(answers(&ours), expected, "{lines:?}");
+        }
+    });
 }
 
 #[test]
@@ -313,7 +312,7 @@ fn apaches_clients_log_in() {
     let dir = tempfile::tempdir().unwrap();
     let server = config(dir.path()).start_ours();
     let bob = options(dir.path(), "bob", "builder");
-    for version in ["3.6.2", "3.9.5"] {
+    for version in first_or_all(["3.9.5", "3.6.2"]) {
         let options: Vec<&str> = bob.iter().map(String::as_str).collect();
         let peer = format!("zookeeper-{version}");
         let mut main = java.command(&peer, &options, "org.apache.zookeeper.ZooKeeperMain");

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::repo_root;
 use harness::zk::{ZkClient, ZkConfig};
 use proto::zk::txn::TxnHeader;
@@ -16,7 +17,8 @@ use zk_server::store::scan::{LogScan, ScanStep};
 use zk_server::store::{Compression, RealDisk, Replay, Store, StoreConfig};
 use zk_server::tree::{Database, EphemeralTypes};
 
-const WRITERS: [&str; 2] = ["zk-3.6.2", "zk-3.9.5"];
+const WRITERS: [&str; 2] = ["zk-3.9.5", "zk-3.6.2"];
+const READERS: [&str; 2] = ["zookeeper-3.9.5", "zookeeper-3.6.2"];
 const LAST: Zxid = Zxid(0x4c);
 
 struct Restore(Database);
@@ -105,12 +107,12 @@ fn recovered(dir: &Path, compression: Compression) -> (Store, Restore) {
 fn the_log_tool_of_java_reads_our_logs() {
     let java = java_or_skip!();
     const TOOL: &str = "org.apache.zookeeper.server.persistence.TxnLogToolkit";
-    for writer in WRITERS {
+    for writer in first_or_all(WRITERS) {
         let dir = tempfile::tempdir().unwrap();
         rewritten(writer, dir.path());
         for (name, count) in [("log.1", 32), ("log.21", 32), ("log.41", 12)] {
             let path = dir.path().join("version-2").join(name);
-            for peer in ["zookeeper-3.6.2", "zookeeper-3.9.5"] {
+            for peer in first_or_all(READERS) {
                 let text = java
                     .tool(peer, TOOL, &[path.to_str().unwrap()], "")
                     .success();
@@ -133,7 +135,7 @@ fn the_snapshot_tool_of_java_reads_our_snapshots() {
         lines.sort();
         lines
     };
-    for writer in WRITERS {
+    for writer in first_or_all(WRITERS) {
         let expected =
             fs::read_to_string(golden(writer).join("text/snapshot.4c.gz.d.txt")).unwrap();
         for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
@@ -142,7 +144,7 @@ fn the_snapshot_tool_of_java_reads_our_snapshots() {
             let (store, restore) = recovered(dir.path(), compression);
             let path = store.snapshots().write(&*restore.image().0).unwrap().path;
             let args = ["-d", path.to_str().unwrap()];
-            for peer in ["zookeeper-3.6.2", "zookeeper-3.9.5"] {
+            for peer in first_or_all(READERS) {
                 let text = java.tool(peer, TOOL, &args, "").success();
                 assert_eq!(
                     nodes(&text),
@@ -155,6 +157,7 @@ fn the_snapshot_tool_of_java_reads_our_snapshots() {
 }
 
 #[test]
+#[ignore = "further folders for crash::one_folder_served_in_turn_by_java_and_ours"]
 fn servers_of_java_serve_our_folders_with_and_without_a_newer_snapshot() {
     let java = java_or_skip!();
     for version in ["3.6.2", "3.9.5"] {

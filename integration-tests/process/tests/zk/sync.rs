@@ -1,8 +1,6 @@
 //! Synchronisation of a member with a leader of the other kind. Extra transactions in its log are truncated. Missing ones
 //! arrive as transactions or, if there are too many, as a snapshot. An epoch that has no number left. And a member that
 //! believes to be in step and is not.
-//!
-//! A choice by seed (`TEST_SEED`); `ENSEMBLES=all` runs every one.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -12,9 +10,8 @@
 
 use std::path::Path;
 
-use harness::peers::Java;
+use harness::peers::{Java, first_or_all, leading_or_all};
 use harness::proc::{skipped, wait_until};
-use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind, Load, ZkClient, ZkConfig, check, logged, logs};
 use harness::{java_or_skip, netns};
 use proto::jute::Jute;
@@ -130,20 +127,13 @@ fn a_leader_of_the_other_kind_cuts_sends_and_copies() {
     if let Some(why) = netns::unavailable() {
         return skipped(&why);
     }
-    let mut all = vec![
+    let all = [
         (OURS, JAVA39),
         (JAVA39, OURS),
         (OURS, JAVA36),
         (JAVA36, OURS),
     ];
-    if std::env::var("ENSEMBLES").as_deref() != Ok("all") {
-        let seed = seed();
-        println!("TEST_SEED={seed}");
-        // One of each direction.
-        let version = Rng::new(seed).below(2);
-        all = vec![all[version * 2], all[version * 2 + 1]];
-    }
-    for (second, third) in all {
+    for (second, third) in leading_or_all(2, all) {
         let dir = tempfile::tempdir().unwrap();
         in_step_again(dir.path(), java, second, third);
     }
@@ -158,7 +148,7 @@ const TRUE: &[u8] = b"it was bcb";
 #[test]
 fn a_member_notices_that_its_tree_is_not_the_leaders() {
     let java = java_or_skip!();
-    for [follower, leader] in [[OURS, JAVA39], [JAVA39, OURS]] {
+    for [follower, leader] in first_or_all([[OURS, JAVA39], [JAVA39, OURS]]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0)
             .java(java)
@@ -232,11 +222,11 @@ fn replace_in_logs(dir: &Path, old: &[u8], new: &[u8]) -> usize {
 }
 
 /// Leaders have a switch to begin near the last zxid of an epoch. At that end the ensemble elects again, and loses nothing.
-/// Once Java's leads ours, then ours leads Java's.
+/// In a full run Java's also leads ours, and ours leads Java's.
 #[test]
 fn an_epoch_without_numbers_left_is_followed_by_another() {
     let java = java_or_skip!();
-    for kinds in [[OURS, OURS, JAVA39], [JAVA36, JAVA39, OURS]] {
+    for kinds in first_or_all([[OURS; 3], [OURS, OURS, JAVA39], [JAVA36, JAVA39, OURS]]) {
         let dir = tempfile::tempdir().unwrap();
         // Each leader begins there: after one has come to the end, the next must not while all is compared.
         let near_the_end = (u32::MAX - 1700).to_string();
@@ -266,7 +256,7 @@ fn an_epoch_without_numbers_left_is_followed_by_another() {
 #[test]
 fn overlong_transaction_is_sent_as_snapshot() {
     let java = java_or_skip!();
-    for follower in [OURS, JAVA39] {
+    for follower in first_or_all([OURS, JAVA39]) {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 2, 0).java(java);
         let alone = ZkConfig::new(&ensemble.member_dir(2)).line("jute.maxbuffer=8000000");

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run, recorded};
 use harness::proc::{shim, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
 use proto::jute::Jute;
@@ -73,15 +73,18 @@ impl TestServer {
     }
 }
 
-/// Compares the answers of both servers with these properties.
+/// Returns the answers of our server with these properties. A full run compares them with those of Apache's.
 #[track_caller]
 fn same<T: PartialEq + std::fmt::Debug>(
     java: Java,
     lines: &[&str],
     story: impl Fn(&TestServer) -> T,
 ) -> T {
-    let [theirs, ours] = [Some(java), None].map(|java| story(&TestServer::start(java, lines)));
-    assert_eq!(theirs, ours, "{lines:?}: Apache's server, then ours");
+    let ours = story(&TestServer::start(None, lines));
+    if is_full_run() {
+        let theirs = story(&TestServer::start(Some(java), lines));
+        assert_eq!(theirs, ours, "{lines:?}: Apache's server, then ours");
+    }
     ours
 }
 
@@ -110,8 +113,8 @@ fn sessions_over_the_tokens_are_refused() {
         let opened = [(); 5].map(open);
         (opened, tested.figure("connection_rejected"))
     };
-    let (opened, _) = same(java, &bucket, opened);
-    assert_eq!(opened, [true, true, true, false, false]);
+    let opened = same(java, &bucket, opened);
+    assert_eq!(opened, ([true, true, true, false, false], 2.0));
 
     let weights = [
         &bucket[..],
@@ -134,14 +137,14 @@ fn sessions_over_the_tokens_are_refused() {
 /// refusals likelier, even when there are tokens again.
 #[test]
 fn an_empty_bucket_makes_refusals_likelier() {
-    let java = java_or_skip!();
     let lines = [
         "connection_throttle_tokens=1",
         "connection_throttle_fill_time=1000000000",
         "connection_throttle_freeze_time=0",
         "connection_throttle_drop_increase=0.25",
     ];
-    same(java, &lines, |tested| {
+    let chances = |java| {
+        let tested = TestServer::start(java, &lines);
         let _first = tested.client();
         let mut chances = Vec::new();
         wait_until("all to be refused", || {
@@ -152,7 +155,11 @@ fn an_empty_bucket_makes_refusals_likelier() {
         // Two within a millisecond count once.
         chances.dedup();
         chances
+    };
+    let theirs = recorded("refusals-zookeeper-3.9.5", &lines.join("\n"), |java| {
+        chances(Some(java))
     });
+    assert_eq!(theirs, chances(None));
 }
 
 /// `request_throttle_max_requests` and `throttled_op_wait_time`
@@ -172,6 +179,11 @@ fn requests_that_waited_too_long_are_answered_so() {
         let path = "/";
         let read = PathWatchRequest { path, watch: false };
         clients[2].send(OpCode::GetData, &read.to_vec());
+        wait_until("the server to read all requests", || {
+            let cons = tested.server.four_letter("cons");
+            let has_request = |line: &&str| line.contains("sid=") && line.contains("recved=2,");
+            cons.lines().filter(has_request).count() == clients.len()
+        });
         // The queued requests wait at least this long.
         std::thread::sleep(Duration::from_millis(400));
         tested.set_disk_stopped(false);
@@ -276,7 +288,12 @@ fn observers_wait_as_long_as_configured() {
         for id in [2, 3] {
             ensemble.own_line(id, &format!("{key}={long}"));
         }
-        let kinds = [Kind::Ours, Kind::Java("3.9.5"), Kind::Ours, Kind::Ours];
+        let kinds = [
+            Kind::Ours,
+            Kind::Java("3.9.5").or_ours(),
+            Kind::Ours,
+            Kind::Ours,
+        ];
         for (id, kind) in (1..).zip(kinds) {
             ensemble.start(id, kind);
         }

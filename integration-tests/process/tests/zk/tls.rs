@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use harness::certificates::Authority;
 use harness::java_or_skip;
+use harness::peers::first_or_all;
 use harness::proc::{Port, TEST_TIMEOUT, binary, run, wait_until};
 use harness::zk::{ZkConfig, four_letter};
 use proto::zk::ErrorCode;
@@ -263,7 +264,7 @@ fn apaches_clients_connect_with_tls() {
     let java = java_or_skip!();
     let secure = Secure::new();
     let _server = secure.config.start_ours();
-    for version in ["3.6.2", "3.9.5"] {
+    for version in first_or_all(["3.9.5", "3.6.2"]) {
         let options: Vec<String> = secure
             .properties("client")
             .iter()
@@ -290,7 +291,7 @@ fn apaches_clients_connect_with_tls() {
 #[test]
 fn our_client_connects_to_apaches_server_with_tls() {
     let java = java_or_skip!();
-    for version in ["3.6.2", "3.9.5"] {
+    for version in first_or_all(["3.9.5", "3.6.2"]) {
         let mut secure = Secure::new();
         let factory = "org.apache.zookeeper.server.NettyServerCnxnFactory";
         secure.config = secure

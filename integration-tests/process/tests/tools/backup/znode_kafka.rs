@@ -141,6 +141,7 @@ fn restored_settings_are_in_force_on_our_broker() {
 }
 
 #[test]
+#[ignore = "a further mixture of restored_settings_are_in_force_on_our_broker"]
 fn restored_settings_are_in_force_on_apaches_broker() {
     let java = java_or_skip!();
     let setup = Setup::new();

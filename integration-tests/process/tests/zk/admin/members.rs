@@ -179,6 +179,7 @@ fn a_leader_that_dies_while_it_restores_takes_nothing_with_it() {
 
 /// Followers of Apache's take the snapshot as any other history of a leader's, and keep it.
 #[test]
+#[ignore = "a further mixture of an_ensemble_takes_what_its_leader_restores"]
 fn followers_of_apaches_get_what_our_leader_restores() {
     let java = java_or_skip!();
     for version in ["3.6.2", VERSION] {
@@ -241,28 +242,31 @@ fn lead(ensemble: &mut Ensemble, wanted: usize) -> usize {
 /// Apache's answers that with status 200, which for a restore would be a lie.
 #[test]
 fn without_a_quorum_nothing_is_given_or_taken() {
-    let java = java_or_skip!();
-    let dir = tempfile::tempdir().unwrap();
-    let (ensemble, admins) = members(dir.path());
-    let mut ensemble = ensemble.java(java);
-    let mut answers = Vec::new();
-    for kind in [Kind::Java(VERSION), Kind::Ours] {
-        ensemble.start(1, kind);
-        wait_until("the AdminServer", || {
-            http_get(admins[0].addr(), "/commands/zabstate", &[]).status == 200
-        });
-        let snapshot = http_get(admins[0].addr(), SNAPSHOT, &[ADMIN]);
-        let restored = restore(&admins[0], b"anything");
-        answers.push([
-            (snapshot.status, snapshot.json()),
-            (restored.status, restored.json()),
-        ]);
-        ensemble.kill(1);
-    }
-    assert_eq!(answers[0][0], answers[1][0]);
-    let [java, ours] = [&answers[0][1], &answers[1][1]];
-    assert_eq!((java.0, ours.0), (200, 503));
-    assert_eq!(java.1, ours.1);
+    with_apache("snapshot-without-quorum-zookeeper-3.10.0", |apache| {
+        let answers = |java: Option<Java>| {
+            let dir = tempfile::tempdir().unwrap();
+            let (ensemble, admins) = members(dir.path());
+            let (mut ensemble, kind) = match java {
+                Some(java) => (ensemble.java(java), Kind::Java(VERSION)),
+                None => (ensemble, Kind::Ours),
+            };
+            ensemble.start(1, kind);
+            wait_until("the AdminServer", || {
+                http_get(admins[0].addr(), "/commands/zabstate", &[]).status == 200
+            });
+            let snapshot = http_get(admins[0].addr(), SNAPSHOT, &[ADMIN]);
+            let restored = restore(&admins[0], b"anything");
+            [snapshot, restored].map(|answer| (answer.status, answer.json()))
+        };
+        let answers = [
+            apache.answer("snapshot, restore", |&java| answers(Some(java))),
+            answers(None),
+        ];
+        assert_eq!(answers[0][0], answers[1][0]);
+        let [java, ours] = [&answers[0][1], &answers[1][1]];
+        assert_eq!((java.0, ours.0), (200, 503));
+        assert_eq!(java.1, ours.1);
+    });
 }
 
 /// Behind followers, ours and Apache's, both kinds of observer name their master as the leader, and both kinds of master
@@ -281,7 +285,7 @@ fn an_observer_names_the_follower_that_serves_it() {
             ensemble.own_line(i + 1, &line);
         }
     }
-    let theirs = Kind::Java(VERSION);
+    let theirs = Kind::Java(VERSION).or_ours();
     // An observer turns to the leader if no follower serves yet, so the voters start first.
     let kinds = [Kind::Ours, theirs, Kind::Ours, Kind::Ours, theirs];
     let mut leader = 0;

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Java, is_full_run, with_apache};
 use harness::proc::{Port, wait_until};
 use harness::rng::{self, Rng};
 use harness::zk::{Ensemble, HttpAnswer, Kind, ZkClient, ZkConfig, ZkServer, http_get, http_post};
@@ -73,6 +73,13 @@ impl Side {
             http_get(side.admin.addr(), "/commands/ruok", &[]).status == 200
         });
         side
+    }
+
+    /// Starts our server, and in a full run Apache's too.
+    fn all(java: Java, lines: &[&str]) -> Vec<Self> {
+        let mut all = vec![Self::ours(lines)];
+        all.extend(is_full_run().then(|| Self::java(java, lines)));
+        all
     }
 
     fn client(&self) -> ZkClient {
@@ -236,36 +243,39 @@ fn each_restores_what_the_other_has_given() {
 
 #[test]
 fn connections_are_shed_as_java_does() {
-    let java = java_or_skip!();
-    let sides = [Side::java(java, &[]), Side::ours(&[])];
-    let shed = |side: &Side, headers: &[(&str, &str)], body: &str| {
-        let answer = http_post(side.admin.addr(), SHED, headers, body.as_bytes());
-        let mut json = answer.json();
-        if let Some(why) = json["error"].as_str() {
-            // Of what stands behind it each parser has its own words.
-            json["error"] = why.split(": ").next().into();
+    with_apache("shed-connections-zookeeper-3.10.0", |apache| {
+        let (theirs, ours) = (apache.start(|&java| Side::java(java, &[])), Side::ours(&[]));
+        let shed = |side: &Side, headers: &[(&str, &str)], body: &str| {
+            let answer = http_post(side.admin.addr(), SHED, headers, body.as_bytes());
+            let mut json = answer.json();
+            if let Some(why) = json["error"].as_str() {
+                // Of what stands behind it each parser has its own words.
+                json["error"] = why.split(": ").next().into();
+            }
+            (answer.status, json)
+        };
+        for (headers, body) in [
+            (&[][..], r#"{"percentage": 100}"#),
+            (&[ADMIN], ""),
+            (&[ADMIN], "{"),
+            (&[ADMIN], "{}"),
+            (&[ADMIN], r#"{"percentage": 101}"#),
+            (&[ADMIN], r#"{"percentage": 0}"#),
+        ] {
+            let javas = theirs.answer(&format!("{headers:?} {body}"), |side| {
+                shed(side, headers, body)
+            });
+            assert_eq!(javas, shed(&ours, headers, body), "{body}");
         }
-        (answer.status, json)
-    };
-    for (headers, body) in [
-        (&[][..], r#"{"percentage": 100}"#),
-        (&[ADMIN], ""),
-        (&[ADMIN], "{"),
-        (&[ADMIN], "{}"),
-        (&[ADMIN], r#"{"percentage": 101}"#),
-        (&[ADMIN], r#"{"percentage": 0}"#),
-    ] {
-        let [javas, ours] = [0, 1].map(|i: usize| shed(&sides[i], headers, body));
-        assert_eq!(javas, ours, "{body}");
-    }
-    for side in &sides {
-        let mut clients = [side.client(), side.client(), side.client()];
-        let (status, answer) = shed(side, &[ADMIN], r#"{"percentage": 100}"#);
-        assert_eq!((status, &answer["connections_shed"]), (200, &3.into()));
-        for client in &mut clients {
-            assert!(client.receive().is_err(), "its connection is closed");
+        for side in theirs.live().into_iter().chain([&ours]) {
+            let mut clients = [side.client(), side.client(), side.client()];
+            let (status, answer) = shed(side, &[ADMIN], r#"{"percentage": 100}"#);
+            assert_eq!((status, &answer["connections_shed"]), (200, &3.into()));
+            for client in &mut clients {
+                assert!(client.receive().is_err(), "its connection is closed");
+            }
         }
-    }
+    });
 }
 
 #[test]
@@ -301,58 +311,63 @@ fn a_compressed_snapshot_is_restored_as_it_was_given() {
 
 #[test]
 fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
-    let java = java_or_skip!();
-    let lines = ["IPAuthenticationProvider.usexforwardedfor=true"];
-    let sides = [Side::java(java, &lines), Side::ours(&lines)];
-    let from = ("X-Forwarded-For", "10.9.9.9,10.1.2.3");
-    let auth = |text| ("Authorization", text);
-    let requests: [&[(&str, &str)]; 12] = [
-        &[],
-        &[auth("digest")],
-        &[auth("digest ")],
-        &[auth("digest a b")],
-        &[auth("digest  admin:secret")],
-        &[auth("nosuch a:b")],
-        &[auth("world anyone")],
-        &[auth("digest admin:wrong")],
-        &[ADMIN],
-        &[auth("ip")],
-        &[auth("ip"), from],
-        &[auth("ip 10.1.2.3")],
-    ];
-    let hash = zk_server::auth::digest::generate(Default::default(), "admin:secret");
-    let whole = Acl::new(perms::ALL, Id::new("digest", &hash));
-    let part = Acl::new(perms::ALL & !perms::DELETE, Id::new("digest", &hash));
-    let address = Acl::new(perms::ALL, Id::new("ip", "10.1.2.3"));
-    let everybody = Acl::new(perms::READ | perms::ADMIN, Id::ANYONE);
-    for acl in [
-        vec![Acl::OPEN],
-        vec![whole, everybody.clone()],
-        vec![part, everybody.clone()],
-        vec![address, everybody],
-    ] {
-        for side in &sides {
-            root_acl(&mut side.client(), acl.clone());
+    with_apache("administrators-zookeeper-3.10.0", |apache| {
+        let lines = ["IPAuthenticationProvider.usexforwardedfor=true"];
+        let (theirs, ours) = (
+            apache.start(|&java| Side::java(java, &lines)),
+            Side::ours(&lines),
+        );
+        let from = ("X-Forwarded-For", "10.9.9.9,10.1.2.3");
+        let auth = |text| ("Authorization", text);
+        let requests: [&[(&str, &str)]; 12] = [
+            &[],
+            &[auth("digest")],
+            &[auth("digest ")],
+            &[auth("digest a b")],
+            &[auth("digest  admin:secret")],
+            &[auth("nosuch a:b")],
+            &[auth("world anyone")],
+            &[auth("digest admin:wrong")],
+            &[ADMIN],
+            &[auth("ip")],
+            &[auth("ip"), from],
+            &[auth("ip 10.1.2.3")],
+        ];
+        let hash = zk_server::auth::digest::generate(Default::default(), "admin:secret");
+        let whole = Acl::new(perms::ALL, Id::new("digest", &hash));
+        let part = Acl::new(perms::ALL & !perms::DELETE, Id::new("digest", &hash));
+        let address = Acl::new(perms::ALL, Id::new("ip", "10.1.2.3"));
+        let everybody = Acl::new(perms::READ | perms::ADMIN, Id::ANYONE);
+        for acl in [
+            vec![Acl::OPEN],
+            vec![whole, everybody.clone()],
+            vec![part, everybody.clone()],
+            vec![address, everybody],
+        ] {
+            for side in theirs.live().into_iter().chain([&ours]) {
+                root_acl(&mut side.client(), acl.clone());
+            }
+            for request in requests {
+                let ask = |side: &Side| {
+                    let path = format!("{SNAPSHOT}?streaming=false");
+                    let get = side.snapshot(&path, request);
+                    // Nothing is restored by it, so that it may be asked often.
+                    let post = side.restore(request, b"no snapshot");
+                    assert_eq!(
+                        post.status,
+                        if get.status == 200 { 500 } else { get.status }
+                    );
+                    let bodies = [&get, &post]
+                        .map(|answer| (answer.status < 500).then(|| answer.body.clone()));
+                    let bodies = bodies
+                        .map(|body| body.map(|body| String::from_utf8_lossy(&body).into_owned()));
+                    (outline(&get), keys(&get), keys(&post), bodies)
+                };
+                let java = theirs.answer(&format!("{request:?}"), ask);
+                assert_eq!(java, ask(&ours), "{request:?} with {acl:?}");
+            }
         }
-        for request in requests {
-            let [java, ours] = [0, 1].map(|i: usize| {
-                let path = format!("{SNAPSHOT}?streaming=false");
-                let get = sides[i].snapshot(&path, request);
-                // Nothing is restored by it, so that it may be asked often.
-                let post = sides[i].restore(request, b"no snapshot");
-                assert_eq!(
-                    post.status,
-                    if get.status == 200 { 500 } else { get.status }
-                );
-                let bodies =
-                    [&get, &post].map(|answer| (answer.status < 500).then(|| answer.body.clone()));
-                let bodies =
-                    bodies.map(|body| body.map(|body| String::from_utf8_lossy(&body).into_owned()));
-                (outline(&get), keys(&get), keys(&post), bodies)
-            });
-            assert_eq!(java, ours, "{request:?} with {acl:?}");
-        }
-    }
+    });
 }
 
 #[test]
@@ -379,7 +394,7 @@ fn commands_that_are_off_say_so_as_java() {
         ),
         (&["serializeLastProcessedZxid.enabled=false"], 500),
     ] {
-        for side in [Side::java(java, lines), Side::ours(lines)] {
+        for side in Side::all(java, lines) {
             let answers = [
                 side.snapshot(SNAPSHOT, &[ADMIN]),
                 side.restore(&[ADMIN], b"anything"),
@@ -398,7 +413,7 @@ fn snapshots_and_restores_are_limited_as_java() {
     let java = java_or_skip!();
     // An hour between restores; 3.6 seconds between snapshots.
     let lines = ["admin.rateLimiterIntervalInMS=3600000"];
-    for side in [Side::java(java, &lines), Side::ours(&lines)] {
+    for side in Side::all(java, &lines) {
         // Only authorized requests are counted.
         assert_eq!(side.snapshot(SNAPSHOT, &[]).status, 401);
         let mut statuses = Vec::new();
@@ -418,8 +433,8 @@ fn snapshots_and_restores_are_limited_as_java() {
 #[test]
 fn invalid_snapshot_upload_changes_nothing() {
     let java = java_or_skip!();
-    let sides = [Side::java(java, &[]), Side::ours(&[])];
-    let source = &sides[1];
+    let sides = Side::all(java, &[]);
+    let source = &sides[0];
     create(&mut source.client(), "/source", "x");
     let good = source.snapshot(SNAPSHOT, &[ADMIN]).body;
     for side in &sides {
@@ -443,8 +458,10 @@ fn invalid_snapshot_upload_changes_nothing() {
     greedy.extend([0x7f, 0xff, 0xff, 0xff, 1, 2, 3]);
     bodies.push(greedy);
     for body in &bodies {
-        let [java, ours] = [0, 1].map(|i: usize| sides[i].restore(&[ADMIN], body).status);
-        assert_eq!((java, ours), (500, 500), "{} bytes", body.len());
+        for side in &sides {
+            let status = side.restore(&[ADMIN], body).status;
+            assert_eq!(status, 500, "{} bytes", body.len());
+        }
     }
     for side in &sides {
         assert_eq!(data(&mut side.client(), "/kept").as_deref(), Some("old"));

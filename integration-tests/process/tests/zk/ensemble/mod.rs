@@ -1,9 +1,7 @@
 //! Ensembles of real servers, ours and Apache's: whatever happens to one of them, nothing
 //! acknowledged is lost, sessions and watches live on, and all end with the same tree.
 //!
-//! A choice by seed (`TEST_SEED`) in which every two of which one is ours meet: ours in each place with each
-//! kind in each other place, and each kind in each place with each trouble. `ENSEMBLES=all` runs every one
-//! with every trouble.
+//! The seed (`TEST_SEED`) chooses the place and the version of one server of Apache's. A full run has every composition.
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -13,12 +11,10 @@
 
 mod locks;
 
-use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::OnceLock;
 use std::time::Duration;
 
-use harness::peers::Java;
+use harness::peers::{Java, first_or_all, is_full_run};
 use harness::proc::{skipped, wait_until};
 use harness::progress::waits_no_longer;
 use harness::rng::{Rng, seed};
@@ -36,125 +32,17 @@ fn named(kinds: &[Kind]) -> String {
     names.join(", ")
 }
 
-/// Fault of each member in turn.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trouble {
-    Killed,
-    /// stands still, then is cut off
-    CutOff,
-}
-
-const TROUBLES: [Trouble; 2] = [Trouble::Killed, Trouble::CutOff];
-
-/// Not a choice by seed.
-fn every_one() -> bool {
-    std::env::var("ENSEMBLES").as_deref() == Ok("all")
-}
-
-/// The compositions of three that this run puts into that trouble.
-fn troubled(trouble: Trouble) -> Vec<[Kind; 3]> {
-    let all: Vec<([Kind; 3], Trouble)> = compositions()
-        .into_iter()
-        .flat_map(|kinds| TROUBLES.map(|trouble| (kinds, trouble)))
-        .collect();
-    let chosen = if every_one() {
-        all
-    } else {
-        // One choice, of which each test has a part.
-        static SEED: OnceLock<u64> = OnceLock::new();
-        let seed = *SEED.get_or_init(seed);
-        println!("TEST_SEED={seed}");
-        pairwise(all, &mut Rng::new(seed))
-    };
-    let chosen = chosen.into_iter().filter(|(_, of)| *of == trouble);
-    chosen.map(|(kinds, _)| kinds).collect()
-}
-
-/// So few of these that each pair of their parts is in one of them: the one with the most new pairs comes
-/// next.
-fn pairwise(mut all: Vec<([Kind; 3], Trouble)>, random: &mut Rng) -> Vec<([Kind; 3], Trouble)> {
-    let pairs = |(kinds, trouble): &([Kind; 3], Trouble)| {
-        let parts = [
-            kinds[0].to_string(),
-            kinds[1].to_string(),
-            kinds[2].to_string(),
-            format!("{trouble:?}"),
-        ];
-        let mut pairs = Vec::new();
-        let ours = |at: usize| kinds.get(at).is_none_or(|kind| *kind == OURS);
-        for a in 0..parts.len() {
-            for b in (a + 1..parts.len()).filter(|&b| ours(a) || ours(b)) {
-                pairs.push((a, parts[a].clone(), b, parts[b].clone()));
-            }
-        }
-        pairs
-    };
-    let mut missing: BTreeSet<_> = all.iter().flat_map(pairs).collect();
-    let mut chosen = Vec::new();
-    while !missing.is_empty() {
-        // Among equals the seed decides.
-        for i in (1..all.len()).rev() {
-            all.swap(i, random.below(i + 1));
-        }
-        let new = |one: &([Kind; 3], Trouble)| {
-            pairs(one)
-                .iter()
-                .filter(|pair| missing.contains(*pair))
-                .count()
-        };
-        let Some(at) = (0..all.len()).max_by_key(|&at| new(&all[at])) else {
-            break;
-        };
-        let next = all.swap_remove(at);
-        for pair in pairs(&next) {
-            missing.remove(&pair);
-        }
-        chosen.push(next);
-    }
-    chosen
-}
-
-#[test]
-fn a_choice_has_every_pair() {
-    let all = || -> Vec<([Kind; 3], Trouble)> {
-        let kinds = compositions().into_iter();
-        kinds
-            .flat_map(|kinds| TROUBLES.map(|t| (kinds, t)))
-            .collect()
-    };
-    for seed in 0..20 {
-        let chosen = pairwise(all(), &mut Rng::new(seed));
-        assert!((6..=9).contains(&chosen.len()), "{}", chosen.len());
-        for place in 0..3 {
-            for kind in [OURS, JAVA39, JAVA36] {
-                for trouble in TROUBLES {
-                    let meets =
-                        |(kinds, t): &([Kind; 3], Trouble)| kinds[place] == kind && *t == trouble;
-                    assert!(chosen.iter().any(meets), "seed {seed}");
-                }
-                for other in (0..3).filter(|&other| other != place) {
-                    let meets = |(kinds, _): &([Kind; 3], Trouble)| {
-                        kinds[place] == kind && kinds[other] == OURS
-                    };
-                    assert!(chosen.iter().any(meets), "seed {seed}");
-                }
-            }
-        }
-    }
-}
-
-/// The compositions that this run tries: `count` of them by seed, or all.
-fn choice<T: Clone>(all: &[T], count: usize) -> Vec<T> {
-    if every_one() {
-        return all.to_vec();
+/// The compositions of three that this run tries.
+fn chosen() -> Vec<[Kind; 3]> {
+    if is_full_run() {
+        return compositions();
     }
     let seed = seed();
     println!("TEST_SEED={seed}");
-    let mut rng = Rng::new(seed);
-    let mut left = all.to_vec();
-    (0..count.min(all.len()))
-        .map(|_| left.swap_remove(rng.below(left.len())))
-        .collect()
+    let (mut kinds, mut rng) = ([OURS; 3], Rng::new(seed));
+    let place = rng.below(kinds.len());
+    kinds[place] = *rng.pick(&[JAVA39, JAVA36]);
+    vec![kinds]
 }
 
 /// Each member in turn is killed and comes back, under load; the last ones are observers.
@@ -217,7 +105,7 @@ fn replaced(ensemble: &mut Ensemble, load: &Load, kind: Kind) -> Duration {
 #[test]
 fn killed_members_come_back() {
     let java = java_or_skip!();
-    for kinds in troubled(Trouble::Killed) {
+    for kinds in chosen() {
         let dir = tempfile::tempdir().unwrap();
         killed(dir.path(), java, &kinds, 0);
     }
@@ -227,15 +115,15 @@ fn killed_members_come_back() {
 fn five_of_which_one_observes() {
     let java = java_or_skip!();
     let all = [
+        [OURS; 5],
         [OURS, JAVA36, JAVA39, OURS, JAVA39],
         [JAVA310, OURS, JAVA39, JAVA36, OURS],
         [JAVA36, JAVA39, OURS, OURS, JAVA36],
-        [OURS, OURS, OURS, OURS, OURS],
     ];
-    for kinds in choice(&all, 1) {
+    for kinds in first_or_all(all) {
         let dir = tempfile::tempdir().unwrap();
         killed(dir.path(), java, &kinds, 1);
-        if every_one() && netns::unavailable().is_none() {
+        if is_full_run() && netns::unavailable().is_none() {
             let dir = tempfile::tempdir().unwrap();
             cut_off(dir.path(), java, &kinds, 1).unwrap();
         }
@@ -248,7 +136,7 @@ fn members_that_stand_still_or_are_cut_off_come_back() {
     if let Some(why) = netns::unavailable() {
         return skipped(&why);
     }
-    for kinds in troubled(Trouble::CutOff) {
+    for kinds in chosen() {
         let dir = tempfile::tempdir().unwrap();
         cut_off(dir.path(), java, &kinds, 0).unwrap();
     }
@@ -271,16 +159,22 @@ fn leader_on_dark_machine_is_replaced_before_sync_limit() {
     });
 }
 
-/// And no client waits longer for ours to take over than where Java's servers are restarted.
+/// A full run also shows that no client waits longer for ours to take over than where Java's servers are restarted.
 #[test]
 fn servers_are_replaced_under_load_and_back() {
     let java = java_or_skip!();
-    for (from, to) in choice(&[(JAVA39, OURS), (JAVA36, OURS)], 1) {
+    for (from, to) in first_or_all([(JAVA39, OURS), (JAVA36, OURS)]) {
         println!("replaced: {from} by {to} and back");
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), 3, 0).java(java);
         ensemble.start_all(&[from; 3]);
         let load = Load::start(&ensemble.addrs(), 3, SESSION_MS);
+        if !is_full_run() {
+            for kind in [to, from] {
+                replaced(&mut ensemble, &load, kind);
+            }
+            return check(&mut ensemble, load);
+        }
         let as_soon = waits_no_longer(5, || {
             [from, to, from].map(|kind| replaced(&mut ensemble, &load, kind))
         });

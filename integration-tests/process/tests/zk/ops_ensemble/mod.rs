@@ -8,22 +8,22 @@
     reason = "a test: drives real processes"
 )]
 
+mod requests;
+
 use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use harness::java_or_skip;
-use harness::peers::Java;
+use harness::peers::{Apache, Java, with_apache};
 use harness::proc::{Port, name_port, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, http_get, logged, masked, shape};
-use proto::jute::Jute;
 use proto::zk::OpCode;
-use proto::zk::acl::Acl;
-use proto::zk::request::{
-    CreateRequest, DeleteRequest, PathRequest, PathWatchRequest, SetDataRequest,
-};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use requests::{create, requests};
 
 const JAVA: Kind = Kind::Java("3.9.5-prometheus");
 /// Longer than the whole comparison, during which no client pings. Also too large to be mistaken for a port.
@@ -42,10 +42,15 @@ struct Side {
 }
 
 impl Side {
-    fn new(java: Java, kind: Kind, voters: usize, observers: usize) -> Self {
+    /// Apache's servers where there is Java, else ours.
+    fn new(java: Option<Java>, voters: usize, observers: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let mut ensemble = Ensemble::local(dir.path(), voters, observers)
-            .java(java)
+        let ensemble = Ensemble::local(dir.path(), voters, observers);
+        let (ensemble, kind) = match java {
+            Some(java) => (ensemble.java(java), JAVA),
+            None => (ensemble, Kind::Ours),
+        };
+        let mut ensemble = ensemble
             .line("admin.enableServer=true")
             .line("admin.serverAddress=127.0.0.1")
             .line("metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider")
@@ -168,12 +173,7 @@ impl Side {
     /// Samples of Prometheus' text by name and labels.
     fn samples(&self, id: usize) -> BTreeMap<String, f64> {
         let answer = http_get(self.metrics[id - 1].addr(), "/metrics", &[]);
-        let text = String::from_utf8(answer.body).unwrap();
-        let lines = text.lines().filter(|line| !line.starts_with('#'));
-        lines
-            .filter_map(|line| line.rsplit_once(' '))
-            .map(|(name, value)| (name.to_owned(), value.parse().unwrap_or(f64::NAN)))
-            .collect()
+        parse_samples(&String::from_utf8(answer.body).unwrap())
     }
 
     /// The observer comes back with nothing, and gets a snapshot, then with everything.
@@ -244,6 +244,14 @@ impl Side {
     fn wait_level(&self) {
         wait_until("all members to be level", || self.ensemble.is_level());
     }
+}
+
+fn parse_samples(text: &str) -> BTreeMap<String, f64> {
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    lines
+        .filter_map(|line| line.rsplit_once(' '))
+        .map(|(name, value)| (name.to_owned(), value.parse().unwrap_or(f64::NAN)))
+        .collect()
 }
 
 /// Commands that are compared, by the shape of their answers where these may differ.
@@ -337,100 +345,6 @@ const SAME_VALUE: [&str; 33] = [
     "znode_count",
 ];
 
-fn create(client: &mut ZkClient, path: &str, flags: i32) {
-    let request = CreateRequest {
-        path,
-        data: Some(b"data of a znode"),
-        acl: vec![Acl::OPEN],
-        flags,
-    };
-    client.must(OpCode::Create, &request);
-}
-
-fn requests(client: &mut ZkClient, role: &str) {
-    let top = format!("/{role}");
-    create(client, &top, 0);
-    for i in 0..30 {
-        create(client, &format!("{top}/{i}"), 0);
-    }
-    create(client, &format!("{top}-ephemeral"), 1);
-    let watch = true;
-    let watched = format!("{top}/0");
-    client.must(
-        OpCode::GetData,
-        &PathWatchRequest {
-            path: &watched,
-            watch,
-        },
-    );
-    client.must(
-        OpCode::GetChildren2,
-        &PathWatchRequest { path: &top, watch },
-    );
-    let later = format!("{top}/later");
-    let _ = client.call(
-        OpCode::Exists,
-        &PathWatchRequest {
-            path: &later,
-            watch,
-        }
-        .to_vec(),
-    );
-    create(client, &later, 0);
-    for _ in 0..20 {
-        let set = SetDataRequest {
-            path: &watched,
-            data: Some(b"other data"),
-            version: -1,
-        };
-        client.must(OpCode::SetData, &set);
-        client.must(
-            OpCode::GetData,
-            &PathWatchRequest {
-                path: &watched,
-                watch: false,
-            },
-        );
-    }
-    // Many in flight, reads behind writes.
-    for i in 0..40 {
-        let path = format!("{top}/many{i}");
-        let request = CreateRequest {
-            path: &path,
-            data: None,
-            acl: vec![Acl::OPEN],
-            flags: 0,
-        };
-        client.send(OpCode::Create, &request.to_vec());
-        client.send(
-            OpCode::Exists,
-            &PathWatchRequest {
-                path: &path,
-                watch: false,
-            }
-            .to_vec(),
-        );
-    }
-    for _ in 0..80 {
-        assert_eq!(client.receive().unwrap().0, 0);
-    }
-    client.must(OpCode::Sync, &PathRequest { path: "/" });
-    let gone = DeleteRequest {
-        path: &later,
-        version: -1,
-    };
-    client.must(OpCode::Delete, &gone);
-    let (error, _) = client.call(OpCode::Delete, &gone.to_vec()).unwrap();
-    assert_ne!(error, 0);
-    client.must(
-        OpCode::GetData,
-        &PathWatchRequest {
-            path: &watched,
-            watch,
-        },
-    );
-}
-
 /// A word's lines, with what names a build, a place or a moment taken out.
 fn lines(word: &str, text: &str) -> Vec<String> {
     let lines = text.lines().filter(|line| {
@@ -483,53 +397,69 @@ fn is_not_here(name: &str) -> bool {
     own_write || NOT_HERE.iter().any(|(prefix, _)| name.starts_with(prefix))
 }
 
+/// The compared parts of a member's answers to words and commands.
+#[derive(Serialize, Deserialize)]
+struct Shown {
+    words: BTreeMap<String, String>,
+    commands: BTreeMap<String, (u16, Value)>,
+}
+
+fn shown(side: &Side, id: usize) -> Shown {
+    let word = |word: &str| {
+        let text = side.plain_text(id, &side.ensemble.four_letter(id, word));
+        let mut lines = lines(word, &text);
+        lines.retain(|line| {
+            let name = line.strip_prefix("zk_").unwrap_or_default();
+            word != "mntr" || !(of_the_process(name) || is_not_here(name) || is_later(name))
+        });
+        (
+            word.to_owned(),
+            lines.iter().flat_map(|line| [line, "\n"]).collect(),
+        )
+    };
+    let command = |command: &str| {
+        let (status, mut answer) = side.admin(id, command);
+        let part = match command {
+            "monitor" => Value::Null,
+            "system_properties" => {
+                if let Some(all) = answer.as_object_mut() {
+                    all.retain(|name, _| name.starts_with("zookeeper."));
+                }
+                answer
+            }
+            // The sets of sessions are a matter of moments.
+            "dump" => shape(&answer["session_id_to_ephemeral_paths"]),
+            command if EQUAL.contains(&command) => answer,
+            _ => shape(&answer),
+        };
+        (command.to_owned(), (status, part))
+    };
+    Shown {
+        words: WORDS.map(word).into(),
+        commands: COMMANDS.map(command).into(),
+    }
+}
+
 /// Everything that the two members show differently.
-fn differences(sides: &[Side; 2], ids: [usize; 2], context: &str) -> Vec<String> {
+fn differences(java: &Shown, ours: &Shown, context: &str) -> Vec<String> {
     let mut all = Vec::new();
     for word in WORDS {
-        let [java, ours] = [0, 1].map(|i: usize| {
-            let text = sides[i].ensemble.four_letter(ids[i], word);
-            let text = sides[i].plain_text(ids[i], &text);
-            let mut lines = lines(word, &text);
-            lines.retain(|line| {
-                let name = line.strip_prefix("zk_").unwrap_or_default();
-                word != "mntr" || !(of_the_process(name) || is_not_here(name) || is_later(name))
-            });
-            lines
-        });
+        let (java, ours) = (&java.words[word], &ours.words[word]);
         if java != ours {
-            let only = |a: &[String], b: &[String]| -> Vec<String> {
-                a.iter().filter(|line| !b.contains(line)).cloned().collect()
+            let only = |a: &str, b: &str| -> Vec<String> {
+                let only = a
+                    .lines()
+                    .filter(|line| b.lines().all(|other| other != *line));
+                only.map(str::to_owned).collect()
             };
-            let (java, ours) = (only(&java, &ours), only(&ours, &java));
+            let (java, ours) = (only(java, ours), only(ours, java));
             all.push(format!("{context}: {word}: Java {java:#?}, ours {ours:#?}"));
         }
     }
     for command in COMMANDS {
-        let [java, ours] = [0, 1].map(|i: usize| sides[i].admin(ids[i], command));
+        let (java, ours) = (&java.commands[command], &ours.commands[command]);
         // Java falls over some of them while it has no server.
-        if java.0 == 500 {
-            continue;
-        }
-        let same = match command {
-            "monitor" => java.0 == ours.0,
-            "system_properties" => {
-                let of_zookeeper = |value: &Value| -> BTreeMap<String, Value> {
-                    let all = value.as_object().unwrap().iter();
-                    let ours = all.filter(|(name, _)| name.starts_with("zookeeper."));
-                    ours.map(|(n, v)| (n.clone(), v.clone())).collect()
-                };
-                of_zookeeper(&java.1) == of_zookeeper(&ours.1)
-            }
-            // The sets of sessions are a matter of moments.
-            "dump" => {
-                let part = |value: &Value| shape(&value["session_id_to_ephemeral_paths"]);
-                part(&java.1) == part(&ours.1)
-            }
-            command if EQUAL.contains(&command) => java == ours,
-            _ => (java.0, shape(&java.1)) == (ours.0, shape(&ours.1)),
-        };
-        if !same {
+        if java.0 != 500 && java != ours {
             all.push(format!(
                 "{context}: {command}: Java {java:#?}, ours {ours:#?}"
             ));
@@ -538,22 +468,40 @@ fn differences(sides: &[Side; 2], ids: [usize; 2], context: &str) -> Vec<String>
     all
 }
 
+/// The samples of a member of Java's, a line each. Only those of `SAME_VALUE` keep a value other than 0, 1 and NaN.
+fn counted(side: &Side, id: usize) -> String {
+    let line = |(name, value): (String, f64)| {
+        // How long things took is a matter of the machine: only that they happened counts.
+        let is_time = name.contains("quantile=")
+            || name.contains("_sum")
+            || name.contains("latency ")
+            || name.ends_with("_latency");
+        let value = match value.is_nan() || SAME_VALUE.contains(&name.as_str()) {
+            true => value,
+            false => f64::from(!is_time && value != 0.0),
+        };
+        format!("{name} {value}\n")
+    };
+    let samples = side.samples(id).into_iter();
+    samples
+        .filter(|(name, _)| !of_the_process(name))
+        .map(line)
+        .collect()
+}
+
 /// Metrics that Java's member has counted and ours has not.
-fn uncounted(sides: &[Side; 2], ids: [usize; 2], context: &str) -> Vec<String> {
-    let [java, ours] = [0, 1].map(|i: usize| sides[i].samples(ids[i]));
+fn uncounted(java: &str, ours: &BTreeMap<String, f64>, context: &str) -> Vec<String> {
+    let java = parse_samples(java);
     let mut all = Vec::new();
     for (name, value) in &java {
-        if of_the_process(name) || is_not_here(name) {
+        if is_not_here(name) {
             continue;
         }
         let Some(our) = ours.get(name) else {
             all.push(format!("{context}: {name} is missing, Java has {value}"));
             continue;
         };
-        // How long things took is a matter of the machine: only that they happened counts.
-        let time = name.contains("quantile=") || name.contains("_sum") || name.contains("latency ");
-        let gauge_of_time = name.ends_with("_latency");
-        if !time && !gauge_of_time && *value != 0.0 && *our == 0.0 {
+        if *value > 0.0 && *our == 0.0 {
             all.push(format!("{context}: {name} is 0, Java has {value}"));
         }
         if SAME_VALUE.contains(&name.as_str()) && value != our {
@@ -589,42 +537,80 @@ fn lasting(mut look: impl FnMut() -> Vec<String>) -> Vec<String> {
     found
 }
 
+/// Looks at Java's side until ours agrees with it, and returns the differences that last.
+fn compare<T: Serialize + DeserializeOwned>(
+    theirs: &Apache<'_, Side>,
+    question: &str,
+    look: impl Fn(&Side) -> T,
+    differences: impl Fn(&T) -> Vec<String>,
+) -> Vec<String> {
+    let java = theirs.answer(question, |side| {
+        let mut seen = None;
+        lasting(|| differences(seen.insert(look(side))));
+        seen.unwrap()
+    });
+    lasting(|| differences(&java))
+}
+
 #[test]
 fn members_show_what_javas_members_show() {
-    let java = java_or_skip!();
-    let mut sides = [JAVA, Kind::Ours].map(|kind| Side::new(java, kind, 2, 1));
-    for side in &mut sides {
+    const ROLES: [&str; 3] = ["leader", "follower", "observer"];
+    let start = |java| {
+        let mut side = Side::new(java, 2, 1);
         side.start();
         side.catch_up();
         side.load();
-    }
-    let mut all = Vec::new();
-    for look in [uncounted, differences] {
-        for role in ["leader", "follower", "observer"] {
-            let ids = [0, 1].map(|i: usize| sides[i].in_role(role));
-            all.extend(lasting(|| look(&sides, ids, role)));
+        side
+    };
+    with_apache("members-zookeeper-3.9.5", |apache| {
+        let (theirs, ours) = (apache.start(|&java| start(Some(java))), start(None));
+        let mut all = Vec::new();
+        // The words come last, because some of them reset counters.
+        for role in ROLES {
+            let id = ours.in_role(role);
+            let look = |side: &Side| counted(side, side.in_role(role));
+            all.extend(compare(
+                &theirs,
+                &format!("metrics of the {role}"),
+                look,
+                |java| uncounted(java, &ours.samples(id), role),
+            ));
         }
-    }
-    assert!(all.is_empty(), "{}", all.join("\n"));
+        for role in ROLES {
+            let id = ours.in_role(role);
+            let look = |side: &Side| shown(side, side.in_role(role));
+            all.extend(compare(&theirs, role, look, |java| {
+                differences(java, &shown(&ours, id), role)
+            }));
+        }
+        assert!(all.is_empty(), "{}", all.join("\n"));
+    });
 }
 
 /// One member of three, while it looks for a leader, and when it only reads.
 #[test]
 fn a_member_without_a_quorum_shows_what_javas_shows() {
-    let java = java_or_skip!();
-    for read_only in [false, true] {
-        let mut sides =
-            [JAVA, Kind::Ours].map(|kind| Side::new(java, kind, 3, 0).read_only(read_only));
-        for side in &mut sides {
-            side.ensemble.start(1, side.kind);
-            side.wait_admin(1);
-            let expected = if read_only { "ro" } else { "null" };
-            wait_until("the member to be in its mode", || {
-                side.ensemble.four_letter(1, "isro") == expected
-            });
+    with_apache("member-without-quorum-zookeeper-3.9.5", |apache| {
+        for read_only in [false, true] {
+            let start = |java| {
+                let mut side = Side::new(java, 3, 0).read_only(read_only);
+                side.ensemble.start(1, side.kind);
+                side.wait_admin(1);
+                let expected = if read_only { "ro" } else { "null" };
+                wait_until("the member to be in its mode", || {
+                    side.ensemble.four_letter(1, "isro") == expected
+                });
+                side
+            };
+            let (theirs, ours) = (apache.start(|&java| start(Some(java))), start(None));
+            let context = if read_only { "read-only" } else { "looking" };
+            let all = compare(
+                &theirs,
+                context,
+                |side| shown(side, 1),
+                |java| differences(java, &shown(&ours, 1), context),
+            );
+            assert!(all.is_empty(), "{}", all.join("\n"));
         }
-        let context = if read_only { "read-only" } else { "looking" };
-        let all = lasting(|| differences(&sides, [1, 1], context));
-        assert!(all.is_empty(), "{}", all.join("\n"));
-    }
+    });
 }

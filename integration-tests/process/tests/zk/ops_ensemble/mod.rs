@@ -292,8 +292,9 @@ const EQUAL: [&str; 8] = [
     "zabstate",
 ];
 
+/// `cons` follows its reset, so that each look finds the same.
 const WORDS: [&str; 17] = [
-    "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst",
+    "conf", "crst", "cons", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst",
     "srvr", "stat", "wchc", "wchp", "wchs",
 ];
 
@@ -578,6 +579,22 @@ fn members_show_what_javas_members_show() {
         }
         for role in ROLES {
             let id = ours.in_role(role);
+            let cons = |side: &Side| {
+                lines(
+                    "cons",
+                    &side.ensemble.four_letter(side.in_role(role), "cons"),
+                )
+            };
+            all.extend(compare(
+                &theirs,
+                &format!("connections of the {role}"),
+                cons,
+                |java| {
+                    let ours = cons(&ours);
+                    let difference = format!("{role}: cons: Java {java:#?}, ours {ours:#?}");
+                    Vec::from_iter((*java != ours).then_some(difference))
+                },
+            ));
             let look = |side: &Side| shown(side, side.in_role(role));
             all.extend(compare(&theirs, role, look, |java| {
                 differences(java, &shown(&ours, id), role)

@@ -313,6 +313,7 @@ fn load(apache: &Apache<'_>, dir: &Path, server: &str) {
             let words: Vec<&str> = line.split(' ').collect();
             let finished = by(&main, &words);
             let named = finished.stdout.replace(&format!("-{side}"), "-SIDE");
+            let named = named.replace(dir.to_str().unwrap(), "DIR");
             (finished.status.code(), masked(&named), finished.stderr)
         };
         let question = format!("{main} {line}").replace(server, "SERVER");
